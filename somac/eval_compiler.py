@@ -22,6 +22,7 @@ from .frontend.desugar import desugar
 from .frontend.diagnostics import CompileError, Diagnostic, Severity
 from .frontend.parser import parse
 from .frontend.program import LIVE_KINDS, Program, sections, slots_of
+from .frontend.settings import setting_read
 from .frontend.shorthands import without_patterns
 from .frontend.source import Source
 from .manifest import Manifest
@@ -82,7 +83,7 @@ def _parsed(code: str, params: Sequence[str], edition: str | None) -> n.Handler:
         raise Rejected("unexpected end of input: a bracket, a quote or an operand is missing")
     _reject(parsed.diagnostics)
     match parsed.module:
-        case n.Module((), (n.Cell(sections=(n.Handler() as handler,)),), (), (), ()):
+        case n.Module((), (n.Cell(sections=(n.Handler() as handler,)),), (), (), (), ()):
             return handler
     raise Rejected("the code must be statements, without declarations")
 
@@ -158,7 +159,10 @@ def _problems(program: Program, body: Body, write: bool) -> Iterator[tuple[n.Nod
     resolution = resolve(program)
     for one in effects_of(program).own(body, Effect.IMPURE & ~(_READING | _SLOTS)):
         name = f"`{one.name}`" if one.effects & Effect.STATEMENT else f"{one.name}()"
-        if one.effects & ~_WRITING:
+        if setting := setting_read(one.node):
+            if program.settings[setting].secret:
+                yield one.node, f"{setting} is secret"
+        elif one.effects & ~_WRITING:
             yield one.node, f"{name} is not available: {_ALLOWED}"
         elif not write:
             yield one.node, f"{name} changes data: pass --write"

@@ -190,13 +190,16 @@ def open_app(
     timers: bool = False,
     database: str | Sequence[str] | None = None,
     key_file: str | Path | None = None,
+    settings: Mapping[str, object] | None = None,
 ) -> EmbeddedApp:
     """Open a data directory (None for memory only) and start the program as a node does.
 
     `on init` runs first. With `timers`, `every` and `after` blocks run too. `database` is a
     PostgreSQL URL, or one per shard; unless `data` is None, it defaults to SOMA_DATABASE_URL.
-    Raises SomaError if the data cannot be used.
+    `settings` override the environment. Raises SomaError if they or the data cannot be used.
     """
+    from .executor.app import configured
     from .node.lifespan import app_lifespan, storage_of
 
+    spec = configured(spec, settings)
     return EmbeddedApp(spec, app_lifespan(spec, storage_of(spec, data, database, key_file), timers))

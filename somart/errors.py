@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import Any
 
 from .base import limits
+from .base.log_escaping import masked
 
 TYPE = "TypeError"
 UNDEFINED_VARIABLE = "UndefinedVar"
@@ -69,8 +70,8 @@ class SomaError(Exception):
     """Whether the message may quote encrypted data, so that only the log may have it."""
 
     def __init__(self, message: str, kind: str = TYPE) -> None:
-        super().__init__(message)
-        self.message = message
+        self.message = masked(message)
+        super().__init__(self.message)
         self.kind = kind
 
     def conceal(self) -> None:

@@ -11,6 +11,7 @@ from decimal import Decimal
 from inspect import iscoroutinefunction
 from typing import Final, NoReturn, TypeVar
 
+from .base.log_escaping import masked
 from .errors import (
     SomaError,
     as_soma_error,
@@ -285,7 +286,7 @@ def ensure(v: Value) -> None:
 def refused(status: int, value: Value) -> SomaError:
     """Return the error of `require … else STATUS VALUE`, which carries both to the caller."""
     error = require_failed(f"{text(value)}: constraint violated")
-    error.status, error.value = status, value
+    error.status, error.value = status, masked(value) if type(value) is str else value
     return error
 
 

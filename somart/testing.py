@@ -5,11 +5,12 @@ A built package provides the fixture in its `testing` module; decision 019 expla
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from .embedded import EmbeddedApp
+from .executor.app import configured
 from .node.manual_clock import TestClock, doubles_of
 from .values import Value
 
@@ -24,7 +25,14 @@ class TestApp(EmbeddedApp):
 
     __test__ = False  # stop pytest from collecting this class
 
-    def __init__(self, spec: ProgramSpec, data: str | Path | None) -> None:
+    def __init__(
+        self,
+        spec: ProgramSpec,
+        data: str | Path | None,
+        *,
+        settings: Mapping[str, object] | None = None,
+    ) -> None:
+        spec = configured(spec, settings, testing=True)
         self.clock = TestClock(self)
         super().__init__(spec, self.clock.running(spec, data))
 

@@ -26,10 +26,17 @@ def print_module(module: n.Module) -> str:
     """Return the source text of a module, with protocols after the cells."""
     parts = ["\n".join(_use(u) for u in module.uses)] if module.uses else []
     parts += [_section(const, 0) for const in module.consts]
+    parts += map(_setting, module.settings)
     parts += [cell_text(cell) for cell in module.cells]
     parts += [_section(test, 0) for test in module.tests]
     parts += [_protocol(p) for p in module.protocols]
     return "\n\n".join(parts) + "\n" if parts else ""
+
+
+def _setting(setting: n.Setting) -> str:
+    field = setting.field
+    notes = (n.Property("secret", ()),) * setting.secret + field.type.constraints
+    return f"setting {_field(replace(field, type=replace(field.type, constraints=notes)))}"
 
 
 def _use(use: n.Use) -> str:

@@ -16,6 +16,7 @@ from .contracts.memory_budget import check_budget
 from .contracts.model_cost import check_cost, check_models
 from .contracts.policies import check_policies
 from .contracts.promise_checks import check_checkers, check_custom, check_promises
+from .contracts.settings import check_settings
 from .contracts.verify_settings import check_verify_config
 from .effects.determinism import check_determinism
 from .effects.each_loops import check_steps
@@ -129,6 +130,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_invariants,
     check_enforced_rules,
     check_policies,
+    check_settings,
     check_exposure,
     check_queries,
 )

@@ -52,6 +52,7 @@ def read_runnable(path: str) -> CompilationUnit | None:
     """
     from ..check.contracts.enforced_rules import enforcement_errors
     from ..check.contracts.policies import policy_errors
+    from ..check.contracts.settings import setting_errors
     from ..check.effects.each_loops import step_errors
     from ..check.effects.jobs import later_errors
     from ..check.effects.schedules import time_errors
@@ -70,7 +71,7 @@ def read_runnable(path: str) -> CompilationUnit | None:
     errors = (*native_errors(program), *step_errors(program), *later_errors(program))
     errors += (*time_errors(program), *access_errors(program), *route_errors(program))
     errors += (*former_name_errors(program), *enforcement_errors(program), *policy_errors(program))
-    errors += migration_errors(program, unit.manifest)
+    errors += (*migration_errors(program, unit.manifest), *setting_errors(program))
     if program.edition is not None:
         from ..check.passes import trap_errors
 

@@ -46,6 +46,8 @@ def deploy(kind: str, path: str, out: str | None, force: bool, postgres: bool = 
     except OSError as error:
         print_error(f"cannot write '{error.filename}': {error.strerror}")
         return 1
+    for setting in facts.settings:
+        print_stdout(f"setting   {setting}")
     if kept:
         print_error(
             f"{kept} edited {'file was' if kept == 1 else 'files were'} kept; --force overwrites"

@@ -9,7 +9,7 @@ from ..frontend.spelling import nearest
 from .terminal import print_error, print_stdout
 
 STARTERS = Path(__file__).resolve().parents[1] / "starters"
-IGNORED = ".soma_data/\ndist/\n__pycache__/\n"
+IGNORED = ".soma_data/\ndist/\n__pycache__/\n.env\n"
 
 
 def starters() -> list[str]:

@@ -103,6 +103,9 @@ def _run(
     if unit is None:
         return 1
     spec = compile_in_memory(unit)
+    from somart.errors import SomaError
+    from somart.executor.app import configured
+
     from .handler_selection import CallRejection, InteriorRun, choose_call, is_recorded
 
     call = choose_call(unit.program, spec, args, signal)
@@ -113,6 +116,12 @@ def _run(
         for hint in call.hints:
             print_stderr(f"  = hint: {hint}")
         return call.code
+    try:
+        spec = configured(spec)
+    except SomaError as error:
+        for line in str(error).splitlines():
+            print_error(line)
+        return 1
     if fresh and not _archive_data():
         return 1
     if isinstance(call, InteriorRun):

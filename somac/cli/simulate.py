@@ -69,7 +69,9 @@ def _simulate(wanted: Wanted) -> int:
     unit = read_runnable(wanted.path)
     if unit is None:
         return 1
-    spec = compile_for_models(unit)
+    from somart.sim.sample_settings import with_sample_settings
+
+    spec = with_sample_settings(compile_for_models(unit))
     try:
         settings = replace(settings, config=_config(spec, settings))
     except ValueError as error:

@@ -92,12 +92,14 @@ def built(source: Path) -> ProgramSpec:
 
 def compiled(source: Path | ProgramSpec) -> ProgramSpec:
     """Return a runnable program, compiling it if needed. Raises ValueError if that fails."""
+    from somart.sim.sample_settings import with_sample_settings
+
     if not isinstance(source, Path):
-        return source
+        return with_sample_settings(source)
     unit = read_runnable(str(source))
     if unit is None:
         raise ValueError(f"cannot read {source}")
-    return compile_for_models(unit)
+    return with_sample_settings(compile_for_models(unit))
 
 
 def find_machine(app: App, machine: str) -> tuple[Cell, Machine]:

@@ -30,6 +30,7 @@ from .response_types import ResponseAnalysis
 from .routines import Routines
 from .storage_facts import storage_facts
 from .templates import LineTable, render, render_mapped
+from .type_facts import setting_facts
 from .type_inference import TypeInference
 
 if TYPE_CHECKING:
@@ -193,6 +194,7 @@ def _program_module(
         strict_job_status=program.since("2028"),
         unique_per_handler=program.since("2028"),
         needs_start_hook=program.since("2028"),
+        settings=[setting_facts(one, program) for one in program.settings.values()],
         manifest=manifest,
         auth=_settings(manifest.auth),
         webhooks={name: _settings(section) for name, section in manifest.webhooks.items()},

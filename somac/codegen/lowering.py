@@ -16,7 +16,7 @@ from somart.errors import several_transactions
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import HIGHER_ORDER, PROGRESS, ROUND_PLACES, suggest
+from ..frontend.builtins import HIGHER_ORDER, PROGRESS, ROUND_PLACES, SETTING, suggest
 from ..frontend.operators import COMPARISONS
 from ..frontend.slot_operations import OPERATIONS
 from ..frontend.source import Span
@@ -1414,6 +1414,10 @@ class RoutineLowering:
     ) -> PyExpr:
         if target.builtin.convention == "context":
             return self._context_call(name, args)
+        if name == SETTING.name:
+            listed = self.argument_list(self.operands((args[0], *args[2:])))
+            method = "assign" if args[2:] else "read"
+            return PyExpr(f"self.app.settings.{method}({listed})", static="Value")
         if name == "list":
             return self._list(args)
         if name == "map" and not self._may_map(args):

@@ -20,7 +20,7 @@ _OTHERS = {"Bytes": "bytes", "Decimal": "Decimal"}
 
 def is_plain_type(cell: n.Cell) -> bool:
     """Return whether a cell only declares a type, and so needs no class or module."""
-    is_data = all(isinstance(one, n.RecordFields | n.Variants) for one in cell.sections)
+    is_data = all(isinstance(one, n.RecordFields | n.Variants | n.Setting) for one in cell.sections)
     return cell.kind == "type" and is_data
 
 
@@ -29,7 +29,9 @@ class PythonTypes:
 
     def __init__(self, routines: Routines) -> None:
         self._routines, self._types = routines, infer(routines.program)
-        self.cells = list(filter(is_plain_type, routines.program.cells))
+        self.cells = [
+            c for c in routines.program.cells if is_plain_type(c) and not sections(c, n.Setting)
+        ]
         self._classes = {cell.name: routines.names.of(cell).class_name for cell in self.cells}
         # In the body of a cell's class, an attribute would hide the type of the same name.
         self._hidden = {name for one in routines.names.cells.values() for name in one.namer.taken}

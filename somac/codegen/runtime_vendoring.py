@@ -44,6 +44,7 @@ REQUIREMENTS = {
     "jwt": "PyJWT[crypto]>=2.10.1",
     "bcrypt": "bcrypt>=4.1",
     "argon2": "argon2-cffi>=23.1",
+    "dotenv": "python-dotenv>=1.0",
     "zoneinfo": "tzdata>=2024.1",
 }
 """The requirement that a package needs for each module that its runtime may import."""
@@ -186,6 +187,11 @@ FEATURES = (
             "schema.validation": ("Validation",),
         },
         error="this package cannot validate constraints because its program declares none",
+    ),
+    Feature(
+        markers=("SettingSpec",),
+        boundary={"validation.settings": ("Settings", "load_settings")},
+        error="this package has no settings because its program declares none",
     ),
     Feature(
         markers=("soma_policies",),

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from functools import cached_property
 
 from ..frontend import nodes as n
-from ..frontend.builtins import IN_TESTS
+from ..frontend.builtins import IN_TESTS, SETTING
 from ..frontend.operators import COMPARISONS
 from ..resolve.name_resolution import BuiltinCall, HandlerCall
 from . import type_inference as k
@@ -50,7 +50,7 @@ class ScenarioLowering(RoutineLowering):
             function = f"{self.scenario}.{name.replace(' ', '_')}"
         elif (
             not target.builtin.effects
-            or name == "read_csv"
+            or name in ("read_csv", SETTING.name)
             or target.builtin.convention == "context"
         ):
             return super().builtin_call(target, name, args, piped)

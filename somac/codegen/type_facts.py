@@ -49,6 +49,19 @@ def declared_param(param: n.Param, program: Program) -> str:
     return f"{found} = {stored if tag in ('json', 'variant') else json.dumps(value)}"
 
 
+def setting_facts(setting: n.Setting, program: Program) -> dict[str, object]:
+    """Return the arguments of a setting's `SettingSpec`."""
+    field = setting.field
+    default = param_default(field, program)
+    return {
+        "name": field.name,
+        "type": runtime_type(field.type),
+        "default": None if default is None else encode(default),
+        "secret": setting.secret,
+        "is_duration": any(isinstance(one, n.Duration) for one in walk(field)),
+    }
+
+
 def type_facts(program: Program) -> dict[str, object]:
     """Return the arguments of `StorageFacts` that configure the codecs."""
     fields = {

@@ -15,6 +15,7 @@ from ..check.storage.slot_properties import implied_properties, property_table
 from ..codegen.package import package_name, project_name
 from ..frontend import nodes as n
 from ..frontend.program import Program, handlers_of, sections
+from ..frontend.settings import setting_text
 from ..manifest import Manifest
 from ..resolve.scale_settings import is_shared, is_shared_slot, scale_of
 
@@ -60,6 +61,8 @@ class DeploymentSpec:
     postgres: bool = False
     encrypted: bool = False
     """Whether nodes on PostgreSQL need a key file."""
+    settings: tuple[str, ...] = ()
+    """A description of each `setting` of the program."""
 
     @property
     def backend(self) -> str:
@@ -140,6 +143,7 @@ def deployment_spec(program: Program, manifest: Manifest, stem: str, source: str
         port=manifest.serve.port or PORT,  # 0 picks a free port, which no probe would find
         has_websocket=any("ws" in handlers_of(cell) for cell in program.live),
         declared_cache=manifest.cache,
+        settings=tuple(map(setting_text, program.settings.values())),
         can_cluster=backend_conflict(program, manifest, "cluster") is None,
     )
     highest = MAX_PORT - BUS_OFFSET * spec.replicas  # Compose publishes two ports for each node

@@ -10,6 +10,7 @@ from ..frontend import nodes as n
 from ..frontend.comments import comment_above
 from ..frontend.printer import expr_text, params_text, type_text
 from ..frontend.program import Program, handlers_of, sections, slots_of
+from ..frontend.settings import setting_text
 from ..resolve.effects import describe_effects
 from ..resolve.routes import unrouted_handlers
 from .state_diagram import render_diagram
@@ -23,6 +24,11 @@ def program_page(program: Program, title: str) -> SitePage:
     """Build a program's documentation page, omitting private handlers and test cells."""
     machines = [machine for cell in program.live for machine in sections(cell, n.Machine)]
     blocks = [f"# {_escape_markdown(title)}", _head(program)]
+    if settings := [
+        (f"`{setting_text(one)}`".replace("|", "\\|"), _in_cell(one))
+        for one in program.settings.values()
+    ]:
+        blocks += ["## Settings", _table(("variable", "description"), settings)]
     for cell in program.live:
         blocks += _cell(program, cell, machines)
     blocks += _types(program)
@@ -108,7 +114,9 @@ def _table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
 
 
 def _types(program: Program) -> Iterator[str]:
-    types = [cell for cell in program.cells if cell.kind == "type"]
+    types = [
+        cell for cell in program.cells if cell.kind == "type" and not sections(cell, n.Setting)
+    ]
     if types:
         yield "## Types"
     for cell in types:

@@ -19,6 +19,7 @@ from ..resolve.stored_names import without_former_names
 from ..verify.data_rules import ClientCall, as_handlers, final_states_of, has_properties, with_rules
 from .actions import ActionGenerator
 from .counterexample_report import FindingFormatter, TracedFinding
+from .drawn_settings import compared_words
 from .external_stubs import sandboxed
 from .fault_injection import FaultInjector, has_each_loop, volatile_tables
 from .guided_search import GuidedSearch, minimal_violation
@@ -139,6 +140,7 @@ class ProgramExplorer:
             if self._rules and keeps_job_keys(self.program):
                 world.never_reuse_job_keys()
             world.stubs.numbers, world.stubs.bodies = self.hints.compared, self._shape.bodies
+            world.stubs.words = compared_words(self.program)
             world.stubs.results = invented_results(self.program, world, self.hints, self._shape)
             self._worlds[merges] = world, StateProperties(world, self._rules, self._manifest)
         return self._worlds[merges]

@@ -56,6 +56,8 @@ class StubEnvironment(ClockOverride):
         self.simulated: set[str] = set()
         self.numbers: Sequence[int] = ()
         """The numbers that the program compares with, for random numbers and statuses."""
+        self.words: Mapping[str, Sequence[str]] = {}
+        """The strings that the program compares each setting with."""
         self.bodies: Callable[[object], Sequence[object]] = lambda sent: [sent]
         """Returns the bodies of the responses to a request body."""
         self.results: Mapping[str, Sequence[object]] = {}

@@ -44,6 +44,7 @@ from somart.values.each_steps import Steps
 
 from ..frontend.lazy_dataclass import Frozen
 from .change_monitor import ChangeMonitor, Committed
+from .drawn_settings import DrawnSettings
 from .external_stubs import StubEnvironment
 from .progress import SECONDS, HandlerTimeout, Watchdog, WorkMeter
 from .trace_step import Script, TraceEvent, nth_uuid
@@ -124,6 +125,8 @@ class ModelWorld:
         self.watchdog = Watchdog()
         engine = self._store = ExplorationStore(lambda: self.now, merged)
         self.app = (spec.app_class or App)(spec, engine)
+        if spec.settings:
+            self.app.settings = DrawnSettings(spec, self.stubs)
         self.taken = engine.scratch_table("#taken")
         """Records which entities have taken the transitions that a `once` property names."""
         self.monitor = ChangeMonitor(self.app.rules, self.taken)

@@ -21,7 +21,7 @@ from .program_state import ENDLESS, Action, ModelWorld, State
 from .progress import ExplorationMonitor
 from .properties import Decided, StateProperty, decided_by
 from .symmetry import id_swaps
-from .trace_step import PYTHON, RESUMED, Script, TraceEvent
+from .trace_step import RESUMED, Script, TraceEvent
 
 STATES_MAX = 1_000_000
 """Each state takes about 2 KB."""
@@ -241,7 +241,7 @@ class StateSearch:
         outcome = world.perform(action, script, self._check_state)
         if world.stubs.draws:
             self.found.guessed = True
-            self._unseen |= any(draw.kind == PYTHON for draw in world.stubs.draws)
+            self._unseen |= any(draw.is_sample for draw in world.stubs.draws)
         if outcome.error is not None:
             self._record_error(state, action, outcome.error)
         reached = outcome.state

@@ -17,7 +17,7 @@ from somart.values.slot_keys import escaped
 from ..verify.kripke import Kripke
 from .actions import ActionGenerator
 from .program_state import ENDLESS, ModelWorld, State
-from .trace_step import PYTHON, TraceEvent
+from .trace_step import TraceEvent
 
 STATES_MAX = 200
 """Larger state spaces are not checked, because a way out may lie beyond the limit."""
@@ -41,7 +41,7 @@ class StateGraph:
         world.load_state(self.states[at])
         for action in list(actions.all(world.state)):
             for reached, error, _ in world.stubs.each_script(partial(world.perform, action)):
-                if any(draw.kind == PYTHON for draw in world.stubs.draws):
+                if any(draw.is_sample for draw in world.stubs.draws):
                     return False
                 if error is not None and (error.kind == FINAL or error.message == ENDLESS):
                     return False

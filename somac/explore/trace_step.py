@@ -24,7 +24,7 @@ _OUTCOMES_OF_0_1 = ", without answers"
 
 HTTP, RANDOM, PYTHON, JOB = "HTTP responses", "random numbers", "Python results", "job failures"
 """The kinds of draw."""
-CLOCK = "the clock"
+CLOCK, SETTINGS = "the clock", "settings"
 FAILURE = 1
 """The index of the outcome in which a request, Python call or job fails."""
 Script = tuple[int, ...]
@@ -49,11 +49,18 @@ class Draw(NamedTuple):
         return self.kind == PYTHON and self.index != FAILURE
 
     @property
+    def is_sample(self) -> bool:
+        """Whether a search that tried its usual outcomes may still have missed some states."""
+        return self.kind == PYTHON or (self.kind == SETTINGS and self.outcomes > 1)
+
+    @property
     def remark(self) -> str:
         """What must happen for this outcome, or "" if nothing remarkable."""
         value = json.dumps(self.value, default=str)
         if self.kind == RANDOM:
             return f"and `random` returns {value}"
+        if self.kind == SETTINGS:
+            return f"and {self.subject} is {value}" if self.outcomes > 1 else ""
         if self.index == FAILURE:
             return f"and {'the request to ' * (self.kind == HTTP)}{self.subject} fails"
         verb = "responds with" if self.kind == HTTP else "returns"

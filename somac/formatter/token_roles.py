@@ -65,6 +65,7 @@ class _RoleAssigner:
             n.Method: self.method,
             n.Property: self.slot_property,
             n.Const: self.head,
+            n.Setting: self.head,
             n.Ensure: self.head,
             n.MapPattern: self.record,
             n.VariantPattern: self.record,
@@ -100,7 +101,7 @@ class _RoleAssigner:
         }
 
     def module(self, module: n.Module) -> None:
-        items = (*module.consts, *module.cells, *module.protocols, *module.tests)
+        items = (*module.consts, *module.settings, *module.cells, *module.protocols, *module.tests)
         for item in (*module.uses, *items):
             self.marks.entries.add(self.at[item.span.start])
         for use in module.uses:

@@ -287,6 +287,9 @@ BUILTINS: dict[str, Builtin] = {b.name: b for b in _catalogue()}
 ROUND_PLACES = Builtin("round", 2, family="numbers", max_args=2)
 """`round(x, places)`. Without an edition, `round` ignores its second argument."""
 
+SETTING = Builtin("a setting", 2, Effect.ENVIRONMENT)  # no program can write this name
+"""Reads a setting, given its name and its type. With a third argument, a test assigns it."""
+
 NATIVE: dict[str, Builtin] = {
     name: Builtin(
         name, least, _NATIVE_EFFECTS.get(name, Effect.NONE), result, "native", native_only=True

@@ -26,6 +26,7 @@ from .policies import with_policy_handlers
 from .program import Program, handlers_of, sections, slots_of
 from .route_paths import with_full_paths
 from .row_rules import with_row_rules
+from .settings import with_setting_calls, with_settings_cell
 from .source import Span
 from .variant_names import VariantNames
 
@@ -48,6 +49,7 @@ def desugar(program: Program, modules: Sequence[n.Module]) -> tuple[Program, lis
     for module in modules:
         if module.tests:
             program = program.with_cells((*program.cells, _test_cell(program, module.tests)))
+    program = with_settings_cell(program, modules)
     if any("migrate" in source.text for source in program.sources):
         program = program.with_cells(tuple(map(with_conversion_handlers, program.cells)))
     program, malformed = with_row_rules(program)
@@ -62,7 +64,8 @@ def desugar(program: Program, modules: Sequence[n.Module]) -> tuple[Program, lis
     if any("references" in source.text for source in program.sources):
         program, more = with_foreign_key_rules(program)
         invalid += more
-    return with_defaults(program), malformed + rejected + errors + invalid
+    program, misused = with_setting_calls(program)
+    return with_defaults(program), malformed + rejected + (errors or misused) + invalid
 
 
 def _with_names_resolved(

@@ -25,6 +25,7 @@ ERRORS: Mapping[str, str] = {
     **dict.fromkeys(("A341", "A370", "A371", "A372"), "2027"),  # types
     **dict.fromkeys(("A440", "A442", "A443", "A444", "A445", "A447", "A449"), "2028"),  # types
     **dict.fromkeys(("A450", "W294"), "2028"),  # units of time
+    "A455": "2028",  # unset variables
     **dict.fromkeys(("W168", "W190", "W232", "W254"), "2028"),  # effects
     **dict.fromkeys(("A107", "A410", "W101"), "2028"),  # unknown and contradictory annotations
     **dict.fromkeys(("A302", "A307", "A308", "A309", "A310", "A313", "A340"), "2028"),  # traps

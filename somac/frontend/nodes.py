@@ -892,6 +892,13 @@ class Const(Node):
     value: Expr
 
 
+class Setting(Node):
+    """`setting NAME: Type [secret] = default`. Loading moves all of them into one `cell type`."""
+
+    field: Param
+    secret: bool = False
+
+
 class Conversion(Node):
     """`convert source(row: Old) into target { … }`. Without `into`, `target` is `source`.
 
@@ -932,6 +939,7 @@ class Migration(Node):
 Section = (
     Face
     | Const
+    | Setting
     | Test
     | Memory
     | Interior
@@ -993,3 +1001,4 @@ class Module(Node):
     protocols: tuple[Protocol, ...] = ()
     consts: tuple[Const, ...] = ()
     tests: tuple[Test, ...] = ()
+    settings: tuple[Setting, ...] = ()

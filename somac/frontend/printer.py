@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterable
 
 from . import nodes as n
+from .builtins import SETTING
 from .lexer import HARD_KEYWORDS
 from .operators import PRECEDENCE
 
@@ -147,6 +148,8 @@ class ExpressionPrinter:
             case n.Call() if expr.sugar:
                 inside = ", ".join(self._entries(expr))
                 return f"{{ {inside} }}" if inside else "{}"
+            case n.Call(SETTING.name, (n.Str(name), _)):
+                return name
             case n.Call(name, args):
                 return f"{name}({self.args(args)})"
             case n.Str():

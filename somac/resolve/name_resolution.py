@@ -7,7 +7,7 @@ are computed on demand and cached.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -18,6 +18,7 @@ from ..frontend.builtins import (
     NATIVE,
     NATIVE_SHARED,
     ROUND_PLACES,
+    SETTING,
     Builtin,
 )
 from ..frontend.lazy_dataclass import Frozen
@@ -248,6 +249,10 @@ class Resolution:
         """
         if name == "round" and len(args) > 1 and self.program.edition is not None:
             return ROUND_PLACES
+        if name == SETTING.name:
+            ref = args[1].type if len(args) == 2 and isinstance(args[1], n.Str) else None
+            is_plain = ref and ref.name in _TYPES - {"Bytes"} and not ref.optional
+            return replace(SETTING, result=ref.name) if ref and is_plain else SETTING
         found = BUILTINS.get(name)
         if found is None or len(args) < found.min_args:
             return None

@@ -19,6 +19,7 @@ from .findings import INEXHAUSTIVE, NodeFacts
 from .flow import Changes
 from .model import Absence, Type
 from .narrowing import always_fails
+from .unset_variables import check_formatted
 
 _LITERALS: dict[type[n.Node], Type] = {
     **{node: Type(kind) for node, kind in n.SCALAR_LITERAL_TYPES.items() if node is not n.Str},
@@ -550,6 +551,7 @@ class BodyChecker:
         for part in node.parts:
             if isinstance(part, n.Hole) and part.expr and self.context.scopes.runs(part):
                 found = found._replace(declared=self.infer(part.expr).declared or found.declared)
+                check_formatted(self.context, part.expr)
         return found
 
 

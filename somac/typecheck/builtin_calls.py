@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import HIGHER_ORDER, ROUND_PLACES, Builtin
+from ..frontend.builtins import HIGHER_ORDER, ROUND_PLACES, SETTING, Builtin
 from ..frontend.limits import LOOP_PASSES
 from ..frontend.spelling import misspelt
 from ..resolve.call_syntax import calls, literal_string
@@ -21,6 +21,7 @@ from .doubles import DOUBLES, double_call
 from .findings import ERASING_SPREAD, UNORDERED
 from .model import Absence, Type
 from .orders import DIRECTIONS, KEYED, is_ordered, sort_keys, typed_fields
+from .unset_variables import check_formatted
 
 _ACCEPTED: dict[str, tuple[str, tuple[str, ...]]] = {
     "s": ("a String", ("String",)),
@@ -157,6 +158,8 @@ def builtin_call(
             _check_order(call, context.apply(argument, call.item, False)[0], argument.body)
         else:
             context.infer(argument)
+        if builtin.name in ("to_string", "concat"):
+            check_formatted(context, argument)
     if builtin.name == "map" and applies and literal_string(args[0]) is not None:
         applies = False
         context.infer(args[1])
@@ -521,6 +524,15 @@ def _decoded(call: Call) -> Type:
     return t.list_of(found)._replace(declared=True) if is_list else found
 
 
+def _setting(call: Call) -> Type:
+    declared = _decoded(call)
+    for value in call.args[2:]:
+        call.context.expect(
+            value, declared, f"setting '{literal_string(call.args[0])}'", converts=False
+        )
+    return t.UNIT if call.args[2:] else declared
+
+
 def _check_order(call: Call, key: Type, node: n.Node) -> None:
     """Report a sort key that has no order."""
     is_missing = call.name == "sort" and key.absence
@@ -633,6 +645,7 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     "sum": _sum,
     "response": _response,
     "call_key": _call_key,
+    SETTING.name: _setting,
     "to_uuid": lambda call: call.context.declarations.formatted("UUID").optional(),
     **dict.fromkeys(
         _FORMATS, lambda call: call.context.declarations.formatted(_FORMATS[call.name])

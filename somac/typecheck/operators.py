@@ -10,6 +10,7 @@ from .context import BodyContext
 from .declarations import conversion
 from .findings import UNRELATED
 from .model import Type
+from .unset_variables import check_formatted
 
 ORDERINGS = ("<", "<=", ">", ">=")
 _ORDERED = (*t.NUMBERS, "String", "Bytes", "List")
@@ -29,6 +30,8 @@ def binary(context: BodyContext, node: n.Binary) -> Type:
         return t.BOOL
     if node.op in ORDERINGS:
         return _order(context, node)
+    for side in (node.left, node.right) if node.op == "+" and not context.strict else ():
+        check_formatted(context, side)
     operands = [context.present(side, f"`{node.op}`") for side in (node.left, node.right)]
     return arithmetic(context, node, node.op, *operands)
 

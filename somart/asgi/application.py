@@ -144,12 +144,14 @@ class AsgiApp:
     @asynccontextmanager
     async def _serving(self, environment: Mapping[str, str]) -> AsyncIterator[App]:
         """Open the program and its site. Runs in the program's event loop."""
+        from ..executor.app import configured
         from ..node.lifespan import app_lifespan, storage_of
         from .site_setup import SiteBuilder
 
-        storage = storage_of(self._spec, _data_of(environment))
-        builder = SiteBuilder(self._spec, storage, environment)
-        async with app_lifespan(self._spec, storage, timers=True) as app:
+        spec = configured(self._spec)
+        storage = storage_of(spec, _data_of(environment))
+        builder = SiteBuilder(spec, storage, environment)
+        async with app_lifespan(spec, storage, timers=True) as app:
             self._site = await builder.open(app)
             yield app
             self._site.stop()

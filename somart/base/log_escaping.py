@@ -12,9 +12,19 @@ SECRET_NAME = re.compile(SECRET, re.IGNORECASE)
 """Matches the names of values that are never logged or displayed."""
 
 HIDDEN = "…"
+SECRETS: list[str] = []
+"""The values of the secret settings in this process."""
+
+
+def masked(text: str) -> str:
+    """Hide whole secrets. Hiding their prefixes too would let a client guess them piecemeal."""
+    for secret in SECRETS:
+        text = text.replace(secret, "[secret]")
+    return text
 
 
 def printable(text: str) -> str:
     """Truncate `text` and escape its control characters, so that clients cannot forge log lines."""
+    text = masked(text) if SECRETS else text
     shown = text if len(text) <= _SHOWN else f"{text[:_SHOWN]}…"
     return _CONTROL.sub(lambda found: found.group().encode("unicode_escape").decode(), shown)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from .log_escaping import HIDDEN, SECRET
+from .log_escaping import HIDDEN, SECRET, masked
 
 _SCHEME = re.compile(r"[a-z][a-z0-9+.-]*+://", re.IGNORECASE)
 _HOST_AND_PORT = re.compile(r"(?:\[[^\]]*+\]|[^:]*+)(?::[0-9]{0,5})?")
@@ -31,7 +31,7 @@ def without_userinfo(url: str) -> str:
 
 def redacted(url: str) -> str:
     """Return the URL without userinfo, secret query parameters and tokens in its path."""
-    url = without_secret_parameters(without_userinfo(url))
+    url = without_secret_parameters(without_userinfo(masked(url)))
     return _PATH.sub(lambda found: found[1] + _SECRET_SEGMENTS.sub(HIDDEN, found[2]), url)
 
 

@@ -9,7 +9,7 @@ retried if what they read has changed (`transaction_loop.py`). So are those that
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable, Container, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, contextmanager
 from dataclasses import replace
 from functools import cached_property, partial
@@ -65,6 +65,7 @@ if TYPE_CHECKING:
     from ..policies.registry import Policies
     from ..rules.registry import Rules
     from ..validation.codecs import Codecs
+    from ..validation.settings import Settings
     from .job_arguments import JobArguments
     from .time_slicer import TimeSlicer
 
@@ -76,6 +77,17 @@ _limiters: WeakKeyDictionary[trio.lowlevel.TrioToken, trio.CapacityLimiter] = We
 def current_app() -> App:
     """Return the app whose handler is running. Raises LookupError outside a handler."""
     return cast("App", CURRENT.get().app)
+
+
+def configured(
+    spec: ProgramSpec, given: Mapping[str, object] | None = None, testing: bool = False
+) -> ProgramSpec:
+    """Return the program with its settings loaded, unless they are already. Raises SomaError."""
+    if not (spec.settings or given) or spec.setting_values is not None:
+        return spec
+    from ..validation.settings import load_settings
+
+    return replace(spec, setting_values=load_settings(spec, given or {}, testing))
 
 
 class BoundHandler(NamedTuple):
@@ -158,6 +170,12 @@ class App:
         from ..validation.codecs import Codecs
 
         return Codecs(self.spec.types, self.added_fields)
+
+    @cached_property
+    def settings(self) -> Settings:
+        from ..validation.settings import Settings
+
+        return Settings(configured(self.spec))
 
     @property
     def slot_types(self) -> Codecs:

@@ -13,6 +13,7 @@ from typing import Any, TextIO
 
 from ..base.log_escaping import HIDDEN as HIDDEN
 from ..base.log_escaping import SECRET_NAME as SECRET_NAME
+from ..base.log_escaping import SECRETS, masked
 from ..base.log_escaping import printable as printable
 from ..base.url_credentials import without_secret_parameters
 from ..context import trace_context
@@ -114,7 +115,7 @@ class ServerLog:
 
     def shaped(self, level: str, text: str, fields: Fields | None = None) -> str:
         """Return the line in the configured log format."""
-        now = self._clock()
+        now, text = self._clock(), masked(text) if SECRETS else text
         if not self.structured:
             return as_text(now, self.node, level, text)
         return as_json(now, self.node, level, text, {**_context_fields(), **(fields or {})})
@@ -197,7 +198,7 @@ class HandlerStdout:
 
     def write(self, text: str) -> int:
         try:
-            return self._stream.write(text)
+            return self._stream.write(masked(text))
         except (OSError, ValueError):
             return len(text)
 

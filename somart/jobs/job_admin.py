@@ -9,7 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from ..base import limits
-from ..base.log_escaping import HIDDEN, SECRET_NAME
+from ..base.log_escaping import HIDDEN, SECRET_NAME, masked
 from ..context.call_context import OPERATOR
 from ..executor.job_binding import find_handler, missing_for
 from ..executor.operator_actions import AGAIN, DROPPED, QUEUE
@@ -176,4 +176,4 @@ def _arguments(app: App, job: Job) -> Iterator[str]:
     names = job.params or (found[0].params if found is not None else ())
     for at, value in enumerate(job.args):
         secret = at < len(names) and SECRET_NAME.search(names[at])
-        yield HIDDEN if secret else text(value)[: limits.ARGUMENT_SHOWN]
+        yield HIDDEN if secret else masked(text(value))[: limits.ARGUMENT_SHOWN]

@@ -520,6 +520,17 @@ class ManifestSpec:
 
 
 @dataclass(frozen=True, slots=True)
+class SettingSpec:
+    """A `setting`. Its `default` is encoded like a stored value."""
+
+    name: str
+    type: str
+    default: tuple[str, str] | None = None
+    secret: bool = False
+    is_duration: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class Exposure:
     """What a program publishes besides its handlers (decision 071).
 

@@ -18,7 +18,7 @@ from ..backends.sqlite.engine import StandaloneEngine
 from ..base import limits
 from ..context.call_context import SYSTEM, UNDER_TEST
 from ..errors import FAILURES, SomaError, as_soma_error, type_error
-from ..executor.app import App
+from ..executor.app import App, configured
 from ..model.program_spec import TestAssert, TestBlock, TestProperty
 from ..std.randomness import generator
 from ..txn.program import ProgramSpec, served_cell
@@ -86,6 +86,11 @@ def run_tests(
     if not wanted:
         names = ", ".join(cell.soma_name for cell in program.tests)
         err.write(f"no test cell has '{only}' in its name; available: {names}\n")
+        return None
+    try:
+        program = configured(program, testing=True)
+    except SomaError as error:
+        err.write(f"error: {error}\n")
         return None
     if seed is None:
         seed = secrets.randbelow(SEEDS)

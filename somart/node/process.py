@@ -18,7 +18,7 @@ from ..base.standard_streams import replace_closed_streams
 from ..base.system import allow_open_files
 from ..base.thread_stacks import recursion_limit
 from ..errors import SomaError, ungrouped
-from ..executor.app import App
+from ..executor.app import App, configured
 from ..http.access_log import LogFile, ServerLog
 from ..http.application import Site, SiteOptions, served_cell
 from ..http.auth.secrets import MissingSecret
@@ -105,6 +105,12 @@ def serve_program(spec: ProgramSpec, options: ServeOptions, worker: Worker | Non
     """
     log = _log_of(options)
     if log is None:
+        return 1
+    try:
+        spec = configured(spec)
+    except SomaError as error:
+        log.error(str(error))
+        log.close()
         return 1
     # Full HTTP and WebSocket ports must leave descriptors for probes, the data and the bus.
     allow_open_files(4 * options.limits.connections)

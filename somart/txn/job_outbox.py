@@ -13,6 +13,7 @@ from hashlib import blake2b
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..base import limits
+from ..base.log_escaping import masked
 from ..base.url_credentials import without_url_paths
 from ..context.call_context import SYSTEM, Identity
 from ..errors import CONCEALED, SomaError, without_database
@@ -295,7 +296,7 @@ def overdue_jobs(reader: Reader, table: TableHandle, before: int) -> list[Item]:
 def public_error(why: Mapping[str, Value]) -> str:
     """Return the message of a failure for job listings and `job_status`, which clients may see."""
     message = CONCEALED if why.get("concealed") is True else without_database(text(why["error"]))
-    return without_url_paths(message)[: limits.STORED_ERROR]
+    return without_url_paths(masked(message))[: limits.STORED_ERROR]
 
 
 def decode_job(row: Mapping[str, Any]) -> Job:

@@ -15,6 +15,7 @@ from ..model.program_spec import (
     CellEvidence,
     Exposure,
     ManifestSpec,
+    SettingSpec,
     SourceMap,
     StorageFacts,
 )
@@ -67,6 +68,8 @@ class ProgramSpec:
     """Whether every returned HTTP status of 400 or above fails a job."""
     needs_start_hook: bool = False
     """Whether a node serves no call until its start hook has succeeded."""
+    settings: tuple[SettingSpec, ...] = ()
+    setting_values: Mapping[str, Any] | None = field(default=None, repr=False)
 
     @cached_property
     def types(self) -> StoredTypes:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from decimal import Decimal
 
+from ..base.log_escaping import masked
 from .byte_strings import base64_of
 from .markup import is_markup, plain
 from .value_types import Lambda, Value, Variant
@@ -82,7 +83,7 @@ def excerpt(v: Value) -> str:
     """Return a value as an error message shows it: as in source code, and shortened."""
     if v is None:
         return "()"
-    shown = quote(v[: _EXCERPT_CHARS + 1]) if type(v) is str else text(v)
+    shown = quote(masked(v)[: _EXCERPT_CHARS + 1]) if type(v) is str else masked(text(v))
     return shown if len(shown) <= _EXCERPT_CHARS else f"{shown[:_EXCERPT_CHARS]}…"
 
 

@@ -6,7 +6,7 @@
   (#any-of? @keyword
     "memory" "face" "scale" "rules" "runtime" "cost" "invariant" "initial" "guard" "effect"
     "signal" "emit" "each" "later" "cancel" "property" "forall" "ensures" "protocol" "rule"
-    "const" "test" "policy" "migrate" "convert" "into" "drop"))
+    "const" "setting" "test" "policy" "migrate" "convert" "into" "drop"))
 
 (keyword) @keyword
 (use "use" @keyword)

@@ -11,6 +11,7 @@ from ...frontend.editions import LATEST, under_edition
 from ...frontend.migrations import conversions_of, next_conversion, steps_of
 from ...frontend.printer import type_text
 from ...frontend.program import LIVE_KINDS, Program, handlers_of, sections, slots_of
+from ...frontend.settings import setting_read
 from ...manifest import Manifest
 from ...resolve.bodies import Body, handler_body
 from ...resolve.copied_fields import irreversible_slots
@@ -218,6 +219,8 @@ def _impure(step: n.Conversion, body: Body, context: CheckContext) -> Iterator[D
         what = "calls Python" if one.effects & Effect.PYTHON else f"calls '{one.name}'"
         if one.slot is not None:
             what = f"uses slot '{one.slot[1].name}'"
+        elif setting := setting_read(one.node):
+            what = f"reads setting '{setting}'"
         elif one.effects & Effect.STATEMENT:
             what = f"uses `{one.name}`"
         yield _error(

@@ -26,7 +26,10 @@ from .expected_tokens import expectation
 from .fast_matcher import match, token_stream
 from .parse_tree import RuleMismatch
 
-_TOP_LEVEL = {"use": "use", **dict.fromkeys(("cell", "protocol", "const", "test"), "item")}
+_TOP_LEVEL = {
+    "use": "use",
+    **dict.fromkeys(("cell", "protocol", "const", "setting", "test"), "item"),
+}
 
 
 class ParseResult(Frozen):
@@ -62,6 +65,7 @@ def parse(
         tuple(i for i in items if isinstance(i, n.Protocol)),
         tuple(i for i in items if isinstance(i, n.Const)),
         tuple(i for i in items if isinstance(i, n.Test)),
+        tuple(i for i in items if isinstance(i, n.Setting)),
         span=Span(source, 0, len(source.text)),
     )
     return ParseResult(module, ())
@@ -99,7 +103,7 @@ class _Parser:
     def __init__(self, source: Source, scanned: ScanResult | None, legacy: bool) -> None:
         self.source = source
         self.uses: list[n.Use] = []
-        self.items: list[n.Cell | n.Protocol | n.Const | n.Test] = []
+        self.items: list[n.Cell | n.Protocol | n.Const | n.Setting | n.Test] = []
         self.scan: ScanResult = scanned or scan(source.text)
         self.problems: list[SyntaxProblem] = list(self.scan.problems)
         self.clean = self.scan.clean

@@ -111,6 +111,18 @@ class AstBuilder:
         name, value = tree.kids
         return n.Const(word(name), self.build(value), span=self.span(tree))
 
+    def visit_setting(self, tree: ParseTree) -> n.Setting:
+        field = self.visit_param(tree)
+        written = field.type.constraints
+        declared = replace(
+            field.type, constraints=tuple(c for c in written if c != n.Property("secret", ()))
+        )
+        return n.Setting(replace(field, type=declared), declared != field.type, span=field.span)
+
+    def visit_test_setting(self, tree: ParseTree) -> n.Assign:
+        name, value = tree.kids
+        return n.Assign(word(name), "=", self.build(value), span=self.span(tree))
+
     # --- cells ---
 
     def visit_record_type(self, tree: ParseTree) -> n.Cell:

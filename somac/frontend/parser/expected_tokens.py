@@ -75,6 +75,7 @@ _STATEMENT = dict.fromkeys(
         "assign",
         "MINUS_ON_NEW_LINE",
         "test_assertion",
+        "test_setting",
     ],
     ("E011", STATEMENT),
 )

@@ -1,0 +1,70 @@
+"""The settings of an explored program. Each step draws its own, as a restart may change them."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import cached_property
+from random import Random
+
+from somart.sim.random_arguments import ArgumentGenerator, IdentifierPool
+from somart.sim.sample_settings import with_sample_settings
+from somart.txn.program import ProgramSpec
+from somart.validation.declared_types import WITHIN, is_string
+from somart.validation.mismatch import TypeMismatch
+from somart.validation.settings import Settings, codecs_of
+from somart.values import Value
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.program import Program
+from ..frontend.settings import setting_read
+from .external_stubs import StubEnvironment
+from .trace_step import SETTINGS
+
+_SAMPLES = 12
+
+
+class DrawnSettings(Settings):
+    """Settings that take their default first, and then other values of their types."""
+
+    def __init__(self, spec: ProgramSpec, stubs: StubEnvironment) -> None:
+        super().__init__(with_sample_settings(spec))
+        self._stubs = stubs
+
+    def read(self, name: str) -> Value:
+        for draw in self._stubs.draws:
+            if (draw.kind, draw.subject) == (SETTINGS, name):
+                return draw.value
+        return self._stubs.draw(SETTINGS, name, self._outcomes[name])
+
+    @cached_property
+    def _outcomes(self) -> dict[str, list[Value]]:
+        generator, found = ArgumentGenerator(self._spec.types, IdentifierPool()), {}
+        near = [one + step for one in (0, *self._stubs.numbers) for step in (-1, 0, 1)]
+        for one, codec in codecs_of(self._spec):
+            rng, values = Random(one.name), [self._values[one.name]]
+            samples = [generator.draw(rng, one.type) for _ in range(_SAMPLES)]
+            if is_string(codec):  # more URLs and keys would only multiply the states
+                samples = [] if values[0] else [*filter(None, samples)][:1]
+            for value in (None, *self._stubs.words.get(one.name, ()), *near, *samples):
+                with suppress(TypeMismatch):
+                    if (valid := codec.convert(value, WITHIN)) not in values:
+                        values.append(valid)
+            found[one.name] = values
+        return found
+
+
+def compared_words(program: Program) -> dict[str, list[str]]:
+    """Return the strings that each setting is compared with, each followed by a different one."""
+    found: dict[str, list[str]] = {}
+    for node in (node for cell in program.live if program.settings for node in walk(cell)):
+        sides: list[n.Node] = []
+        if isinstance(node, n.Binary) and node.op in ("==", "!="):
+            sides = [node.left, node.right]
+        elif isinstance(node, n.Match):
+            patterns = (one for arm in node.arms for one in arm.patterns)
+            sides = [node.subject, *(p.value for p in patterns if isinstance(p, n.LiteralPattern))]
+        words = [one.value + end for one in sides if isinstance(one, n.Str) for end in ("", "x")]
+        for name in filter(None, map(setting_read, sides)):
+            found.setdefault(name, []).extend(words)
+    return found

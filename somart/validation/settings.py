@@ -1,0 +1,207 @@
+"""Reads a program's settings from the environment and from files, through their codecs."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from collections.abc import Iterator, Mapping
+from decimal import Decimal
+from io import StringIO
+from pathlib import Path
+from urllib.parse import quote, quote_plus
+
+from ..base.log_escaping import SECRETS
+from ..base.text_decoding import TextDecodingError, decode_text
+from ..errors import SomaError
+from ..model.program_spec import SettingSpec
+from ..storage.value_codec import decode
+from ..txn.program import ProgramSpec
+from ..values import Value, text
+from ..values.from_python import from_python
+from ..values.json_codec import keeping_digits
+from .codecs import Codecs
+from .declared_types import WITHIN, IntType, ListType, Type, is_string, json_in
+from .mismatch import TypeMismatch
+
+FILE_VARIABLE, FILE, TEST_FILE = "SOMA_ENV_FILE", ".env", ".env.test"
+FILE_BYTES = 1 << 20
+SHORTEST_MASKED = 6
+"""Masking shorter secrets would garble unrelated words and numbers."""
+
+_UNITS = {"ms": 1, "s": 1000, "min": 60_000, "h": 3_600_000, "d": 86_400_000}
+_DURATION = re.compile(rf"([0-9]{{1,18}}(?:\.[0-9]{{1,3}})?)({'|'.join(_UNITS)})")
+_SINGLE_QUOTED = re.compile(r"[^=]*=\s*'")
+
+Sources = Mapping[str, Mapping[str, str]]
+"""The variables of each source by its name, highest precedence first."""
+
+
+class Settings:
+    """The settings of one app, which generated code calls. Only a test can lack or change one."""
+
+    def __init__(self, spec: ProgramSpec) -> None:
+        self._spec = spec
+        self._values = dict(spec.setting_values or {})
+
+    def read(self, name: str) -> Value:
+        if name not in self._values:
+            raise SomaError(
+                f"setting {name} has no value in tests: assign it, or add it to {TEST_FILE}"
+            )
+        return self._values[name]
+
+    def assign(self, name: str, value: Value) -> Value:
+        codec = next(codec for one, codec in codecs_of(self._spec) if one.name == name)
+        try:
+            self._values[name] = codec.convert(value, WITHIN)
+        except TypeMismatch as error:
+            raise SomaError(f"setting {name}: {error}") from None
+
+
+def codecs_of(spec: ProgramSpec) -> list[tuple[SettingSpec, Type]]:
+    """Return each setting with the codec of its type."""
+    codecs = Codecs(spec.types).with_decimals
+    return [(one, codecs.of(one.type)) for one in spec.settings]
+
+
+def default_of(setting: SettingSpec, codec: Type) -> Value:
+    """Return a setting's default, or `()` if it has none. Raises TypeMismatch."""
+    if setting.default is None:
+        return None
+    value = decode(*setting.default)
+    return codec.accept(value) if type(value) in (int, float) else codec.convert(value, WITHIN)
+
+
+@keeping_digits()
+def load_settings(
+    spec: ProgramSpec, given: Mapping[str, object], testing: bool
+) -> dict[str, Value]:
+    """Return the values of the settings. Raises SomaError with a line for each problem.
+
+    `given` values override all sources. Tests have their own source, and may lack any setting.
+    """
+    names, sources = {one.name for one in spec.settings}, _sources(spec, testing)
+    values: dict[str, Value] = {}
+    problems = [f"the program has no setting {name}" for name in given if name not in names]
+    for one, codec in codecs_of(spec):
+        name, origin = one.name, ""
+        try:
+            if name in given:
+                values[name] = codec.accept(from_python(given[name]))
+            elif found := _find(one, codec, sources, f"{name}_FILE" not in names):
+                origin = f" in {found[0]}"
+                values[name] = _parse(one, codec, found[1])
+            elif one.default or codec.optional:
+                values[name] = default_of(one, codec)
+            elif not testing:
+                problems.append(
+                    f"setting {name} ({codec.name}) is missing: "
+                    f"set that environment variable, or add it to {FILE}"
+                )
+        except TypeMismatch as error:  # even its path may be a part of a secret
+            reason = f"expected {error.problems[0].wanted}" if one.secret else error
+            problems.append(f"setting {name}{origin} is invalid: {reason}")
+        except SomaError as error:
+            problems.append(f"setting {name}: {error}")
+        if one.secret and not testing:  # longest first, as one secret may contain another
+            SECRETS[:] = sorted({*SECRETS, *_spellings(values.get(name))}, key=len, reverse=True)
+    if problems:
+        raise SomaError("\n".join(problems))
+    return values
+
+
+def _sources(spec: ProgramSpec, testing: bool) -> Sources:
+    environment: Mapping[str, str] = {} if testing else os.environ
+    if named := environment.get(FILE_VARIABLE):
+        paths = [Path(named)]
+    else:  # a virtual environment may be named `.env`
+        usual = (Path(folder, TEST_FILE if testing else FILE) for folder in (spec.modules, ""))
+        paths = [path for path in usual if os.path.exists(path) and not path.is_dir()][:1]
+    return {"the environment": environment, **{str(p): _dotenv(p, environment) for p in paths}}
+
+
+def _dotenv(path: Path, environment: Mapping[str, str]) -> dict[str, str]:
+    """Parse a file. Unlike `dotenv_values`, reject malformed lines and respect single quotes."""
+    from dotenv.parser import parse_stream
+    from dotenv.variables import parse_variables
+
+    found: dict[str, str] = {}
+    for name, value, (written, line), is_malformed in parse_stream(StringIO(_read(path))):
+        if is_malformed:
+            line += written.count("\n") - written.lstrip().count("\n")
+            raise SomaError(f"{path}:{line}: expected NAME=VALUE, with any quotes closed")
+        if value and "${" in value and not _SINGLE_QUOTED.match(written):
+            value = "".join(
+                part.resolve({**found, **environment}) for part in parse_variables(value)
+            )
+        if name is not None and value is not None:
+            found[name] = value
+    return found
+
+
+def _read(path: Path) -> str:
+    try:
+        with path.open("rb") as file:
+            content = file.read(FILE_BYTES + 1)
+        if len(content) <= FILE_BYTES:
+            return decode_text(content)
+        reason = f"it has more than {FILE_BYTES} bytes"
+    except TextDecodingError as error:  # its message would quote a byte of a secret
+        reason = f"line {error.line} is not UTF-8"
+    except (OSError, ValueError) as error:
+        reason = getattr(error, "strerror", "invalid file name")
+    raise SomaError(f"cannot read '{path}': {reason}")
+
+
+def _find(
+    setting: SettingSpec, codec: Type, sources: Sources, has_file: bool
+) -> tuple[str, str] | None:
+    """Return the source and the string of a setting, or None if it is not set.
+
+    Templates turn a missing variable into an empty one, so that only serves to clear a default.
+    """
+    name = setting.name
+    clears = setting.default and (
+        codec.optional or is_string(codec) or isinstance(codec.base, ListType)
+    )
+    for origin, variables in sources.items():
+        word, file = variables.get(name), has_file and variables.get(f"{name}_FILE")
+        if word and file:
+            raise SomaError(f"{origin} has both {name} and {name}_FILE: remove one")
+        if file:
+            origin, word = file, _read(Path(file)).rstrip("\n")
+            if not (word.strip() or clears or codec.optional):
+                raise SomaError(f"'{file}' is empty")
+        if word is not None and (word.strip() or clears):
+            return origin, word
+    return None
+
+
+def _parse(setting: SettingSpec, codec: Type, word: str) -> Value:
+    word = word if is_string(codec) else word.strip()
+    if not word and codec.optional:
+        return None
+    if isinstance(codec.base, ListType):
+        if word.startswith("["):
+            return codec.accept(json_in(word, f"{codec.name} as JSON"))
+        return codec.read_all([item.strip() for item in word.split(",") if item.strip()])
+    if (
+        setting.is_duration
+        and isinstance(codec.base, IntType)
+        and (found := _DURATION.fullmatch(word))
+    ):
+        word = str(Decimal(found[1]) * _UNITS[found[2]])
+    return codec.read(word)
+
+
+def _spellings(secret: Value) -> Iterator[str]:
+    """Yield the forms in which the parts of a secret may appear in a message."""
+    if type(secret) in (list, dict):
+        for part in secret.values() if type(secret) is dict else secret:
+            yield from _spellings(part)
+        return
+    for line in map(str.strip, text(secret).splitlines()):
+        if len(line) >= SHORTEST_MASKED:
+            yield from (line, repr(line)[1:-1], json.dumps(line, ensure_ascii=False)[1:-1])
+            yield from (escape(line, "", errors="replace") for escape in (quote, quote_plus))
