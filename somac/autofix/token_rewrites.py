@@ -1,4 +1,4 @@
-"""Rewrites tokens of other languages that have an exact equivalent in Soma (decision 034).
+"""Rewrites tokens of other languages that have an exact equivalent in Soma (design/tooling.md).
 
 Candidates are found in the text and applied together. Each is then checked in the resulting syntax
 tree, because a token's meaning depends on its context: `name or "n/a"` is not a Bool, `not a == b`

@@ -74,7 +74,7 @@ def check_outcome(path: str, as_json: bool) -> tuple[CheckOutput, list[str] | No
         parts = [["", _rendered([d for d in findings if d not in short])], [json_report(short), ""]]
     elif has_edition or merged:
         parts = [[full_report(findings, _explain_hint(findings), merged and use_colour()), ""]]
-    else:  # scripts that predate editions read the short report from stdout (decision 007)
+    else:  # scripts that predate editions read the short report from stdout (design/tooling.md)
         details = [
             d for d in findings if d not in short or (d.span and d.severity is not Severity.NOTE)
         ]
@@ -116,7 +116,7 @@ def _explain_hint(found: Sequence[Diagnostic]) -> str:
 
 
 def is_advice(diagnostic: Diagnostic) -> bool:
-    """Return whether this is advice, which the short report omits (decision 007)."""
+    """Return whether this is advice, which the short report omits (design/tooling.md)."""
     return diagnostic.code.startswith("A") and diagnostic.severity is not Severity.ERROR
 
 

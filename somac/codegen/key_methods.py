@@ -1,4 +1,7 @@
-"""Lowers key slices to methods, and hands them to `somart/txn/read_ahead.py` (decision 073)."""
+"""Lowers key slices to methods, and hands them to `somart/txn/read_ahead.py`.
+
+See design/execution.md.
+"""
 
 from __future__ import annotations
 

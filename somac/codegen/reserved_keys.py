@@ -1,6 +1,7 @@
-"""Which slots reject keys that begin with `__`, and which list them (decisions 069 and 071).
+"""Which slots reject keys that begin with `__`, and which list them.
 
 Scans and indexes skip such a key, so a client could hide a row from a rule or from `unique`.
+See design/verifier.md, design/storage.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Decodes the rows of a backup as the program sees them, for `soma export` (decision 068)."""
+"""Decodes the rows of a backup as the program sees them, for `soma export` (design/schemas.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Sends the rows of `soma import` to a node in batches (decision 068)."""
+"""Sends the rows of `soma import` to a node in batches (design/schemas.md)."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Explicit-state model checking of a program's real handlers on small inputs.
 
 This package sits above code generation, so the code that is explored is the code that runs. See
-decision 029.
+design/verifier.md.
 """
 
 from .explorer import ExplorationResult as ExplorationResult

@@ -1,4 +1,4 @@
-"""Runs a step with and without policies, and compares the outcomes (decision 077)."""
+"""Runs a step with and without policies, and compares the outcomes (design/verifier.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The formatter for Soma programs (`soma fmt`, decision 033).
+"""The formatter for Soma programs (`soma fmt`, design/tooling.md).
 
 The source is parsed, and its tokens and comments are laid out again. `tokens` splits the source,
 `token_roles` annotates the tokens from the syntax tree, `spacing` decides the spacing within a

@@ -1,4 +1,7 @@
-"""Expands `...Base`, `Page<Ticket>` and `Patch<Draft>` into plain record types (decision 072)."""
+"""Expands `...Base`, `Page<Ticket>` and `Patch<Draft>` into plain record types.
+
+See design/compiler.md.
+"""
 
 from __future__ import annotations
 

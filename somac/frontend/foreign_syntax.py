@@ -1,4 +1,4 @@
-"""Hints for syntax and library calls from other languages (decision 034).
+"""Hints for syntax and library calls from other languages (design/tooling.md).
 
 A hint explains an error that the parser or a check has already found. The table,
 `foreign_syntax.toml`, is loaded on first use, so valid programs do not pay for it.

@@ -1,4 +1,4 @@
-"""Turns the conversions of a cell's migrations into private handlers (decision 067)."""
+"""Turns the conversions of a cell's migrations into private handlers (design/schemas.md)."""
 
 from __future__ import annotations
 

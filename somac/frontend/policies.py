@@ -1,4 +1,4 @@
-"""Turns the condition of each row policy into a private handler (decision 076).
+"""Turns the condition of each row policy into a private handler (design/serving.md).
 
 The handler takes the caller, the key and the row, or for `old -> new` both rows.
 """

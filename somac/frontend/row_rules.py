@@ -1,8 +1,9 @@
-"""Turns `rule "…" for row in slot where guard { condition }` into an expression (decision 070).
+"""Turns `rule "…" for row in slot where guard { condition }` into an expression.
 
 `row in a` becomes `a.values |> all(row => !guard || condition)`. With a key or a change, it is
 `a.keys |> all(key => { let old = a.get(key)  let row = a.get(key)  … })`. A second range becomes
 `!(b.values |> any(other => guard && !condition))`, for which the planner finds an index.
+See design/schemas.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Query plans, indexes and cost verdicts (decision 074).
+"""Query plans, indexes and cost verdicts (design/storage.md).
 
 `pipelines` follows each read of a slot through variables and helpers, `program_plans` chooses the
 indexes, and `costs` adds up what a handler reads.

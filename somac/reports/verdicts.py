@@ -1,4 +1,4 @@
-"""The verdict on each property, decided here for every output format (decision 070).
+"""The verdict on each property, decided here for every output format (design/verifier.md).
 
 The prover runs first. The explorer then searches for violations of what is not proved, and a
 violation that it has replayed always wins.

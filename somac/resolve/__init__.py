@@ -1,4 +1,4 @@
-"""Name and call resolution, computed once and shared by all passes (decision 015).
+"""Name and call resolution, computed once and shared by all passes (design/compiler.md).
 
 `resolve(program)` resolves names, calls and slots. `call_graph(program)` shows which bodies run
 which, and `effects_of(program)` what they read, write and send.

@@ -1,4 +1,4 @@
-"""Decides which reads share a round trip (decision 073).
+"""Decides which reads share a round trip (design/execution.md).
 
 * A lambda without effects is *batched*: it runs for many items at once.
 * A *key slice* is the part of a handler, lambda or loop body that computes keys from what is known

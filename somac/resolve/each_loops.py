@@ -1,4 +1,7 @@
-"""Detection of `each` loops, which split a handler into several transactions (decision 020)."""
+"""Detection of `each` loops, which split a handler into several transactions.
+
+See design/execution.md.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Finds the slot from which an `each` takes its items, so that each step can read them again.
 
 Other transactions run between the steps. A step that wrote back a row as it was when the loop began
-would undo their changes (decision 057).
+would undo their changes (design/execution.md).
 """
 
 from __future__ import annotations

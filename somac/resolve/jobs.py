@@ -1,4 +1,4 @@
-"""Resolution of each `later` to its job handler and callbacks (decision 023)."""
+"""Resolution of each `later` to its job handler and callbacks (design/jobs.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Digests of what migrations and rules compute (decision 067).
+"""Digests of what migrations and rules compute (design/schemas.md).
 
 They are stored with the data, so a later compiler must give the same ones.
 """

@@ -1,4 +1,4 @@
-"""The row policies of a program, and the code to which they apply (decision 076)."""
+"""The row policies of a program, and the code to which they apply (design/serving.md)."""
 
 from __future__ import annotations
 

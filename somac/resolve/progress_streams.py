@@ -1,4 +1,4 @@
-"""The uses of a cell's progress streams (decision 063)."""
+"""The uses of a cell's progress streams (design/jobs.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lookup of the modules that Python handlers name (decision 026). They are read, never run."""
+"""Lookup of the modules that Python handlers name (design/jobs.md). They are read, never run."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a rule reads, which decides for which ids a write can change it (decision 070)."""
+"""What a rule reads, which decides for which ids a write can change it (design/schemas.md)."""
 
 from __future__ import annotations
 

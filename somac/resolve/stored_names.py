@@ -1,4 +1,4 @@
-"""The stored names of declarations: their own, or the one after `was` (decision 066)."""
+"""The stored names of declarations: their own, or the one after `was` (design/schemas.md)."""
 
 from __future__ import annotations
 

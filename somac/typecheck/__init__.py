@@ -1,4 +1,4 @@
-"""The gradual type checker (decision 064).
+"""The gradual type checker (design/compiler.md).
 
 `infer(program)` gives each expression a type, and lists the places where types do not match.
 """

@@ -330,7 +330,8 @@ class NodeDriver:
     def _halt_on_fault(self) -> bool:
         """Halt the node if its data are damaged or have diverged; return whether it is halted.
 
-        It leaves the membership, too, so that the others no longer count on it (decision 049).
+        It leaves the membership, too, so that the others no longer count on it
+        (design/consensus.md).
         """
         engine, service = self.engine, self.log.service
         if engine.halted:
@@ -368,7 +369,7 @@ class NodeDriver:
         self._outputs.append(LogLine(f"cluster: {shown} in term {raft.term}"))
         self._host.on_leader_change(leader)
 
-    # --- stale data directories (decision 017) ----------------------------------------------------
+    # --- stale data directories (design/replicas.md) ----------------------------------------------
 
     def _record_match_indexes(self, service: ConsensusService) -> None:
         """Remember the committed entries of each follower, which may return without them."""

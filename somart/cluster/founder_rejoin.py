@@ -1,4 +1,4 @@
-"""Rejoining of a founder that has lost its disk (decision 016).
+"""Rejoining of a founder that has lost its disk (design/replicas.md).
 
 Restarted with its usual options, it knows nothing of the old cluster and founds a new one. It finds
 out when a member of the old cluster dials its address and requests it by id.

@@ -1,4 +1,4 @@
-"""Decides which node of a cluster may run which jobs (decisions 023, 061).
+"""Decides which node of a cluster may run which jobs (design/jobs.md).
 
 Every node may claim the jobs of strong cells. Jobs of cells without `scale` are stored and run on
 one node only. Those of other cells cannot be claimed, because their memory is merged. They run on

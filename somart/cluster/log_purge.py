@@ -1,4 +1,4 @@
-"""Removes deleted data from a member's Raft log and replication logs (decision 068)."""
+"""Removes deleted data from a member's Raft log and replication logs (design/schemas.md)."""
 
 from __future__ import annotations
 

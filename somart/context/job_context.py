@@ -1,4 +1,4 @@
-"""The running attempt of a job, as the code that it runs sees it (decision 061).
+"""The running attempt of a job, as the code that it runs sees it (design/jobs.md).
 
 The attempt has one deadline, which HTTP calls and Python handlers inherit. It counts only the time
 in which the job works: waiting for one of the node's threads, processes or connections extends it.

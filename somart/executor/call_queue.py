@@ -1,4 +1,4 @@
-"""Load shedding: bounds the calls of clients that run and that wait (decision 075).
+"""Load shedding: bounds the calls of clients that run and that wait (design/execution.md).
 
 Each handler has a queue of its own, so an overloaded one does not starve the others. After a slice
 of CPU time, no call starts until the node has read its sockets. A backlog therefore forms here,

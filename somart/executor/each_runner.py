@@ -1,4 +1,4 @@
-"""Runs the plan of an `each`, with one transaction per batch (decision 020).
+"""Runs the plan of an `each`, with one transaction per batch (design/execution.md).
 
 Each step runs like an ordinary call. So it is durable before the next begins and is retried on its
 own after a conflict, and other calls can run in between.

@@ -1,4 +1,4 @@
-"""The node's side of `soma eval`: runs an operator's code as one transaction (decision 068).
+"""The node's side of `soma eval`: runs an operator's code as one transaction (design/schemas.md).
 
 The only Python that this executes is what the node's own compiler has generated.
 """

@@ -1,4 +1,4 @@
-"""An app's progress streams: publishing to them and following them (decision 063)."""
+"""An app's progress streams: publishing to them and following them (design/jobs.md)."""
 
 from __future__ import annotations
 

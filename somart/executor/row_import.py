@@ -1,4 +1,7 @@
-"""The node's side of `soma import`: stores decoded rows in ordinary transactions (decision 068)."""
+"""The node's side of `soma import`: stores decoded rows in ordinary transactions.
+
+See design/schemas.md.
+"""
 
 from __future__ import annotations
 

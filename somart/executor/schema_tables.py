@@ -1,4 +1,4 @@
-"""Declares the tables of the stored schema (decision 066)."""
+"""Declares the tables of the stored schema (design/schemas.md)."""
 
 from __future__ import annotations
 

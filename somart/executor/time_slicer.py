@@ -1,4 +1,4 @@
-"""Time slicing: a handler that computes for long takes turns with the event loop (decision 062).
+"""Time slicing: a handler that computes for long takes turns with the event loop.
 
 A handler that cannot wait starts on the event loop. If it is still computing after
 `PREEMPT_SECONDS`, it is `Preempted` and runs again as a `SlicedRun`. One that may both loop and
@@ -6,7 +6,8 @@ wait is a `SlicedRun` from its start, because its external effects rule out a re
 Slices count CPU time, so a short handler stays short in a process that is throttled.
 
 A `HandlerThread` never runs beside the event loop, which blocks until the work has ended or paused.
-The work may therefore use the store and trio as if it ran on the event loop (decision 062).
+The work may therefore use the store and trio as if it ran on the event loop (design/execution.md).
+See design/execution.md.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
-"""The transaction loop: run a body, commit it, and run it again after a conflict (decision 055).
+"""The transaction loop: run a body, commit it, and run it again after a conflict.
 
 Every transaction goes through `_commit` or `_abort`. A body that cannot suspend may do so inline,
 in the caller's stack frame. If that ends in a conflict, the caller falls back to `run`.
 
 A body only buffers its writes and events, so a run can be discarded at any point before `_commit`.
-Rules, migrations and time slicing take part as a `LoopExtension`.
+Rules, migrations and time slicing take part as a `LoopExtension`. See design/execution.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What a client may learn about the node and its errors (decision 071)."""
+"""What a client may learn about the node and its errors (design/serving.md)."""
 
 from __future__ import annotations
 

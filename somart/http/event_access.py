@@ -1,4 +1,4 @@
-"""Which events a listener may receive (decision 071).
+"""Which events a listener may receive (design/serving.md).
 
 A handler that can return `sse(…)` offers those events under its guards. The offers that name an
 event most precisely decide who gets it, so a broader stream or a WebSocket cannot bypass them.

@@ -1,4 +1,4 @@
-"""Follows a progress stream for one client, as server-sent events (decision 063)."""
+"""Follows a progress stream for one client, as server-sent events (design/jobs.md)."""
 
 from __future__ import annotations
 

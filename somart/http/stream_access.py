@@ -1,4 +1,4 @@
-"""Ends a stream once the handler that opened it would no longer do so (decision 021)."""
+"""Ends a stream once the handler that opened it would no longer do so (design/serving.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The table of running attempts, and a node's copy of it (decision 061).
+"""The table of running attempts, and a node's copy of it (design/jobs.md).
 
 A row's key begins with its kind:
 

@@ -1,4 +1,4 @@
-"""The job dispatcher: the trio loop that runs jobs enqueued with `later` (decisions 023, 061).
+"""The job dispatcher: the trio loop that runs jobs enqueued with `later` (design/jobs.md).
 
 Every node has one. It feeds a queue with the jobs that are due, claims as many as the node can
 begin, and runs each in a task of its own.

@@ -1,4 +1,4 @@
-"""Claims jobs: one transaction checks their limits and records their attempts (decision 061)."""
+"""Claims jobs: one transaction checks their limits and records their attempts (design/jobs.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Feeds the dispatcher's queue with the jobs of an outbox that are due next (decision 057).
+"""Feeds the dispatcher's queue with the jobs of an outbox that are due next (design/jobs.md).
 
 Jobs are found through the index on their ranks and through change notifications. All reads happen
 in `update`, a bounded number between checkpoints, so a backlog does not stall the node.

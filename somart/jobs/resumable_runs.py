@@ -1,4 +1,4 @@
-"""Runs of timer blocks with `each`, which survive a crash or failover (decision 057).
+"""Runs of timer blocks with `each`, which survive a crash or failover (design/jobs.md).
 
 The transaction that reaches an `each` stores its continuation: the digest of the remaining code,
 the variables that this code reads, and the items. Each step checks and advances the run's position

@@ -1,4 +1,4 @@
-"""A process's lease on its attempts, and the detection of dead runners (decision 061).
+"""A process's lease on its attempts, and the detection of dead runners (design/jobs.md).
 
 No clocks are compared. A runner is dead if its row has not changed while another node's own clock
 advanced by the length of the lease. Part of that time follows a challenge, which proves that the

@@ -1,4 +1,4 @@
-"""The due times that the timers of strong cells have served (decision 057).
+"""The due times that the timers of strong cells have served (design/jobs.md).
 
 Each block has a row, named after its schedule, that the block's own transaction checks and
 advances. So a due time takes effect once, whichever nodes attempt it.

@@ -1,1 +1,4 @@
-"""Numbered migrations: conversion of rows, the background runner and the fence (decision 067)."""
+"""Numbered migrations: conversion of rows, the background runner and the fence.
+
+See design/schemas.md.
+"""

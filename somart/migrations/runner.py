@@ -1,4 +1,4 @@
-"""Runs a node's migrations in the background, and watches the fence (decision 067)."""
+"""Runs a node's migrations in the background, and watches the fence (design/schemas.md)."""
 
 from __future__ import annotations
 

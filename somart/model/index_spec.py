@@ -1,4 +1,4 @@
-"""Index declarations, as data and as the canonical text that identifies an index (decision 028).
+"""Index declarations, as data and as the canonical text that identifies an index.
 
     .title|lowercase|split(" ")|items:String, .created:Int desc
 
@@ -14,6 +14,8 @@ A column applies steps to a row. The text is stored, so the meaning of a step mu
 * `|rename("old", "new", …)`: maps Strings and the names of variants.
 * `|state("table", "initial")`: the state of an entity, whose id must be the row's key. It ends the
   first column, which must be ascending.
+
+See design/storage.md.
 """
 
 from __future__ import annotations

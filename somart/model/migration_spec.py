@@ -1,4 +1,4 @@
-"""The numbered migrations that a cell declares (decision 067)."""
+"""The numbered migrations that a cell declares (design/schemas.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The shape of a query: its steps and conditions, without their values (decision 074).
+"""The shape of a query: its steps and conditions, without their values (design/storage.md).
 
 Columns are written as in `index_spec.py`, such as `.created:Int desc`. The compiler and the runtime
 describe a pipeline in these terms, and give it to the same planner, `query_plan.py`.

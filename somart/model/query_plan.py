@@ -1,6 +1,7 @@
 """The query planner: reduces a pipeline to ranges and an order, given a slot's indexes.
 
-The compiler calls it to derive indexes and cost verdicts, and the runtime to read (decision 074).
+The compiler calls it to derive indexes and cost verdicts, and the runtime to read
+(design/storage.md).
 """
 
 from __future__ import annotations

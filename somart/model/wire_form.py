@@ -1,4 +1,7 @@
-"""The form in which variants leave a program: wire names, and fields as JSON (decision 072)."""
+"""The form in which variants leave a program: wire names, and fields as JSON.
+
+See design/compiler.md.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Connects the site of a node on PostgreSQL to the other nodes (decision 075)."""
+"""Connects the site of a node on PostgreSQL to the other nodes (design/postgres.md)."""
 
 from __future__ import annotations
 

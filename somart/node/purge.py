@@ -1,4 +1,4 @@
-"""The node's side of `soma purge` (decision 068)."""
+"""The node's side of `soma purge` (design/schemas.md)."""
 
 from __future__ import annotations
 

@@ -1,1 +1,4 @@
-"""Links between the nodes of one database, for contended calls and commit hints (decision 075)."""
+"""Links between the nodes of one database, for contended calls and commit hints.
+
+See design/postgres.md.
+"""

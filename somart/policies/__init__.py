@@ -1,1 +1,1 @@
-"""Row policies: who may read and write each row of a slot (decision 076)."""
+"""Row policies: who may read and write each row of a slot (design/serving.md)."""

@@ -1,1 +1,1 @@
-"""The evaluator of constraints, for commits, startup and `soma migrate` (decision 070)."""
+"""The evaluator of constraints, for commits, startup and `soma migrate` (design/schemas.md)."""

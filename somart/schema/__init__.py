@@ -1,1 +1,4 @@
-"""The schema that is stored with the data, and its comparison with a program (decision 066)."""
+"""The schema that is stored with the data, and its comparison with a program.
+
+See design/schemas.md.
+"""

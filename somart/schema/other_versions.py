@@ -1,4 +1,4 @@
-"""Holds a running node to the schema of the version that has started last (decision 066)."""
+"""Holds a running node to the schema of the version that has started last (design/schemas.md)."""
 
 from __future__ import annotations
 

@@ -78,7 +78,7 @@ def _of_cell(path: str, before: Scale | None, after: Scale | None) -> Iterator[S
 
 
 def _of_raft_log(old: Schema, new: Schema) -> Iterator[ScaleChange]:
-    """A cluster has a Raft log from its creation to its end, or never (decision 013)."""
+    """A cluster has a Raft log from its creation to its end, or never (design/consensus.md)."""
     before, after = (
         [path for path, scale in one.scales.items() if scale.consistency == STRONG]
         for one in (old, new)

@@ -116,7 +116,7 @@ def lost_writes(
     """Report acknowledged writes that are missing on an owner of their key.
 
     `outlived` means that a node was out of the ring, so its own writes may survive a deletion
-    (decision 012).
+    (design/replicas.md).
     """
     wrong = []
     for row_id, promised in ledger.promised.items():

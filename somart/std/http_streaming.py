@@ -1,4 +1,7 @@
-"""Passes the lines or events of a response to a program's lambda as they arrive (decision 063)."""
+"""Passes the lines or events of a response to a program's lambda as they arrive.
+
+See design/jobs.md.
+"""
 
 from __future__ import annotations
 

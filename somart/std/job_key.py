@@ -1,4 +1,4 @@
-"""The `call_key` builtin, which identifies the running job (decision 023)."""
+"""The `call_key` builtin, which identifies the running job (design/jobs.md)."""
 
 from __future__ import annotations
 

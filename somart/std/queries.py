@@ -1,4 +1,4 @@
-"""A pipeline over a slot as a value, which reads nothing until it is run (decision 074).
+"""A pipeline over a slot as a value, which reads nothing until it is run (design/storage.md).
 
 Generated code has a method call for each builtin. The compiler runs a query before anything can
 change its result, and no program ever sees one.

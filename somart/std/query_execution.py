@@ -1,4 +1,4 @@
-"""Runs the stages of a query along the routes of its plan (decision 074)."""
+"""Runs the stages of a query along the routes of its plan (design/storage.md)."""
 
 from __future__ import annotations
 

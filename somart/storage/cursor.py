@@ -1,4 +1,4 @@
-"""Reading ranges of an index or of the primary key, through any `Reader` (decision 028).
+"""Reading ranges of an index or of the primary key, through any `Reader` (design/storage.md).
 
 Everything here may raise `IndexUnusable`, and can be repeated after `NotFetched`.
 """

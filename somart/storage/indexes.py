@@ -1,4 +1,4 @@
-"""An index: a pure function from a row to its entries (decision 028).
+"""An index: a pure function from a row to its entries (design/storage.md).
 
 An entry is an index key, `SEPARATOR` and the row's key, so ties are in key order. An index key is
 the encodings of its columns. An encoding that is too long is truncated and followed by its hash:

@@ -1,4 +1,4 @@
-"""The interface that every storage backend implements (decision 055).
+"""The interface that every storage backend implements (design/execution.md).
 
 A transaction reads through a `Reader`, which records what it has read, and buffers its writes.
 `Store.commit` validates the reads, applies the writes and returns a ticket. The result may be shown

@@ -6,7 +6,7 @@ for the rows that would have been seen. It is conservative: it may cover extra r
 few.
 
 `conflicts_with` must give the same result in every version of Soma. Changing it requires a new
-proposal type (decision 041).
+proposal type (design/consensus.md).
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 Each item is a coroutine that runs until it lacks remote data. `transaction.fetch` then suspends it
 here instead of waiting, and one fetch serves all suspended items. Nothing is evaluated twice.
-See decision 073.
+See design/execution.md.
 """
 
 from __future__ import annotations

@@ -388,7 +388,7 @@ class Cell:
         unique: Value = _NOT_UNIQUE,
         **policy: int,
     ) -> None:
-        """Enqueue a job that calls a handler after the commit (decision 023).
+        """Enqueue a job that calls a handler after the commit (design/jobs.md).
 
         `policy` holds the `RetryPolicy` fields that differ from the defaults.
         """
@@ -440,7 +440,7 @@ class Cell:
     # --- progress streams -------------------------------------------------------------------------
 
     async def soma_progress(self, stream: Value, value: Value) -> Value:
-        """Append a value to one of this cell's progress streams (decision 063)."""
+        """Append a value to one of this cell's progress streams (design/jobs.md)."""
         await self.app.publish_progress(self, stream, self.app.spec.to_wire(value))
         return None
 

@@ -1,4 +1,4 @@
-"""The highest imported id of each `next_id` counter (decision 068).
+"""The highest imported id of each `next_id` counter (design/schemas.md).
 
 Nodes hold blocks of ids, so raising a counter is not enough. An import stores this floor together
 with its rows, and a transaction that draws an id reads it.

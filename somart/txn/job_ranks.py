@@ -1,4 +1,4 @@
-"""Ranks: the indexed field by which the dispatcher finds due jobs (decision 057).
+"""Ranks: the indexed field by which the dispatcher finds due jobs (design/jobs.md).
 
 A rank is a lane followed by a due time. The jobs of one lane are paused, owned, prioritized and
 limited together, so if its first job cannot start, the others need not be read. The lanes of one

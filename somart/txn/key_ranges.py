@@ -1,4 +1,4 @@
-"""Reads of the keys that satisfy conditions such as `k >= a && k < b` (decision 028).
+"""Reads of the keys that satisfy conditions such as `k >= a && k < b` (design/storage.md).
 
 A range only skips keys. The program's own condition still tests each key that is returned.
 """

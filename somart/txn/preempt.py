@@ -1,4 +1,4 @@
-"""The points at which a running handler can be preempted (decision 062).
+"""The points at which a running handler can be preempted (design/execution.md).
 
 Generated code has `if preempt.due: preempt.poll()` in each loop and each recursive handler. A timer
 sets the flag, so a loop pays only for reading it. It stays false in a process without a

@@ -1,4 +1,4 @@
-"""The rows of a cell's progress streams: appending events and reading them back (decision 063).
+"""The rows of a cell's progress streams: appending events and reading them back (design/jobs.md).
 
 A stream consists of segments. Where commits are serializable it has one. Where they are merged,
 each process appends to its own, so that concurrent writers never choose the same key. The rows of a

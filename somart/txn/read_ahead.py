@@ -1,8 +1,9 @@
-"""Fetches rows before they are needed, from the key methods of generated code (decision 073).
+"""Fetches rows before they are needed, from the key methods of generated code.
 
 A key method computes only the keys that a handler, a lambda or one iteration of a loop will use. It
 runs when the transaction has to wait anyway, and its rows join that round trip. Rows that are not
 used after all are not validated, so a wrong or missing key can only cost time.
+See design/execution.md.
 """
 
 from __future__ import annotations

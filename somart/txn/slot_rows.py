@@ -1,4 +1,4 @@
-"""Lets the steps of an `each` read their rows again (decision 057).
+"""Lets the steps of an `each` read their rows again (design/execution.md).
 
 A pipeline over `slot.values` yields values without keys. Its stages pass the values on unchanged,
 so the keys can be recovered by identity from what the transaction has read.

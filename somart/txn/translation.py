@@ -1,6 +1,7 @@
-"""Translates between stored rows and what a program with `[was]` or defaults sees (decision 066).
+"""Translates between stored rows and what a program with `[was]` or defaults sees.
 
 Rows keep their stored names, so indexes, backups and older nodes are unaffected by a rename.
+See design/schemas.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The slot property `unique` (decision 064), on `email`, `address.zip` or `lowercase(email)`.
+"""The slot property `unique` (design/schemas.md), on `email`, `address.zip` or `lowercase(email)`.
 
 A write that gives a row new values in these fields first looks for another row with them. That
 read is validated at commit like any other, so of two concurrent writers one runs again and fails.

@@ -1,4 +1,4 @@
-"""The codecs of scalars, collections and records (decision 072). `codecs.py` builds them.
+"""The codecs of scalars, collections and records (design/compiler.md). `codecs.py` builds them.
 
 A codec converts a value to its type (`convert`), parses one from a string (`read`), and describes
 what it accepts (`schema`). It raises `TypeMismatch` with every problem that it finds.

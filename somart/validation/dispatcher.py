@@ -1,7 +1,7 @@
-"""The rules for calls from outside the program: visibility, guards and validation (decision 071).
+"""The rules for calls from outside the program: visibility, guards and validation.
 
 HTTP, WebSocket, the bus and `subscribe` differ only in how they identify the caller and encode the
-arguments. No I/O.
+arguments. No I/O. See design/serving.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The canonical Strings that represent `UUID`, `Date` and `DateTime` (decision 072).
+"""The canonical Strings that represent `UUID`, `Date` and `DateTime` (design/compiler.md).
 
 A DateTime is in UTC and always has milliseconds, so that the Strings sort in time order.
 """

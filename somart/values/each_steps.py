@@ -1,4 +1,4 @@
-"""The plan that a handler or timer block returns when it reaches an `each` (decision 020).
+"""The plan that a handler or timer block returns when it reaches an `each` (design/execution.md).
 
 The commit of the handler is the first step, and `executor/each_runner.py` runs the others.
 """

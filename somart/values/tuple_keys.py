@@ -1,4 +1,4 @@
-"""The encoding of tuple keys as strings that sort by component (decision 064).
+"""The encoding of tuple keys as strings that sort by component (design/compiler.md).
 
 `(7, "ink")` is stored as `(a7 'ink `. Each component ends with a space, which sorts below every
 character inside one, so the encoding of a prefix is a prefix of the encoding.

@@ -1,4 +1,7 @@
-"""Data directories restored from an older copy, and a founder that lost its disk (decision 017)."""
+"""Data directories restored from an older copy, and a founder that lost its disk.
+
+See design/replicas.md.
+"""
 
 from __future__ import annotations
 

@@ -48,8 +48,7 @@ def test_a_topic_has_a_section(topic: str) -> None:
 def test_the_index_lists_every_page() -> None:
     index = DOCS / "README.md"
     listed = {DOCS / target for target in LINK.findall(index.read_text("utf-8"))}
-    pages = {page for page in DOCS.rglob("*.md") if page.parent.name != "decisions"}
-    assert pages - listed == {index}
+    assert set(DOCS.rglob("*.md")) - listed == {index}
 
 
 def test_page_names_are_unique() -> None:
@@ -58,8 +57,19 @@ def test_page_names_are_unique() -> None:
     assert len(names) == len(set(names))
 
 
-def test_the_code_tour_names_files_that_exist() -> None:
-    text = (ROOT / "CONTRIBUTING.md").read_text("utf-8")
+@pytest.mark.slow
+def test_the_source_cites_pages_that_exist() -> None:
+    citation = re.compile(r"\b(?:design|internals)/[\w-]+\.md")
+    sources = (path for name in ("somac", "somart") for path in (ROOT / name).rglob("*.py"))
+    cited = {page for path in sources for page in citation.findall(path.read_text("utf-8"))}
+    assert cited
+    assert not [page for page in cited if not (DOCS / page).exists()]
+
+
+def test_pages_for_contributors_name_files_that_exist() -> None:
+    pages = [ROOT / "CONTRIBUTING.md", DOCS / "architecture.md"]
+    pages += [*DOCS.glob("design/*.md"), *DOCS.glob("internals/*.md")]
+    text = "".join(page.read_text("utf-8") for page in pages)
     paths = re.findall(r"`((?:somac|somart|tests)/[\w/.]*)`", text)
     assert paths
     assert not [path for path in paths if not (ROOT / path).exists()]

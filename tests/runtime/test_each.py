@@ -1,4 +1,4 @@
-"""`each`: a list is stored in steps, and each of them is a transaction (decision 020)."""
+"""`each`: a list is stored in steps, and each of them is a transaction (design/execution.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Attempts are durable and leased, so that any node may run a job (decision 061).
+"""Attempts are durable and leased, so that any node may run a job (design/jobs.md).
 
 The nodes share a simulated database and run under virtual time.
 """

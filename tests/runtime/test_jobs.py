@@ -1,4 +1,4 @@
-"""`later`: a job runs if and only if its transaction commits (decision 023)."""
+"""`later`: a job runs if and only if its transaction commits (design/jobs.md)."""
 
 from __future__ import annotations
 

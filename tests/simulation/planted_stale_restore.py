@@ -1,4 +1,4 @@
-"""Injected bugs that appear when disks are restored from older copies (decision 017)."""
+"""Injected bugs that appear when disks are restored from older copies (design/replicas.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Checks that rejecting transactions is enough to keep each `[enforced]` rule (decision 070)."""
+"""Checks that rejecting transactions is enough to keep each `[enforced]` rule.
+
+See design/schemas.md.
+"""
 
 from __future__ import annotations
 

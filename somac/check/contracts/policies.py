@@ -1,4 +1,4 @@
-"""Checks that row policies are complete and can be enforced (decision 076)."""
+"""Checks that row policies are complete and can be enforced (design/serving.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Checks of `each` loops: their placement, their bodies and their callers (decision 020).
+"""Checks of `each` loops: their placement, their bodies and their callers (design/execution.md).
 
 `run` also rejects a program that breaks these rules, because it could not behave as intended.
 """

@@ -1,4 +1,4 @@
-"""Checks of `later`, `[outside]` handlers and job callbacks (decision 023).
+"""Checks of `later`, `[outside]` handlers and job callbacks (design/jobs.md).
 
 `run` also rejects a program that breaks these rules, because it could not behave as intended.
 """

@@ -1,4 +1,4 @@
-"""What a program may publish or lose by accident, and edition 2028 closes (decision 071)."""
+"""What a program may publish or lose by accident, and edition 2028 closes (design/serving.md)."""
 
 from __future__ import annotations
 

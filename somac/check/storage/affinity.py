@@ -1,4 +1,4 @@
-"""Which argument names a handler's row in each slot, for forwarding (decision 075).
+"""Which argument names a handler's row in each slot, for forwarding (design/postgres.md).
 
 It is the leading part of the key, which also selects the shard. The result is only a hint, except
 that a handler which depends on its node has none, and so is never forwarded.

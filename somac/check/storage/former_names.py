@@ -1,4 +1,4 @@
-"""Checks `[was old]` and the defaults of record fields (decision 066)."""
+"""Checks `[was old]` and the defaults of record fields (design/schemas.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which databases each handler and timer uses when memory is sharded (decision 065).
+"""Which databases each handler and timer uses when memory is sharded (design/postgres.md).
 
 A body's summary lists the locations that it and its callees use. A location is a term for a shard
 key, or one of the constants below. The analysis is conservative: "one shard" is a guarantee, and

@@ -1,1 +1,1 @@
-"""The backend that stores strong memory in an etcd cluster (decision 014)."""
+"""The backend that stores strong memory in an etcd cluster (design/consensus.md)."""

@@ -1,7 +1,7 @@
 """Ids for `next_id`, from blocks that etcd grants to one node each. Performs no I/O.
 
 A node reserves blocks ahead of need, so that handlers do not wait. Ids that are unused when it
-stops are skipped, as in a cluster without etcd (decision 012).
+stops are skipped, as in a cluster without etcd (design/replicas.md).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The key versions of a large table, read from disk on demand (decision 039).
+"""The key versions of a large table, read from disk on demand (design/replicas.md).
 
 They are stored in one database table whose keys make every query a range scan:
 

@@ -1,4 +1,4 @@
-"""Searches of one node's share of a sharded table, a page at a time (decision 058).
+"""Searches of one node's share of a sharded table, a page at a time (design/replicas.md).
 
 All nodes order rows in the same way, by *position*, so their pages can be merged
 (`cluster/replication/remote_searches.py`).

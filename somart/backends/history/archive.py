@@ -1,4 +1,4 @@
-"""Long-term disk storage for history lines (decision 031).
+"""Long-term disk storage for history lines (design/storage.md).
 
 Each entity is hashed by name to one of 1,024 buckets. New lines are
 appended to a bucket as an additional row, so nothing is read or rewritten. When a bucket grows to

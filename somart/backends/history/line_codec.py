@@ -1,4 +1,4 @@
-"""The encoding of transitions as lines of text, for any number of entities (decision 031).
+"""The encoding of transitions as lines of text, for any number of entities (design/storage.md).
 
 A line has tab-separated fields: the entity, a *mark*, the offset in ms by which the mark is ahead
 of the transition's time, and the details of the transition. A mark is a hybrid timestamp: the time

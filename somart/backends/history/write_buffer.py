@@ -1,4 +1,4 @@
-"""The write buffer for history lines, in front of the buckets of `archive.py` (decision 031).
+"""The write buffer for history lines, in front of the buckets of `archive.py` (design/storage.md).
 
 A group commit stores its lines as one row, a *page*, in the same write as the states. In memory the
 lines are also buffered by bucket, and a bucket's buffer (its *share*) is flushed when it is large

@@ -1,1 +1,1 @@
-"""The PostgreSQL backend (decision 060). Only `url.py` can be imported without psycopg."""
+"""The PostgreSQL backend (design/postgres.md). Only `url.py` can be imported without psycopg."""

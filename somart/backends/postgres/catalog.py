@@ -130,7 +130,7 @@ def _check_meta(meta: Mapping[str, str], program: str) -> None:
 
 
 def is_sharded(connection: Blocking) -> bool:
-    """Return whether a database holds only a part of its program's data (decision 065)."""
+    """Return whether a database holds only a part of its program's data (design/postgres.md)."""
     placement = read_placement_row(connection)
     if placement is None:
         return False

@@ -1,4 +1,4 @@
-"""Revisions 3 and 4 of the schema: index entries, and ranges as parameters (decision 028).
+"""Revisions 3 and 4 of the schema: index entries, and ranges as parameters (design/storage.md).
 
 A node sends the entries of the indexes that it knows with its commit. For any other write, such as
 one of Soma 0.2, the server replaces the row's entries by a *pending* entry. Reads return the

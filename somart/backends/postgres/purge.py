@@ -1,4 +1,4 @@
-"""Removes deleted data from the tables of one database (decision 068)."""
+"""Removes deleted data from the tables of one database (design/schemas.md)."""
 
 from __future__ import annotations
 

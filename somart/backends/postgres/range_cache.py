@@ -1,4 +1,4 @@
-"""A node's bounded cache of index ranges and counts (decision 060). No I/O.
+"""A node's bounded cache of index ranges and counts (design/postgres.md). No I/O.
 
 It holds *positions*: the entries of an index or, for a table's own order, its encoded keys. Their
 rows are in the row cache. Whatever is read from here is validated before it takes effect.

@@ -2,7 +2,7 @@
 
 The commit of such a call stores its response, and requires that the fence row of its link is
 absent. The node at the other end gives up the link by writing that row. After that, each call has
-either left its receipt or can never commit (decision 075).
+either left its receipt or can never commit (design/postgres.md).
 
 A receipt is in the database that decides its transaction, so it adds no shard to it. Calls reuse
 the rows of finished ones.

@@ -213,7 +213,7 @@ class _Loader:
         self._connection.execute("analyze soma.rows")
 
     def _advance_ids(self) -> None:
-        """Skip all ids that may have been issued since the backup (decision 049)."""
+        """Skip all ids that may have been issued since the backup (design/replicas.md)."""
         ((now,),) = self._connection.execute("select soma.now()")
         listed = [name for name, *_ in self._header["tables"] if name.endswith(COUNTER)]
         for name in {*listed, *self._header.get("counters", ()), *self._highest}:

@@ -1,4 +1,4 @@
-"""The tables and functions in the schema `soma` (decision 060).
+"""The tables and functions in the schema `soma` (design/postgres.md).
 
 Functions keep their plans between calls, which prepared statements cannot behind PgBouncer. Nodes
 of different versions share them, so a changed signature or meaning needs a new `FORMAT`.

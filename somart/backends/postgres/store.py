@@ -1,4 +1,4 @@
-"""The `Store` of a stateless node: replicated memory is in PostgreSQL (decision 060).
+"""The `Store` of a stateless node: replicated memory is in PostgreSQL (design/postgres.md).
 
 Tables that are not replicated stay in an embedded engine on the node. This module declares the
 tables, opens the database and starts the background tasks; `transactions.py` has the rest.

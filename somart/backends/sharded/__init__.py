@@ -1,1 +1,1 @@
-"""Memory that is sharded over several PostgreSQL databases (decision 065)."""
+"""Memory that is sharded over several PostgreSQL databases (design/postgres.md)."""

@@ -1,4 +1,4 @@
-"""Adds and drains databases while nodes serve, and needs no program for it (decision 065).
+"""Adds and drains databases while nodes serve, and needs no program for it (design/postgres.md).
 
 One change of the placement names the target layout, transactions move the rows page by page, and a
 second change makes the target current. Nodes write moving rows to their target, so one pass is

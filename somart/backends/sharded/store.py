@@ -1,4 +1,7 @@
-"""The `Store` of a node whose program has `shard`, on one or more databases (decision 065)."""
+"""The `Store` of a node whose program has `shard`, on one or more databases.
+
+See design/postgres.md.
+"""
 
 from __future__ import annotations
 

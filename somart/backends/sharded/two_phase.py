@@ -1,4 +1,4 @@
-"""Atomic commit across databases, and the recovery of abandoned commits (decision 065).
+"""Atomic commit across databases, and the recovery of abandoned commits (design/postgres.md).
 
 The protocol does no I/O of its own, so the simulator runs it on simulated databases.
 """

@@ -1,4 +1,4 @@
-"""Rewrites the files of a data directory without what was deleted from them (decision 068)."""
+"""Rewrites the files of a data directory without what was deleted from them (design/schemas.md)."""
 
 from __future__ import annotations
 

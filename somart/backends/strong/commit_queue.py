@@ -1,4 +1,4 @@
-"""Group commit of strong transactions (decision 056). This module performs no I/O.
+"""Group commit of strong transactions (design/consensus.md). This module performs no I/O.
 
 A transaction that touches no row of a pending one is proposed at once. Others are held until their
 predecessors are decided, and are then merged into one proposal. A hot row therefore takes one round

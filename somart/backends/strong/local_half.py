@@ -1,4 +1,4 @@
-"""Makes a commit atomic that writes both strong and other memory (decision 056).
+"""Makes a commit atomic that writes both strong and other memory (design/consensus.md).
 
 Its commit point is the strong half. The local half never leaves the node:
 

@@ -1,4 +1,4 @@
-"""The indexes of a table on this node (decision 028).
+"""The indexes of a table on this node (design/storage.md).
 
 A table in memory has its entries in memory. They are built from its rows and change with them. A
 table on disk has them in the database, which writes them together with the rows; the rows that are

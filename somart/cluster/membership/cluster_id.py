@@ -1,9 +1,9 @@
 """The cluster name, which keeps nodes of different clusters apart.
 
 Addresses get reused and node ids often collide, so neither proves that two nodes belong together
-(decision 016). A founder names its cluster, and a joining node adopts the name of its seed. In a
-cluster that predates names, each member proposes one, adopts any smaller proposal that it receives,
-and finalizes it once all others propose the same.
+(design/replicas.md). A founder names its cluster, and a joining node adopts the name of its seed.
+In a cluster that predates names, each member proposes one, adopts any smaller proposal that it
+receives, and finalizes it once all others propose the same.
 """
 
 from __future__ import annotations

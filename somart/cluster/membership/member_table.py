@@ -412,7 +412,7 @@ def predecessors(
     A node that loses its disk and id returns as a different member. The old member would keep its
     segments and vote as long as any absent member does, although it cannot return to an address
     that is now taken. If it does return elsewhere with its disk, it joins again and none of its
-    writes are lost (decision 012).
+    writes are lost (design/replicas.md).
     """
     here = [member for id in residents if (member := members.get(id)) is not None]
     heirs = [m for m in here if m.came and is_live(m.state) and m.state.ring == READY]

@@ -3,7 +3,7 @@
 SWIM (Das, Gupta and Motivala, 2002) detects failures and disseminates updates at a constant cost
 per node. Two refinements follow Lifeguard (Dadgar, Phillips and Currey, 2018): a node that was
 itself stalled suspects nobody, and a suspect is notified directly. A dead member keeps its position
-in the ring (decision 012) and may refute its death.
+in the ring (design/replicas.md) and may refute its death.
 
 Every node has the whole member table. Both ends of a new link compare tables (`member_sync.py`), so
 a partition heals whichever nodes reconnect first. Changes are returned in order as values
@@ -318,7 +318,7 @@ class Membership:
             self._update_own_state(replace(self.me, ring=READY))
 
     def rejoin(self) -> None:
-        """Join the ring again because the local data is a stale copy (decision 017).
+        """Join the ring again because the local data is a stale copy (design/replicas.md).
 
         The data is trusted no more than that of a node that was removed from the ring.
         """

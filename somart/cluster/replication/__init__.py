@@ -1,1 +1,1 @@
-"""Sans-I/O replication of eventual and causal memory (decision 012). Start with `core.py`."""
+"""Sans-I/O replication of eventual and causal memory (design/replicas.md). Start with `core.py`."""

@@ -1,4 +1,4 @@
-"""Anti-entropy: two replicas find their differences and exchange only those (decision 012).
+"""Anti-entropy: two replicas find their differences and exchange only those (design/replicas.md).
 
 The initiator keeps its state in a `SyncSession` and sends one request at a time. The responder
 (`anti_entropy_responder.py`) is stateless. Any message may be lost or duplicated, since the

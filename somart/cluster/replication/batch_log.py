@@ -1,4 +1,4 @@
-"""The journal of a node's own batches, kept until every recipient has them (decision 012).
+"""The journal of a node's own batches, kept until every recipient has them (design/replicas.md).
 
 A batch is stored in the commit that it describes, and is sent only once that commit is durable.
 Otherwise a crash could reuse its number, and peers would discard the new batch as a duplicate.

@@ -1,8 +1,8 @@
-"""Streams this node's batches to each peer, which acknowledges them once durable (decision 012).
+"""Streams this node's batches to each peer, which acknowledges them once durable.
 
 The sender keeps a bounded window in flight and resumes from the position that the receiver reports.
 Each batch names its predecessor, so the receiver detects gaps, and duplicated or reordered batches
-are harmless.
+are harmless. See design/replicas.md.
 """
 
 from __future__ import annotations

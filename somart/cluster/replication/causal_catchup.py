@@ -1,4 +1,4 @@
-"""Decides which batches count as seen after a fetch under `causal` (decision 012).
+"""Decides which batches count as seen after a fetch under `causal` (design/replicas.md).
 
 A peer's version vector only describes the segments that it holds, since it may have dropped keys
 elsewhere. So a batch counts as seen only if it is covered for *each* segment that this node owns,

@@ -1,4 +1,4 @@
-"""Retention of writes whose keys belong to other members, under `causal` (decision 012).
+"""Retention of writes whose keys belong to other members, under `causal` (design/replicas.md).
 
 A node that has seen a batch may write effects of it. So every member retains the writes it has seen
 until their origin announces that all members have them. Otherwise a cause could be lost or

@@ -1,4 +1,4 @@
-"""The replication core: a node's protocol logic, without I/O (decision 012).
+"""The replication core: a node's protocol logic, without I/O (design/replicas.md).
 
 The host feeds it link events, messages and ticks, and executes the outputs of `take` after each.
 The engine calls `on_batch` inside each commit that writes replicated memory.
@@ -354,7 +354,7 @@ class ClusterCore:
 
         Entries from before its removal may have been deleted since and their tombstones purged.
         They remain valid only if other members still have them, except for this node's own
-        unacknowledged writes (decision 012).
+        unacknowledged writes (design/replicas.md).
         """
         me = self.membership.me
         if self._joined == me.joined:
@@ -370,7 +370,7 @@ class ClusterCore:
             self.fetching.refetch_all()
 
     def judge(self, evidence: str) -> None:
-        """Act on `evidence`, if any, that the local data is a stale copy (decision 017).
+        """Act on `evidence`, if any, that the local data is a stale copy (design/replicas.md).
 
         The node rejoins, fetches what it lacks and keeps what only it has. If no ready member is
         connected, it continues with its data, which is the best available.

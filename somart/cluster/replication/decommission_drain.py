@@ -1,4 +1,7 @@
-"""Ensures that a decommissioned node does not hold the last copy of any entry (decision 012)."""
+"""Ensures that a decommissioned node does not hold the last copy of any entry.
+
+See design/replicas.md.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Fills gaps in entity histories by fetching them from peers (decision 031).
+"""Fills gaps in entity histories by fetching them from peers (design/storage.md).
 
 A batch carries only an entity's latest transition. If the previous one is never delivered,
 anti-entropy cannot notice, because the states are equal. So a node that receives a transition that

@@ -1,4 +1,4 @@
-"""Recovery of orphans: quarantined entries that other members now own (decision 012).
+"""Recovery of orphans: quarantined entries that other members now own (design/replicas.md).
 
 They may be the last copies if a segment's owners were removed or wiped one after another. The node
 therefore compares them with an owner. Entries that the owner lacks and that cannot have been

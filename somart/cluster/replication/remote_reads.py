@@ -1,4 +1,4 @@
-"""Coordinates reads of keys on other nodes, and serves the reads of peers (decision 012).
+"""Coordinates reads of keys on other nodes, and serves the reads of peers (design/replicas.md).
 
 A read of one key (`read_repair.py`), of a table (`remote_scans.py`) or of the rows that match a
 query (`remote_searches.py`) returns the newest state known to any connected owner. If no node

@@ -1,4 +1,4 @@
-"""Queries and key ranges of a sharded table, answered from the owners' indexes (decision 058).
+"""Queries and key ranges of a sharded table, answered from the owners' indexes.
 
 Every connected node sends its next page of matching rows. Up to the *horizon*, where the shortest
 page ends, the pages contain the newest version of every matching row. They may also contain
@@ -7,7 +7,7 @@ later version wins, as for a single key. Consistent replicas need no such second
 
 A search is an optional field of `Values`. Version 0.1.0 ignores it and responds without `found`,
 and 0.2 ignores its index and responds without `flags`. The caller then scans the table
-(`remote_scans.py`).
+(`remote_scans.py`). See design/replicas.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Fetches the segments that this node owns but does not have yet (decision 012).
+"""Fetches the segments that this node owns but does not have yet (design/replicas.md).
 
 This happens when it joins and whenever a ring change gives it new segments.
 """

@@ -1,4 +1,4 @@
-"""Hands off local entries that belong to other nodes (decision 012).
+"""Hands off local entries that belong to other nodes (design/replicas.md).
 
 These are segments that the node no longer owns and keys that it wrote for other owners. It syncs
 them to all current owners and drops them once each has confirmed having them.

@@ -1,4 +1,4 @@
-"""Protects against a data directory that was replaced by an older copy (decision 017).
+"""Protects against a data directory that was replaced by an older copy (design/replicas.md).
 
 Nothing in such a directory reveals the rollback, and the node would reuse the numbers of its
 batches and increments. So after a start it keeps its previous origin only once all other members

@@ -1,4 +1,4 @@
-"""The startup barrier: what a node waits for before it serves requests (decision 017)."""
+"""The startup barrier: what a node waits for before it serves requests (design/replicas.md)."""
 
 from __future__ import annotations
 

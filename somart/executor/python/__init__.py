@@ -1,4 +1,4 @@
-"""Handlers implemented as Python functions (decision 026)."""
+"""Handlers implemented as Python functions (design/jobs.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The node's side of the worker processes that run `process` handlers (decision 026)."""
+"""The node's side of the worker processes that run `process` handlers (design/jobs.md)."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""The main program of a worker process, which calls Python functions one at a time (decision 026).
+"""The main program of a worker process, which calls Python functions one at a time.
 
 Messages are lines on a socket, in the encoding that slots use for values. `worker_pool.py` has the
-node's side.
+node's side. See design/jobs.md.
 """
 
 from __future__ import annotations

@@ -215,7 +215,7 @@ class Here(Struct, frozen=True, array_like=True, tag="RAFT HERE"):
       version of Soma, whose leaders do not support that.
     * `last`: its last log index, or -1 if not reported.
     * `known`: the index up to which the receiver once had all entries. If the receiver now lacks
-      some, its data is an older copy (decision 017).
+      some, its data is an older copy (design/replicas.md).
     * `spans`: whether it can apply proposals with range reads.
     """
 

@@ -1,4 +1,7 @@
-"""The commands in log entries: transactions with their read and write sets (decision 013)."""
+"""The commands in log entries: transactions with their read and write sets.
+
+See design/consensus.md.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The consistent hash ring, which assigns the 4,096 segments to members (decision 012).
+"""The consistent hash ring, which assigns the 4,096 segments to members (design/replicas.md).
 
 Each member has 128 virtual nodes, or points, on the ring (section 4.3 of the Soma paper). A segment
 is owned by the members whose points come first clockwise from its start. All of its keys therefore

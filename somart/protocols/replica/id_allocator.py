@@ -1,4 +1,4 @@
-"""Cluster-wide unique ids for `next_id` (decision 012).
+"""Cluster-wide unique ids for `next_id` (design/replicas.md).
 
 A counter's *frontier* is its lowest unallocated id. One member, initially the founder, is the
 *allocator*. It hands out *blocks* of ids and stores each allocation before
@@ -9,7 +9,7 @@ unreachable. Blocks are prefetched, so a handler never waits for another node.
 A data directory may have been replaced by an older copy, and used ids leave no trace elsewhere. A
 starting member (`doubt`) therefore discards its blocks and continues at a random offset in its
 region. The allocator stays below a *ceiling* that the other members store; after a restart it
-queries them and continues above that ceiling (decision 017).
+queries them and continues above that ceiling (design/replicas.md).
 """
 
 from __future__ import annotations

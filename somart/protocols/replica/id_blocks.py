@@ -43,7 +43,7 @@ def first_id_after_restore(now: int, highest: int, rng: Random) -> int:
     """Return the next id of a counter that was at `highest` in a backup; `now` is Unix time in ms.
 
     The result is above all ids issued since, even across earlier restores, provided that the clock
-    is correct and fewer than a million ids were issued per second (decision 049).
+    is correct and fewer than a million ids were issued per second (design/replicas.md).
     """
     first = RESTORED_FIRST + max(0, now - _RESTORED_SINCE_MS) * _RESTORED_PER_MS
     if now < _RESTORED_SINCE_MS or (is_frontier_id(highest) and highest >= first):

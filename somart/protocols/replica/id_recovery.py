@@ -1,4 +1,4 @@
-"""Recovery of the id allocator's frontier from other members (decision 017).
+"""Recovery of the id allocator's frontier from other members (design/replicas.md).
 
 After a restart, the allocator's data may be an older copy, or lost. It therefore polls the other
 members, which have stored each ceiling that it announced.

@@ -12,7 +12,7 @@ from functools import lru_cache
 
 SEGMENTS = 4_096
 """The number of equal parts of the hash space. A segment is the unit of ownership, digests and
-handoff (decision 012).
+handoff (design/replicas.md).
 """
 
 SEGMENT_SHIFT = 52
