@@ -202,7 +202,7 @@ _QUOTED_NAME = re.compile(r"'(\w+)'")
 
 
 def omitted(message: str) -> Callable[[str], Any]:
-    """Return the `__getattr__` of a placeholder in a vendored runtime (decision 052)."""
+    """Return the `__getattr__` of a placeholder in a vendored runtime (design/tooling.md)."""
 
     class Omitted:
         def __init__(self, *args: object, **kwargs: object) -> None:

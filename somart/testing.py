@@ -1,6 +1,6 @@
 """Test support: an isolated app with test doubles and a manually controlled clock.
 
-A built package provides the fixture in its `testing` module; decision 019 explains why.
+A built package provides the fixture in its `testing` module; design/tooling.md explains why.
 """
 
 from __future__ import annotations

@@ -519,7 +519,10 @@ class RoutineLowering:
             return self.block(inner, dest) and ends
 
     def poll(self) -> None:
-        """Emit a point at which the runtime can preempt a long computation (decision 062)."""
+        """Emit a point at which the runtime can preempt a long computation.
+
+        See design/execution.md.
+        """
         with self.out.suite(f"if {self.use('preempt')}.due:"):
             self.out.add("preempt.poll()")
 

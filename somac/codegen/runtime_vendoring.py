@@ -3,7 +3,7 @@
 somart imports itself only relatively, so a copy works under any package name. The copy holds what
 the package's entry points import, transitively, except that the walk stops at the boundary of each
 `Feature` that the program does not use. A module on that boundary is replaced by a placeholder, so
-that every import still resolves, for Python and for mypy (decision 052).
+that every import still resolves, for Python and for mypy (design/tooling.md).
 """
 
 from __future__ import annotations

@@ -845,7 +845,7 @@ CHANGES = "changes"
 class DataRule(Node):
     """`rule "no order ships unpaid" expr`: must hold for each entity `_id` after every call.
 
-    `annotations` are "proved" and "enforced", as in `rule "…" [enforced] expr` (decision 070).
+    `annotations` are "proved" and "enforced", as in `rule "…" [enforced] expr` (design/schemas.md).
     """
 
     name: str
@@ -863,7 +863,7 @@ class DataRule(Node):
 
 
 class Policy(Node):
-    """`policy "own notes" [read] for note in slot { … }` (decision 076).
+    """`policy "own notes" [read] for note in slot { … }` (design/serving.md).
 
     Loading moves `rows` into the cell as a private handler, and leaves its name in `handler`.
     """
@@ -928,7 +928,10 @@ class Drop(Node):
 
 
 class Migration(Node):
-    """`migrate 3 [hold] { … }` (decision 067). `same` has the digests of each `same(new, old)`."""
+    """`migrate 3 [hold] { … }`. `same` has the digests of each `same(new, old)`.
+
+    See design/schemas.md.
+    """
 
     number: int
     steps: tuple[Conversion | StateConversion | Drop, ...]

@@ -1,4 +1,7 @@
-"""The verdict on each row policy, and the list of handlers with more rights (decision 077)."""
+"""The verdict on each row policy, and the list of handlers with more rights.
+
+See design/verifier.md.
+"""
 
 from __future__ import annotations
 

@@ -210,7 +210,7 @@ class HandlerInfo:
     * `error_handler`: whether it shapes the program's error responses.
     * `was`: its former name `Cell.handler`, which its jobs still have.
     * `affinity`: for a handler that any node may run, what names its row in each slot that it
-      uses: an argument (`order.shop`), a constant (`=total`) or nothing (decision 075).
+      uses: an argument (`order.shop`), a constant (`=total`) or nothing (design/postgres.md).
     * `runs_as`: "caller" if row policies may apply to it, or "system" if it bypasses them.
     """
 
@@ -532,7 +532,7 @@ class SettingSpec:
 
 @dataclass(frozen=True, slots=True)
 class Exposure:
-    """What a program publishes besides its handlers (decision 071).
+    """What a program publishes besides its handlers (design/serving.md).
 
     * `offers`: the fields of each `EventOffer`, if the program restricts any event.
     * `socket_events`: the events that every WebSocket client receives.
@@ -552,7 +552,7 @@ class Exposure:
 
 @dataclass(frozen=True, slots=True)
 class StorageFacts:
-    """What the stored schema holds beyond the declarations of the cells (decision 066).
+    """What the stored schema holds beyond the declarations of the cells (design/schemas.md).
 
     * `former_names`: the stored names of renamed types, and of their members (`User.about`).
     * `field_defaults`: the encoded defaults of fields, by `Record.field`.

@@ -1,4 +1,4 @@
-"""The transactional outbox for jobs, which run after their commit (decision 023). No I/O.
+"""The transactional outbox for jobs, which run after their commit (design/jobs.md). No I/O.
 
 A job is a row in the outbox of the cell that enqueued it, written atomically with the handler's
 other writes. The dispatcher (`jobs/dispatcher.py`) deletes the row in the transaction that handles
