@@ -1,4 +1,4 @@
-"""Measures what three indexes add to an insert, in each layout that decision 028 considers.
+"""Measures what three indexes add to an insert, in each layout that design/storage.md considers.
 
     python bench/index_writes.py [POSTGRESQL_URL]
 

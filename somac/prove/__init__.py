@@ -1,6 +1,7 @@
-"""Proves the data properties of a program for all data, by induction over its steps (decision 069).
+"""Proves the data properties of a program for all data, by induction over its steps.
 
 z3 and the translation are imported only for a program that has such properties.
+See design/verifier.md.
 """
 
 from __future__ import annotations

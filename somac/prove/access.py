@@ -1,4 +1,4 @@
-"""Proves that no handler attempts an access that a policy forbids (decision 077).
+"""Proves that no handler attempts an access that a policy forbids (design/verifier.md).
 
 Each claim has a table that exists only in the proof. A forbidden access writes to it, and the
 ordinary induction shows that it stays empty.

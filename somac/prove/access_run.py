@@ -1,4 +1,7 @@
-"""An execution that tracks where policies would change the course of a call (decision 077)."""
+"""An execution that tracks where policies would change the course of a call.
+
+See design/verifier.md.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One attempt of a claimed job, from its handler to the commit of its outcome (decision 023).
+"""One attempt of a claimed job, from its handler to the commit of its outcome (design/jobs.md).
 
 An `[outside]` handler runs outside any transaction, and its result is delivered in a transaction
 that also removes the job. Any other handler removes the job in its own transaction. Each of these

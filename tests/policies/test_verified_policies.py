@@ -1,4 +1,7 @@
-"""`soma verify` proves correct handlers, finds faulty ones, and never does both (decision 077)."""
+"""`soma verify` proves correct handlers, finds faulty ones, and never does both.
+
+See design/verifier.md.
+"""
 
 from __future__ import annotations
 
