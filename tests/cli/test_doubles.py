@@ -132,10 +132,11 @@ def test_wrong_stubs_are_errors(run):
 
 def test_init_sees_the_stubs_and_its_failure_fails_the_test(run):
     code, output = run(
-        'stub("mail", true)  assert calls("mail") == [{ to: "root" }]',
+        'TO = TO + "2"  stub("mail", true)  assert calls("mail") == [{ to: "root2" }]',
         'stub("mail", false)  let r = try { pay("a") }',
         'stub("mail", false)',
-        more='on init() { require mail("root") else "no mail" }',
+        more='on init() { require mail(TO) else "no mail" }',
+        text=f'setting TO: String = "root"{SHOP}',
     )
     assert (code, output.count("init failed")) == (1, 2), output
     assert "1 passed" in output

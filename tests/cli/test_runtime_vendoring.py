@@ -101,7 +101,7 @@ def test_every_declared_boundary_holds():
         "soma_rules",
         "std.hash_password",
     ]
-    outer += (["edition"], ["soma_migrations"])
+    outer += (["edition"], ["soma_migrations"], ["has_external_calls"])
     nested = {name for markers in outer for name in placeholders(vendor_runtime(markers).files)}
     assert declared <= placeholders(vendor_runtime([""]).files) | nested
 
