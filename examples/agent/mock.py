@@ -46,7 +46,7 @@ class Mock(BaseHTTPRequestHandler):
         messages = request["messages"]
         turn = sum(message["role"] == "assistant" for message in messages)
         last = (f"This is the outcome: {messages[-1]['content']}", None)
-        text, tool = SCRIPT[turn] if turn < len(SCRIPT) else last
+        text, tool = SCRIPT[turn] if turn < len(SCRIPT) and "tools" in request else last
         for word in re.findall(r"\S+\s*", text):
             yield _chunk({"content": word})
             self.pause(word)
@@ -56,6 +56,7 @@ class Mock(BaseHTTPRequestHandler):
             for part in ('{"order"', ': "A17"}'):
                 yield _chunk({"tool_calls": [{"index": 0, "function": {"arguments": part}}]})
         yield _chunk({}, "stop" if tool is None else "tool_calls")
+        yield json.dumps({"choices": [], "usage": {"total_tokens": len(text.split())}})
         yield "[DONE]"
 
     def pause(self, word: str) -> None:

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from ..frontend import nodes as n
+from ..frontend.builtins import Effect
 from ..frontend.spelling import misspelt, nearest
 from ..resolve.bodies import Body
+from ..resolve.effects import effects_of
 from . import model as t
 from .conversions import Action, Conversion, action_for
 from .findings import ABSENT, CONDITION, ERROR_RESULT, FIELD, MISMATCH, Mismatch, NodeFacts, Trap
@@ -135,8 +137,14 @@ class BodyContext:
             others += [t.ANY] if may_fail or (is_open and responds) else failures
             if not may_fail:
                 self.coerce(leaf, own, how._replace(returned=how.omit or responds))
-            fits = fits and self.fits(leaf, own, how)
+            if not (may_fail and self._may_be_reply(own)):
+                fits = fits and self.fits(leaf, own, how)
         return t.join_all(others)
+
+    def _may_be_reply(self, found: Type) -> bool:
+        """Return whether this may be the result of a request, which a job returns to fail."""
+        sends = effects_of(self.resolution.program).summary(self.body) & Effect.NETWORK
+        return self.strict and bool(sends) and found.kind == "Map" and found.element.dynamic
 
     def _is_failure(self, found: Type, wanted: Type) -> bool:
         if found.is_error:

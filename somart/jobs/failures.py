@@ -65,5 +65,7 @@ def error_of(
 def check_result(result: Value, is_error: Callable[[Failure], bool] = _has_error) -> None:
     """Raise RequestFailed if a transactional job has returned a failed request or response."""
     why = error_of(result, True, is_error)
-    if why is not None and (why is not result or _CLIENT_ERROR.match(text(why["error"]))):
+    if why is None:
+        return
+    if why is not result or why.get("status") == 0 or _CLIENT_ERROR.match(text(why["error"])):
         raise RequestFailed(why)

@@ -93,7 +93,7 @@ def tried(source: Path, folder: Path, *checks: str, headers: Sequence[str] = ())
 
 
 @pytest.mark.slow
-# The agent serves everything through `on request`, so its document has no operations.
+# The agent needs a model, and its event stream never ends.
 @pytest.mark.parametrize(
     "name", ci_keeps([name for name in EXAMPLES if name != "agent"], "orders", "kv")
 )

@@ -14,7 +14,7 @@ from threading import Event, Thread
 import pytest
 from browsers import NEEDED, opened_browser
 from playwright.sync_api import expect
-from processes import Cluster, build, until
+from processes import MANIFEST, Cluster, build, until
 
 pytestmark = pytest.mark.slow
 
@@ -50,7 +50,7 @@ class Provider(runpy.run_path(str(EXAMPLE / "mock.py"))["Mock"]):
 def agent(tmp_path_factory):
     folder = tmp_path_factory.mktemp("agent")
     shutil.copytree(EXAMPLE / "static", folder / "static")
-    return build((EXAMPLE / "app.cell").read_text("utf-8"), folder)
+    return build((EXAMPLE / "app.cell").read_text("utf-8"), folder, f'edition = "2028"\n{MANIFEST}')
 
 
 @pytest.fixture

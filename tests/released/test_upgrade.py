@@ -35,7 +35,7 @@ COMPARABLE = Effect.TRANSACTIONAL | Effect.REPEATABLE | Effect.PRINT | Effect.IN
 IN_CI = [one for one in PROGRAMS if one[0] == "0.2.0" and one[1] < "09"]
 
 NEEDS_DECISIONS = {
-    *("agent", "appointments", "inventory", "jobqueue", "jobqueue-paper", "jobs", "kv", "orders"),
+    *("appointments", "inventory", "jobqueue", "jobqueue-paper", "jobs", "kv", "orders"),
     *("preview/04", "preview/07", "preview/08", "preview/09", "preview/17", "preview/27"),
     *("preview/24", "0.1.0/02", "0.1.0/05", "0.1.0/06", "0.1.0/11", "0.1.0/16", "0.2.0/05"),
 }
