@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from textwrap import indent
 
 from ..frontend import nodes as n
 from ..frontend.comments import comment_above
@@ -122,7 +121,8 @@ def _types(program: Program) -> Iterator[str]:
     for cell in types:
         yield f"### {_escape_markdown(cell.name)}"
         yield _comment(cell)
-        yield indent(_source_text(cell), "    ")
+        fence = "`" * (3 + _source_text(cell).count("`"))  # no comment inside can close it
+        yield f"{fence}soma\n{_source_text(cell)}\n{fence}"
 
 
 def _properties(slot: n.Slot) -> str:

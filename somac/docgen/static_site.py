@@ -18,6 +18,8 @@ from shutil import copyfile
 from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
+from .highlighting import highlighted
+
 HERE = files(__package__)
 _ANCHOR = re.compile(r"&lt;a id=&quot;([\w-]+)&quot;&gt;&lt;/a&gt;")
 """An escaped link anchor, the only raw HTML that is allowed: Markdown has no syntax for it."""
@@ -74,7 +76,7 @@ def _copy_images(page: SitePage, out: Path) -> None:
 
 def _render(page: SitePage, names: set[str]) -> tuple[str, list[tuple[str, str, str]]]:
     """Return a page's HTML body and its sections as (URL, headings, text)."""
-    markdown = MarkdownIt("commonmark", {"html": False}).enable("table")
+    markdown = MarkdownIt("commonmark", {"html": False, "highlight": highlighted}).enable("table")
     if not page.images:
         markdown.disable("image")
     tokens = markdown.parse(page.markdown)

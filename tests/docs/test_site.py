@@ -38,6 +38,8 @@ def test_a_program_has_a_page(tmp_path: Path) -> None:
     assert document_program(str(tmp_path / "shop.cell"), tmp_path / "site") == 0
     page = (tmp_path / "site" / "index.html").read_text("utf-8")
     assert "A shop with <code>prices</code>." in page
+    assert '<span class="k">on</span> <span class="nf">buy</span>' in page
+    page = re.sub(r'</?span[^>]*>| class="language-soma"', "", page)
     assert "on buy(id: String)" in page
     assert "<li>writes orders</li>" in page
     assert "<td>open</td>\n<td>paid</td>" in page
@@ -68,10 +70,14 @@ def test_the_manual_is_a_site(tmp_path: Path) -> None:
 
 @NEEDED
 @pytest.mark.slow
-def test_its_search_finds_sections(tmp_path: Path) -> None:
+def test_its_examples_fit_and_its_search_finds_sections(tmp_path: Path) -> None:
     write_site(read_pages([ROOT / "docs"]), tmp_path)
     with opened_browser() as browser:
         page = browser.new_page()
+        page.goto((tmp_path / "http.html").as_uri())
+        assert page.locator("pre").evaluate_all(
+            "all => all.every(e => e.scrollWidth <= e.clientWidth)"
+        )
         page.goto((tmp_path / "operations.html").as_uri())
         page.get_by_label("Search").fill("wait days")
         page.locator("#found a").first.wait_for()

@@ -1,0 +1,45 @@
+"""Syntax highlighting of code blocks, with Pygments."""
+
+from __future__ import annotations
+
+from typing import Any, ClassVar
+
+from pygments import highlight
+from pygments.formatters import HtmlFormatter
+from pygments.lexer import RegexLexer, words
+from pygments.lexers import get_lexer_by_name
+from pygments.token import Comment, Keyword, Name, Number, String, Text
+from pygments.util import ClassNotFound
+
+from ..frontend.lexer import AMOUNT, CONTEXTUAL_KEYWORDS, RESERVED, SECTION_WORDS
+
+_SOFT_KEYWORDS = (
+    *(*SECTION_WORDS, *CONTEXTUAL_KEYWORDS, "const", "each", "later", "cancel", "invariant"),
+    *("rule", "policy", "migrate", "convert", "into", "drop", "forall", "ensures", "settings"),
+)
+
+
+class SomaLexer(RegexLexer):  # type: ignore[misc]  # Pygments has no type hints
+    """A lexer that, unlike the compiler's, keeps comments and accepts fragments."""
+
+    tokens: ClassVar[dict[str, Any]] = {
+        "root": [
+            (r"//.*|/\*[\s\S]*?\*/", Comment),
+            (r'"""[\s\S]*?"""|"(?:\\.|[^"\\])*"', String),
+            (words(RESERVED, r"(?<!\.)", r"\b"), Keyword),
+            (words(_SOFT_KEYWORDS, r"(?<!\.)", r'(?= +[\w"{!(\[])'), Keyword),
+            (rf"{AMOUNT}\w*", Number),
+            (r"[A-Z]\w*", Name.Class),
+            (r"\w+(?=\()", Name.Function),
+            (r"\w+|\s+|.", Text),
+        ]
+    }
+
+
+def highlighted(code: str, language: str, _attributes: str) -> str:
+    """Return a code block as HTML, or "" for an unknown language, as markdown-it expects."""
+    try:
+        lexer = SomaLexer() if language == "soma" else get_lexer_by_name(language)
+    except ClassNotFound:
+        return ""
+    return str(highlight(code, lexer, HtmlFormatter(nowrap=True)))
