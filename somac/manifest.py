@@ -83,7 +83,10 @@ _TYPE_NAMES: dict[object, str] = {
 
 
 class PackageSection(Frozen):
-    """`[package]`. `declared` is False if it has no name and the source file's stem is used."""
+    """`[package]`. `declared` is False if it has no name and the source file's stem is used.
+
+    `import_name` names the Python package that is built from `entry`.
+    """
 
     name: str = "app"
     version: str = "0.1.0"
@@ -91,6 +94,11 @@ class PackageSection(Frozen):
     author: str = ""
     entry: str = "main.cell"
     declared: bool = False
+    import_name: str = ""
+
+    def package_of(self, stem: str) -> str:
+        """Return what the package of the source file with this stem is named after."""
+        return self.import_name if self.import_name and stem == Path(self.entry).stem else stem
 
 
 class ServeSection(Frozen):

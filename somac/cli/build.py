@@ -100,7 +100,7 @@ def _files(
     data.update(_python_files(unit.program))
     about = unit.manifest.package
     options = PackageOptions(
-        name=package_name(package or unit.path.stem),
+        name=package_name(package or about.package_of(unit.path.stem)),
         project=project_name(about.name if about.declared else package or unit.path.stem),
         version=about.version,
         description=about.description,

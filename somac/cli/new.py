@@ -42,12 +42,24 @@ def new_project(name: str, template: str) -> int:
     return 0
 
 
+def _write_manifest(folder: Path, template: str) -> None:
+    """Write soma.toml, naming the project and its Python package after the folder."""
+    from ..codegen.package import package_name
+    from ..codegen.runtime_vendoring import REQUIREMENTS
+
+    name = folder.resolve().name
+    package = package_name(name)
+    if package in (*REQUIREMENTS, "somac", "somart"):  # it would hide what it imports
+        package += "_app"
+    quoted = json.dumps(name, ensure_ascii=False).replace("\x7f", "\\u007f")
+    text = template.replace("{name}", f'{quoted}\nimport_name = "{package}"')
+    (folder / "soma.toml").write_text(text, "utf-8")
+
+
 def _write(folder: Path, template: str) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     source = STARTERS / template
-    quoted = json.dumps(folder.resolve().name, ensure_ascii=False).replace("\x7f", "\\u007f")
-    manifest = (source / "soma.toml").read_text("utf-8").replace("{name}", quoted)
-    (folder / "soma.toml").write_text(manifest, "utf-8")
+    _write_manifest(folder, (source / "soma.toml").read_text("utf-8"))
     (folder / "main.cell").write_text((source / "main.cell").read_text("utf-8"), "utf-8")
     (folder / ".gitignore").write_text(IGNORED, "utf-8")
 
@@ -111,7 +123,6 @@ def init_project(name: str | None) -> int:
 def _write_minimal(folder: Path, title: str) -> None:
     for part in ("stdlib", "packages", "cache"):
         (folder / ".soma_env" / part).mkdir(parents=True, exist_ok=True)
-    quoted = json.dumps(title, ensure_ascii=False).replace("\x7f", "\\u007f")
-    (folder / "soma.toml").write_text(MANIFEST.format(name=quoted), "utf-8")
+    _write_manifest(folder, MANIFEST)
     shown = "".join(c if c.isprintable() else " " for c in title)
     (folder / "main.cell").write_text(MAIN.replace("{title}", shown), "utf-8")

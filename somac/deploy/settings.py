@@ -132,7 +132,7 @@ def deployment_spec(program: Program, manifest: Manifest, stem: str, source: str
     grace = manifest.serve.grace
     spec = DeploymentSpec(
         name=host_name(name),
-        package=package_name(stem),
+        package=package_name(about.package_of(stem)),
         source=shlex.quote(f"./{source}" if source.startswith("-") else source),
         description=description.splitlines()[0],
         replicas=max((int(scale.get("replicas", 1)) for scale in scales), default=1),

@@ -11,6 +11,7 @@ import pytest
 from somac.check import check
 from somac.cli.compile_pipeline import compile_in_memory, read_runnable
 from somac.cli.new import new_project, starters
+from somac.deploy import deployment_spec
 from somac.verify import verify
 from somart.node.cell_test_runner import run_tests
 from somart.protocols.capabilities import delivers
@@ -48,3 +49,16 @@ def test_existing_files_are_not_overwritten(
     assert "did you mean 'service'" in capsys.readouterr().err
     assert sorted(path.name for path in tmp_path.rglob("*")) == ["notes", "shop"]
     assert new_project(" ", "service") == 1
+
+
+@pytest.mark.parametrize(("name", "package"), [("Help-Desk", "help_desk"), ("trio", "trio_app")])
+def test_only_the_entry_of_a_new_project_is_named_after_it(name: str, package: str) -> None:
+    def deployed(stem: str) -> str:
+        unit = read_runnable(f"{name}/main.cell")
+        return deployment_spec(unit.program, unit.manifest, stem, f"{stem}.cell").package
+
+    assert new_project(name, "service") == 0
+    assert (deployed("main"), deployed("worker")) == (package, "worker")
+    manifest = Path(name, "soma.toml")
+    manifest.write_text(manifest.read_text().replace("import_name", "# import_name"))
+    assert deployed("main") == "main"
