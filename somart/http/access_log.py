@@ -165,8 +165,9 @@ class ServerLog:
             self.record(INFO, f"auth: denied {printable(path[:200])}: {printable(reason[:500])}")
 
     def location(self, location: str, status: int = 500) -> None:
-        """Log the source location of the failure that was just logged."""
-        self.record(ERROR if status >= 500 else INFO, f"  at {printable(location)}")
+        """Log the source location and the callers of the failure that was just logged."""
+        for line in f"at {location}".split("\n"):
+            self.record(ERROR if status >= 500 else INFO, f"  {printable(line)}")
 
     def fault(self, error: BaseException) -> None:
         """Log an internal server error with its traceback."""

@@ -23,8 +23,9 @@ from ..executor.admin.error_stats import failing_work
 from ..executor.call_queue import CallQueue, Overloaded, Permit
 from ..executor.job_switch import JOBS
 from ..executor.transaction_loop import lock_free, memory_only
-from ..model.error_location import locate
+from ..model.error_location import callers, locate
 from ..model.program_spec import HandlerInfo, HttpRoute
+from ..txn.call_metrics import is_rejection
 from ..txn.cell import handler_info
 from ..txn.event_hub import Event
 from ..txn.program import served_cell as served_cell
@@ -938,11 +939,12 @@ class Site:
         return response, shown
 
     def error_location(self, error: SomaError) -> str | None:
-        """Return the location of an error in the `.cell` source, for the log."""
+        """Return an error's location for the log. A failure has one more line for each caller."""
         location = locate(error, self.app.spec.source_map)
         if location is None:
             return None
-        return f"{location.file}:{location.line}:{location.column}: {location.text.strip()}"
+        chain = () if is_rejection(error) else callers(error, self.app.spec.source_map)
+        return "\n".join([str(location), *chain])
 
     async def _system_page(self, route: SystemPage, request: Request, local: bool) -> Response:
         if route.name == "health":

@@ -94,13 +94,15 @@ class HttpServer:
 
     def _fields(self, request: Request, response: Response) -> dict[str, object]:
         """Return the extra fields for a request's JSON log record."""
+        location, *callers = (response.location or "").split("\n")
         return {
             "handler": self.site.handler_of(request),
             "entity": request.entity,
             "rows_read": request.call and request.call.rows_read,
             "round_trips": request.call and request.call.round_trips,
             "trace": None if request.trace is None else request.trace.id,
-            "place": response.location,
+            "place": location or None,
+            "callers": callers or None,
         }
 
     async def serve(self, listeners: Sequence[trio.abc.Listener[trio.abc.Stream]]) -> None:

@@ -13,12 +13,15 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from ..base.log_escaping import printable
+from ..base.url_credentials import without_url_paths
 from ..context import trace_context
 from ..context.call_context import LATER, call_scope
 from ..context.job_context import Attempt
 from ..errors import SomaError
 from ..executor.job_binding import arguments_for, find_handler
+from ..model.error_location import trace_lines
 from ..model.retry_policy import DEFAULT, FAILED
+from ..txn.call_metrics import is_rejection
 from ..txn.job_outbox import CALL, CANCELLED_LATE, Job, job_id_of
 from ..txn.job_status import record_end, status_row
 from ..txn.transaction import CURRENT, fetched, prefetch
@@ -142,13 +145,16 @@ class RunningJob:
         return self._after_failure(job, why, attempt.retry_after)
 
     def _failure(self, job: Job, error: SomaError) -> dict[str, Value]:
-        """Return the outcome for an error, and log a message that job listings must not show."""
+        """Return the outcome for an error, and log what job listings cannot or must not show."""
         if self._app.outboxes[self.outbox.owner].rules.encrypted:
             error.conceal()  # the arguments may come from an encrypted slot
-        if not error.is_concealed:
-            return {"error": str(error)}
-        self.outbox.log(f"[later] warning: {job.cell}.{job.runs} failed: {printable(str(error))}")
-        return {"error": str(error), "concealed": True}
+        is_new_fault = not (job.error or is_rejection(error))  # retries would flood the log
+        trace = trace_lines(error, self._app.spec.source_map) if is_new_fault else []
+        if trace or error.is_concealed:
+            message = str(error) if error.is_concealed else without_url_paths(str(error))
+            for line in (f"[later] warning: {job.cell}.{job.runs} failed: {message}", *trace):
+                self.outbox.log(printable(line))
+        return {"error": str(error), **({"concealed": True} if error.is_concealed else {})}
 
     def _after_failure(self, job: Job, why: Mapping[str, Value], retry_after: int = 0) -> Job:
         now, draw = self._app.engine.clock(), self._rng.random()

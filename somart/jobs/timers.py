@@ -17,7 +17,7 @@ from ..context.call_context import timer_scope
 from ..errors import DEPOSED, SomaError
 from ..executor.operator_actions import TIMER as PAUSABLE
 from ..executor.timer_tables import runs_table, timer_tables
-from ..model.error_location import locate
+from ..model.error_location import trace_lines
 from ..model.program_spec import TimerInfo
 from ..storage.hints import hinted
 from ..storage.interface import TRANSIENT
@@ -378,6 +378,5 @@ def _log_error(app: App, timer: Timer, log: Log, error: SomaError) -> None:
         log(f"[scheduler:{name}] tick error: {error}")
     else:
         log(f"[after:{name}] error: {error}")
-    location = locate(error, app.spec.source_map)
-    if location is not None:
-        log(f"  at {location.file}:{location.line}:{location.column}: {location.text.strip()}")
+    for line in trace_lines(error, app.spec.source_map):
+        log(line)

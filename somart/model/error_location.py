@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+import re
 from traceback import walk_tb
-from types import TracebackType
+from types import FrameType
 from typing import NamedTuple
 
 from .program_spec import SourceMap
+
+SHOWN_CALLERS = 20
+_EXAMINED_FRAMES = 500
+"""How many frames are examined at each end of a stack. An overflow has hundreds of thousands."""
+_HANDLER = re.compile(r"on\s+(\w+)\s*\(")
 
 
 class Location(NamedTuple):
@@ -17,26 +23,70 @@ class Location(NamedTuple):
     column: int
     text: str
 
+    def __str__(self) -> str:
+        return f"{self.file}:{self.line}:{self.column}: {self.text.strip()}"
+
 
 def locate(error: BaseException, source_map: SourceMap) -> Location | None:
     """Return the location of the innermost generated frame of an error or its causes, or None."""
-    found: Location | None = None
+    for frame, number in _frames(error):
+        if (location := _location(frame, number, source_map)) is not None:
+            return location
+    return None
+
+
+def callers(error: BaseException, source_map: SourceMap) -> list[str]:
+    """Describe the calls that led to an error's location, innermost first.
+
+    Consecutive frames at one location, as of a lambda or a recursion, count as one.
+    """
+    frames = _frames(error)
+    del frames[_EXAMINED_FRAMES:-_EXAMINED_FRAMES]
+    chain: list[tuple[Location, FrameType]] = []
+    for frame, number in frames:
+        at = _location(frame, number, source_map)
+        if at is None or (chain and _handler_at(at)):  # a wrapper of the same handler
+            continue
+        if chain and chain[-1][0] == at:
+            chain.pop()
+        chain.append((at, frame))
+    lines = []
+    for at, frame in chain[1:]:
+        name = _handler_at(_location(frame, frame.f_code.co_firstlineno, source_map))
+        lines.append(f"called from {name}{' at ' if name else ''}{at}")
+    if len(lines) > SHOWN_CALLERS:
+        lines[SHOWN_CALLERS // 2 : -SHOWN_CALLERS // 2] = ["… more calls"]
+    return lines
+
+
+def trace_lines(error: BaseException, source_map: SourceMap) -> list[str]:
+    """Return an error's location and its callers, as indented lines for a log."""
+    at = locate(error, source_map)
+    lines = [] if at is None else [f"at {at}", *callers(error, source_map)]
+    return [f"  {line}" for line in lines]
+
+
+def _frames(error: BaseException) -> list[tuple[FrameType, int]]:
+    """Return the frames of an error and its causes with their lines, innermost first."""
+    found: dict[FrameType, int] = {}
     seen: set[int] = set()
     cause: BaseException | None = error
     while cause is not None and id(cause) not in seen:
         seen.add(id(cause))
-        found = _innermost(cause.__traceback__, source_map) or found
+        found.update(walk_tb(cause.__traceback__))
         cause = cause.__cause__
-    return found
+    return list(reversed(found.items()))
 
 
-def _innermost(traceback: TracebackType | None, source_map: SourceMap) -> Location | None:
-    # From the inside, because a stack overflow has hundreds of thousands of frames.
-    for frame, number in reversed(list(walk_tb(traceback))):
-        if (location := source_map.find(frame.f_code.co_filename, number)) is not None:
-            file, line, column = location
-            return Location(file, line, column, source_map.source_line(file, line))
-    return None
+def _location(frame: FrameType, number: int, source_map: SourceMap) -> Location | None:
+    found = source_map.find(frame.f_code.co_filename, number)
+    return None if found is None else Location(*found, source_map.source_line(*found[:2]))
+
+
+def _handler_at(at: Location | None) -> str:
+    """Return the name of the handler whose declaration begins at a location, or ""."""
+    found = None if at is None else _HANDLER.match(at.text, at.column - 1)
+    return found[1] if found else ""
 
 
 def format_error(message: str, location: Location | None = None) -> str:
@@ -55,5 +105,6 @@ def format_error(message: str, location: Location | None = None) -> str:
 
 
 def render_error(error: BaseException, source_map: SourceMap) -> str:
-    """Locate `error` and format it for the terminal."""
-    return format_error(str(error), locate(error, source_map))
+    """Format an error for the terminal, with its location and its callers."""
+    chain = "".join(f"  {line}\n" for line in callers(error, source_map))
+    return format_error(str(error), locate(error, source_map)) + chain

@@ -17,6 +17,7 @@ from ..jobs.dispatcher import JobDispatcher, JobOwnership
 from ..jobs.maintenance import sweep
 from ..jobs.timers import TimerGate, run_timers
 from ..migrations.runner import run_migrations
+from ..model.error_location import trace_lines
 from ..schema.validation import Validation
 from ..txn.program import served_cell
 from ..validation.handler_signature import start_hook
@@ -138,11 +139,14 @@ class BackgroundWork:
         except SomaError as error:
             message = f"init: {name} failed: {printable(str(error))}"
             is_outage = error.kind in _OUTAGES
+            trace = [] if is_outage else trace_lines(error, app.spec.source_map)
             # Proofs rely on the writes of a hook that ran to its end, so a rejection is fatal.
             if error.is_violation or (app.spec.needs_start_hook and not is_outage):
-                raise SomaError(message) from None
+                raise SomaError("\n".join([message, *trace])) from None
             if not (is_outage and app.start_failure):
                 self._log(f"error: {message}; {'retrying' if is_outage else 'not ready'}")
+            for line in trace:
+                self._log(line)
             app.start_failure = f"`{name}` failed; see the log"
             return is_outage
         app.start_failure = ""

@@ -20,7 +20,7 @@ from ..base.log_escaping import printable
 from ..base.url_credentials import without_url_paths
 from ..context.call_context import CallContext
 from ..errors import DEPOSED, FINAL, REQUIRE_FAILED, TOO_LARGE, SomaError
-from ..model.error_location import locate
+from ..model.error_location import callers, locate
 from ..model.program_spec import SourceMap
 
 BOUNDS = (
@@ -113,15 +113,16 @@ class HandlerMetrics:
 class ErrorGroup:
     """The errors of one handler at one source location.
 
-    `first` and `last` are in Unix milliseconds, and `message` is that of the latest error.
+    `first` and `last` are in Unix milliseconds. `message` and `callers` are the latest error's.
     """
 
-    __slots__ = ("count", "first", "is_rejection", "last", "message")
+    __slots__ = ("callers", "count", "first", "is_rejection", "last", "message")
 
     def __init__(self, first: int, is_rejection: bool) -> None:
         self.first = self.last = first
         self.count = 0
         self.message = ""
+        self.callers: tuple[str, ...] = ()
         self.is_rejection = is_rejection
 
 
@@ -226,6 +227,9 @@ class CallMetrics:
         self.errors[site] = found
         found.count += 1
         found.last = now
+        # Without source text, which may hold secrets and would enlarge every node's report.
+        chain = () if rejection else callers(error, self._source_map)
+        found.callers = tuple(line.partition(": ")[0] for line in chain)
         found.message = printable(without_url_paths(error.public_message))[: limits.ERROR_SHOWN]
 
     def mark(self) -> None:

@@ -37,6 +37,7 @@ class ErrorStat(NamedTuple):
     number: int
     since: int
     last: int
+    callers: Sequence[str] = ()
 
 
 class NodeReport(NamedTuple):
@@ -85,11 +86,14 @@ def encode_report(report: NodeReport) -> str:
 def decode_report(text: str) -> NodeReport | None:
     """Decode a report, or return None if this version cannot read it."""
     kinds = (str, str, str, bool, bool, bool, str, int, int, int)
-    fields = list(zip(ErrorStat._fields, kinds, strict=True))
+    fields = list(zip(ErrorStat._fields[:-1], kinds, strict=True))
     try:
         sent = json.loads(text)
         failures = [
-            ErrorStat(*(kind(one[name]) for name, kind in fields)) for one in sent["troubles"]
+            ErrorStat(*(kind(one[name]) for name, kind in fields))._replace(
+                callers=tuple(map(str, one.get("callers", ())))
+            )
+            for one in sent["troubles"]
         ]
         well = {name: int(at) for name, at in sent["well"].items()}
         unready = None if sent["unready"] is None else str(sent["unready"])
@@ -132,7 +136,7 @@ def _error_stats(app: App) -> Iterator[ErrorStat]:
         often = seen.refused >= max(limits.REFUSALS_LEAST, seen.calls * limits.REFUSALS_SHARE)
         fresh = now - errors.last <= limits.ATTENTION_MS and (often or not errors.is_rejection)
         pressing = app.call_metrics.handlers[name].ill if timer else fresh
-        fields = errors.message, errors.count, errors.first, errors.last
+        fields = errors.message, errors.count, errors.first, errors.last, errors.callers
         yield ErrorStat(name.cell, name.handler, at, timer, errors.is_rejection, pressing, *fields)
 
 

@@ -262,15 +262,18 @@ def _calls(app: App, name: HandlerName, seen: RecentMetrics) -> Json:
 
 def _errors(failing: list[Json], reports: Mapping[str, NodeReport], many: bool) -> Iterator[Json]:
     """Yield alerts for errors by handler and line, naming the nodes if there are `many`."""
-    fields = {(alert["cell"], alert["handler"]) for alert in failing}
     for one, nodes in urgent_errors(reports):
-        if (one.cell, one.handler) not in fields:  # otherwise reported as a failed job
+        jobs = [job for job in failing if (job["cell"], job["handler"]) == (one.cell, one.handler)]
+        for job in jobs:  # already reported, but without a location
+            job.update(at=one.at, callers=list(one.callers))
+        if not jobs:
             yield {
                 "kind": "timer" if one.timer else "errors",
                 "level": WARN if one.refusal and not one.timer else BAD,
                 "cell": one.cell,
                 "handler": one.handler,
                 "at": one.at,
+                "callers": list(one.callers),
                 "message": one.message,
                 "count": one.number,
                 "since": one.since,

@@ -29,9 +29,10 @@ def machine_svg(machine: MachineDecl) -> str:
         if wild or name != "*"
     )
     head = escape(f"head-{machine.name}")
+    margin = max(0, 4 * max(map(len, locations)) + _RADIUS - _MIDDLE)  # for long names
     return (
         f"<h3>{escape(machine.name)}</h3>"
-        f'<svg viewBox="0 0 {2 * _MIDDLE} {2 * _MIDDLE}" role="img" '
+        f'<svg viewBox="{-margin} 0 {2 * (_MIDDLE + margin)} {2 * _MIDDLE}" role="img" '
         f'aria-label="state machine {escape(machine.name)}"><defs><marker id="{head}" '
         'viewBox="0 0 8 8" refX="8" refY="4" markerWidth="8" markerHeight="8" orient="auto">'
         '<path d="M0 0 8 4 0 8"/></marker></defs>'

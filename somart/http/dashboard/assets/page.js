@@ -111,6 +111,7 @@ const isPaused = (cell, kind, what) => state.paused.some(p => p.cell === cell &&
 
 function problem(one) {
   const place = one.at ? [", ", code(one.at)] : "";
+  const callers = (one.callers ?? []).map(line => h("div", { class: "dim" }, code(line)));
   const since = one.since ? `since ${clock(one.since)}` : "";
   if (one.kind === "stuck") {
     const usual = one.usual ? ` (usual: ${span(one.usual)})` : "";
@@ -138,14 +139,14 @@ function problem(one) {
       button("Retry", { do: "retry", key: call.key }, `Retry the job ${name}?`),
       button("Delete", { do: "drop", key: call.key }, `Delete the job ${name} permanently?`)))
       : [" ", brake(one.stored_by, "calls", name)];
-    return [tag(one.level, "job"), h("span", null, code(name), what, h("b", null, one.message), steps),
+    return [tag(one.level, "job"), h("span", null, code(name), what, h("b", null, one.message), place, callers, steps),
       dim(`${many(one)} ${one.count === 1 ? "job" : "jobs"} ${since}`)];
   }
   const word = one.kind === "timer" ? "timer" : "errors";
   const said = one.level === "bad" ? " fails: " : " rejects calls: ";
   return [tag(one.level, word), h("span", null, code(`${one.cell}.${title(one.handler)}`), said,
     h("b", null, one.message), place, one.nodes.length ? ` on ${one.nodes.join(", ")}` : "",
-    one.kind === "timer" ? [" ", brake(one.cell, "timer", one.handler)] : ""),
+    one.kind === "timer" ? [" ", brake(one.cell, "timer", one.handler)] : "", callers),
   dim(one.count === 1 ? since.replace("since", "at") : `${number(one.count)} times ${since}`)];
 }
 
@@ -165,7 +166,8 @@ function rules(all) {
     h("tr", null, h("td", null, sign(one)), h("td", null, code(one.title), h("div", null, dim(one.text))))))));
 }
 
-// Draw a state machine, with its states in columns by distance from the initial state.
+// Draw a state machine, with its states in layers by distance from the initial state.
+// The layers run from left to right, or from top to bottom if they would have to shrink too much.
 function drawing(life) {
   const depth = { [life.initial]: 0 }, rows = {}, places = {};
   for (let more = true; more;) {
@@ -176,25 +178,24 @@ function drawing(life) {
   const widest = Math.max(...life.states.map(one => one.name.length));
   const wide = Math.max(104, widest * 8 + 24), gap = 56;
   for (const one of life.states) {
-    const column = depth[one.name] ?? 1, row = rows[column] = (rows[column] ?? -1) + 1;
-    places[one.name] = { x: 8 + column * (wide + gap), y: 10 + row * 76 };
+    const layer = depth[one.name] ?? 1;
+    places[one.name] = { layer, row: rows[layer] = (rows[layer] ?? -1) + 1 };
   }
-  const right = Math.max(...Object.values(places).map(place => place.x)) + wide + 60;
-  const low = Math.max(...Object.values(places).map(place => place.y)) + 54;
+  const layers = Math.max(...Object.keys(rows)) + 1, most = Math.max(...Object.values(rows)) + 1;
+  const down = layers * (wide + gap) > 820 && most < layers;
+  // `u` runs from layer to layer, and `v` within a layer. `du` and `dv` are the size of a box.
+  const point = (u, v) => down ? [v, u] : [u, v], [du, dv] = point(wide, 54), step = du + (down ? 32 : gap);
+  for (const place of Object.values(places))
+    [place.x, place.y] = point(place.u = 8 + place.layer * step, place.v = 10 + place.row * (dv + 22));
+  const low = most * (dv + 22) - 12;
   let back = 0;
   const arrows = life.arrows.filter(([from]) => from !== "*").map(([from, to]) => {
-    const a = places[from], b = places[to];
-    if (b.x > a.x) {
-      const x = a.x + wide, y = a.y + 27, bend = (b.x - x) / 2;
-      return `M${x} ${y}C${x + bend} ${y} ${b.x - bend} ${b.y + 27} ${b.x - 2} ${b.y + 27}`;
-    }
-    if (b.x === a.x && b.y !== a.y) {
-      const x = a.x + wide, side = x + 30;
-      return `M${x} ${a.y + 34}C${side} ${a.y + 34} ${side} ${b.y + 20} ${x + 2} ${b.y + 20}`;
-    }
-    const under = low * 1.3 + 8 + 9 * back++;  // below all boxes
-    return `M${a.x + wide / 2} ${a.y + 54}C${a.x + wide / 2} ${under} ${b.x + wide / 2} ${under} ${b.x + wide / 2} ${b.y + 56}`;
-  });
+    const a = places[from], b = places[to], u = a.u + du, av = a.v + dv / 2, bv = b.v + dv / 2;
+    if (b.u > a.u) return [[u, av], [(u + b.u) / 2, av], [(u + b.u) / 2, bv], [b.u - 2, bv]];
+    if (b.u === a.u) return [[u, av + 7], [u + 30, av + 7], [u + 30, bv - 7], [u + 2, bv - 7]];
+    const beyond = low * 1.3 + 8 + 9 * back++, au = a.u + du / 2, bu = b.u + du / 2;  // past all boxes
+    return [[au, a.v + dv], [au, beyond], [bu, beyond], [bu, b.v + dv + 2]];
+  }).map(([start, ...curve]) => `M${point(...start)}C${curve.map(one => point(...one)).join(" ")}`);
   const boxes = life.states.map(one => {
     const { x, y } = places[one.name], late = one.late ? `▲ ${number(one.late)} late`
       : one.oldest ? `oldest ${span(state.now - one.oldest.since)}` : "";
@@ -205,7 +206,8 @@ function drawing(life) {
       h("text", { x: x + 12, y: y + 43 }, one.name)];
   });
   const head = `head-${life.cell}-${life.name}`.replace(/[^\w-]/g, "-");
-  const height = low + 16 + (back ? low * 0.2 + back * 9 : 0), words = life.states.map(counted).join(", ");
+  const [right, height] = point(layers * step + 8, low + 16 + (back ? low * 0.25 + back * 9 : 0));
+  const words = life.states.map(counted).join(", ");
   return h("svg", { viewBox: `0 0 ${right} ${height}`, width: right, height, role: "img", "aria-label": words },
     h("defs", null, h("marker", { id: head, viewBox: "0 0 8 8", refX: 8, refY: 4, markerWidth: 7,
       markerHeight: 7, orient: "auto" }, h("path", { d: "M0 0 8 4 0 8" }))),

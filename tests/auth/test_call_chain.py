@@ -1,0 +1,52 @@
+"""An error shows its chain of calls to developers and operators, and never to a client."""
+
+import pytest
+import trio
+from served_programs import Served
+
+from somart import SomaError
+from somart.executor.admin.error_stats import decode_report, encode_report, report_of
+from somart.model.error_location import SHOWN_CALLERS, callers, render_error
+
+PROGRAM = """cell Shop {
+    on order(n: Int) {
+        [n] |> map(x => Prices.total(x))
+    }
+    on ping(n: Int) { if n == 0 { 1 % n } else { pong(n - 1) + 1 } }
+    on pong(n: Int) { ping(n) + 1 }
+}
+cell Prices {
+    on total(n: Int) {
+        share(n) + 1
+    }
+    on share(n: Int) {
+        100 % n
+    }
+}"""
+CHAIN = ("called from total at app.cell:10:9", "called from order at app.cell:3:16")
+
+
+def failure(served, handler, n):
+    with pytest.raises(SomaError) as caught:
+        trio.run(served.app.invoke, "Shop", handler, [n])
+    return caught.value
+
+
+@pytest.mark.parametrize("edition", [None, "2028"])
+def test_the_terminal_the_log_and_the_dashboard_show_callers(edition):
+    served = Served(PROGRAM, edition=edition)
+    error = failure(served, "order", 0)
+    for shown in (render_error(error, served.spec.source_map), served.site.error_location(error)):
+        assert "app.cell:13:9" in shown
+        assert tuple(line.strip().partition(": ")[0] for line in shown.splitlines()[-2:]) == CHAIN
+    report = encode_report(report_of(served.app, "", None))
+    assert decode_report(report).troubles[0].callers == CHAIN
+    assert decode_report(report.replace('"callers"', '"other"')).troubles[0].callers == ()
+    response = served.ask("GET", "/order/0")
+    assert response.status == 500
+    assert "app.cell" not in str(response)
+
+
+def test_a_long_chain_is_shortened():
+    served = Served(PROGRAM)
+    assert len(callers(failure(served, "ping", 60), served.spec.source_map)) == SHOWN_CALLERS + 1
