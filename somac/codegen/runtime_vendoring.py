@@ -81,6 +81,7 @@ FEATURES = (
                 "row_checksum",
                 "version_row",
             ),
+            "protocols.replica.key_versions": ("encode_version",),
             "cluster.bootstrap": ("ClusterNode",),
             "cluster.data_preflight": ("DataPreflight",),
             "cluster.log_purge": ("await_replication", "purge_before_stop", "purge_logs"),
@@ -304,6 +305,11 @@ FEATURES = (
         error="this package has no constraints or typed keys because its program declares none",
     ),
     Feature(
+        markers=("sum_types", "edition"),  # with an edition, also those of other versions
+        boundary={"validation.sum_types": ("SumType",)},
+        error="this package has no sum types because its program declares none",
+    ),
+    Feature(
         markers=("pattern_constraint",),
         boundary={"validation.patterns": ("pattern_test",)},
         error="this package cannot match patterns because no type of its program has one",
@@ -358,6 +364,7 @@ FEATURES = (
         boundary={
             "backends.tables.indexes": ("IndexStorage", "TableIndexes"),
             "backends.sqlite.index_tables": ("IndexTables",),
+            "model.index_spec": ("IndexSpec", "parse_index"),
             "storage.index_entries": ("ChangedEntries",),
             "storage.indexes": ("Index", "index_of"),
             "storage.index_ranges": ("IndexPage", "IndexRange"),

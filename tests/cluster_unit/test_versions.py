@@ -15,13 +15,15 @@ from somart.protocols.replica.key_versions import (
     NEVER,
     KeyState,
     Version,
-    carry_counter_overflow,
     decode_version,
     encode_version,
     increment,
-    later_record_key,
     merge,
     merge_increments,
+)
+from somart.protocols.replica.record_keys import (
+    carry_counter_overflow,
+    later_record_key,
     record_key,
     record_timestamp,
 )

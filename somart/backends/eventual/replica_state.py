@@ -18,13 +18,13 @@ from ...protocols.replica.key_versions import (
     NEVER,
     KeyState,
     Version,
-    carry_counter_overflow,
     encode_version,
     is_same_write,
     merge,
     retimed,
     write_stamp,
 )
+from ...protocols.replica.record_keys import carry_counter_overflow
 from ...protocols.replica.system_rows import SystemRows as SystemRows
 from ...protocols.wire.clocks import Clock
 from ...protocols.wire.messages import VersionWire, Write, size_of

@@ -27,9 +27,8 @@ from ...protocols.replica.key_versions import (
     encode_version,
     increment,
     merge,
-    record_key,
-    record_timestamp,
 )
+from ...protocols.replica.record_keys import record_key, record_timestamp
 from ...protocols.wire.clocks import Clock
 from ...protocols.wire.cluster_config import ClusterConfig
 from ...protocols.wire.messages import Write, size_of

@@ -16,14 +16,8 @@ from zlib import crc32
 
 from ...base.atomic_files import make_folder
 from ...protocols.conflict_resolution import BEGINNING, HlcTimestamp
-from ...protocols.replica.key_versions import (
-    Version,
-    carry_counter_overflow,
-    decode_version,
-    encode_version,
-    record_key,
-    retimed,
-)
+from ...protocols.replica.key_versions import Version, decode_version, encode_version, retimed
+from ...protocols.replica.record_keys import carry_counter_overflow, record_key
 from ...storage.rows import Key, TableEntry
 from ..tables.table import Table
 

@@ -18,12 +18,8 @@ from typing import TYPE_CHECKING
 
 from ...base import limits
 from ...errors import SomaError
-from ...protocols.replica.key_versions import (
-    Version,
-    decode_version,
-    encode_version,
-    record_timestamp,
-)
+from ...protocols.replica.key_versions import Version, decode_version, encode_version
+from ...protocols.replica.record_keys import record_timestamp
 from ...protocols.wire.ring_hash import SEGMENTS, segment_of
 from ...storage.rows import Key, TableEntry
 from ..tables.table import Table

@@ -241,7 +241,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
 
     def _key_after(self, table: Table) -> Key:
         """Continue a log with timestamp keys, left by a cluster node that used this directory."""
-        from ...protocols.replica.key_versions import later_record_key
+        from ...protocols.replica.record_keys import later_record_key
 
         table.next_key = later_record_key(str(table.next_key), self.clock())
         return table.next_key
