@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from ..autofix import find_fixes, token_fixes
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.text_edits import Edit
 from .documents import DocumentAnalysis
+from .field_rename import rename_field
+from .field_uses import FieldUses
 from .hover import word_at
 from .indexer import build_symbol_index, job_callback_names
 from .projects import load_importers
-from .symbol_index import Occurrence, Symbol, SymbolIndex, SymbolKind
+from .symbol_index import CannotRename, Occurrence, Symbol, SymbolIndex, SymbolKind
 
 NAME = re.compile(r"[A-Za-z_]\w*\Z", re.ASCII)
 _SUGGESTION = re.compile(r"did you mean '([^']+)'")
@@ -68,8 +70,19 @@ def _spelling_fix(diagnostic: Diagnostic) -> QuickFix | None:
     return QuickFix(f"replace '{word}' with '{suggestion[1]}'", (edit,))
 
 
-class CannotRename(Exception):
-    """A rename is not possible. The message is shown to the user."""
+def occurrence_at(
+    found: DocumentAnalysis, path: str, offset: int
+) -> tuple[DocumentAnalysis, Occurrence] | None:
+    """Return the name at a position, and an analysis whose index has its other occurrences.
+
+    Fields are indexed only here, on demand, to keep the analysis after each edit fast.
+    """
+    program = found.importer or found.program
+    if program is not None and found.symbol_index.at(path, offset) is None:
+        uses = FieldUses(program, word_at(found.text, offset))
+        found = replace(found, symbol_index=uses.index(uses.owners_at(path, offset)))
+    mention = found.symbol_index.at(path, offset)
+    return None if mention is None else (found, mention)
 
 
 def rename(symbol_index: SymbolIndex, symbol: Symbol, new: str) -> list[tuple[Occurrence, str]]:
@@ -99,12 +112,22 @@ def rename_everywhere(
     if declared is None or at.symbol.kind is SymbolKind.VARIABLE:
         return changes
     file = Path(declared.source.path).resolve()
-    for loaded in load_importers(declared.source.path, at.source.path, unsaved):
+    importers = list(load_importers(declared.source.path, at.source.path, unsaved))
+    files = [{Path(name).resolve() for name in loaded.files} for loaded in importers]
+    is_field = at.symbol.kind is SymbolKind.FIELD
+    if is_field and (program := found.importer or found.program):
+        changes = [] if importers else rename_field(program, declared, new)
+    for loaded, own in zip(importers, files, strict=True):
+        if any(own < others for others in files):  # a part of a program may not load by itself
+            continue
         if loaded.program is None:
             raise CannotRename(f"fix the errors in {loaded.files[0]} first: it may use this name")
+        source = next(one for one in loaded.program.sources if Path(one.path).resolve() == file)
+        if is_field:
+            changes += rename_field(loaded.program, replace(declared, source=source), new)
+            continue
         index = build_symbol_index(loaded.program)
-        path = next(one.path for one in loaded.program.sources if Path(one.path).resolve() == file)
-        if (same := index.at(path, declared.start)) is not None:
+        if (same := index.at(source.path, declared.start)) is not None:
             changes += rename(index, same.symbol, new)
     return list(
         {

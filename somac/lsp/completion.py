@@ -134,7 +134,7 @@ def _names(symbol_index: SymbolIndex, cell: str, piped: bool) -> list[Completion
     variables = [CompletionCandidate(name, "variable") for name in _variables(cell)]
     return [
         *variables,
-        *_symbols(symbol_index, SymbolKind.SLOT, SymbolKind.VARIANT),
+        *_symbols(symbol_index, SymbolKind.SLOT, SymbolKind.VARIANT, SymbolKind.CELL),
         *functions,
         *words,
     ]
@@ -170,10 +170,16 @@ def _members(
             for word, operation in operations.items()
         ]
     kinds = (SymbolKind.HANDLER, SymbolKind.VARIANT)
-    if owned := [one for one in symbol_index.mentions if one.owner == name and one.kind in kinds]:
-        return [CompletionCandidate(one.name, one.kind.value, one.declaration) for one in owned]
-    declared = re.search(rf"\b{re.escape(name)}\s*:\s*(?:{PATCH}<)?(\w+)", cell)
+    owned = [one for one in symbol_index.mentions if one.owner == name and one.kind in kinds]
     cells = () if program is None else program.declared_cells
+    if named := [one for one in cells if one.name == name]:
+        written = (c for m in (program.modules if program else ()) for c in m.cells)
+        constants = (k for c in written if c.span == named[0].span for k in sections(c, n.Const))
+        return [
+            *(CompletionCandidate(one.name, one.kind.value, one.declaration) for one in owned),
+            *(CompletionCandidate(one.name, "constant", one.span.text) for one in constants),
+        ]
+    declared = re.search(rf"\b{re.escape(name)}\s*:\s*(?:{PATCH}<)?(\w+)", cell)
     records = {one.name: record for one in cells for record in sections(one, n.RecordFields)}
     own = [records[declared[1]]] if declared and declared[1] in records else records.values()
     fields = {f.name: type_text(f.type) for one in own for f in one.fields if f.name != n.SHARED}

@@ -35,7 +35,7 @@ from .documents import Document, DocumentAnalysis, analyze_document
 from .hover import hover
 from .idle_gc import IdleGcScheduler
 from .outline import OutlineEntry, code_lenses, outline
-from .symbol_index import Occurrence
+from .symbol_index import CannotRename, Occurrence
 from .verify_results import VerificationCache
 
 PAUSE_SECONDS = 0.15
@@ -57,6 +57,8 @@ COMPLETIONS = {
     "slot": lsp.CompletionItemKind.Property,
     "state": lsp.CompletionItemKind.EnumMember,
     "type": lsp.CompletionItemKind.Class,
+    "cell": lsp.CompletionItemKind.Module,
+    "constant": lsp.CompletionItemKind.Constant,
     "variant": lsp.CompletionItemKind.EnumMember,
     "field": lsp.CompletionItemKind.Field,
     "variable": lsp.CompletionItemKind.Variable,
@@ -251,8 +253,9 @@ async def _occurrence_at(ls: SomaServer, params: Any) -> tuple[DocumentAnalysis,
     document = await ls.analyzed(uri)
     if document.exact is None:
         return None
-    found = document.exact.symbol_index.at(document.path, ls.offset(uri, params.position))
-    return None if found is None else (document.exact, found)
+    offset = ls.offset(uri, params.position)
+    work = partial(code_actions.occurrence_at, document.exact, document.path, offset)
+    return await asyncio.get_running_loop().run_in_executor(ls.executor, work)
 
 
 @server.feature(lsp.TEXT_DOCUMENT_DEFINITION)
@@ -288,7 +291,7 @@ async def on_rename(ls: SomaServer, params: lsp.RenameParams) -> lsp.WorkspaceEd
     try:
         work = partial(code_actions.rename_everywhere, *found, params.new_name, ls.unsaved())
         occurrences = await asyncio.get_running_loop().run_in_executor(ls.executor, work)
-    except code_actions.CannotRename as error:
+    except CannotRename as error:
         raise JsonRpcInvalidParams(str(error)) from error
     changes: dict[str, list[lsp.TextEdit]] = {}
     for mention, text in occurrences:

@@ -11,6 +11,10 @@ from enum import Enum
 from ..frontend.source import Source
 
 
+class CannotRename(Exception):
+    """A rename is not possible. The message is shown to the user."""
+
+
 class SymbolKind(Enum):
     """The kinds of thing that a name can refer to."""
 
@@ -49,7 +53,7 @@ class Occurrence:
     symbol: Symbol
     declares: bool = False
     is_key: bool = False
-    """Whether it also names a field of a record literal, which a rename must keep."""
+    """Whether it is both a field and a variable, as in `{ a }`. A rename must keep the other."""
 
 
 @dataclass

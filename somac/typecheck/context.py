@@ -110,6 +110,7 @@ class BodyContext:
 
         The value is converted here, unless its receiver does that and `converts` is false.
         """
+        self.facts.expected[id(node)] = wanted
         how = Conversion(Action.CHECK, wanted, label)
         results = [] if wanted.dynamic else list(self.results(node))
         for leaf, found in results if converts else ():
@@ -206,6 +207,7 @@ class BodyContext:
     def fits(self, node: n.Node, found: Type, how: Conversion) -> bool:
         """Report at `node` unless `found` fits `how.wanted`, and return whether it does."""
         wanted, label = how.wanted, how.label
+        self.facts.expected[id(node)] = wanted
         if isinstance(node, n.ListLit) and wanted.kind == "List" and not wanted.parts:
             inner = how._replace(wanted=wanted.element)
             return all(self.fits(*one, inner) for item in node.items for one in self.results(item))

@@ -48,6 +48,7 @@ class NodeFacts:
     """
 
     types: dict[int, Type] = field(default_factory=dict)
+    expected: dict[int, Type] = field(default_factory=dict)  # what a value is used as
     conversions: dict[int, Conversion] = field(default_factory=dict)
     traps: dict[int, dict[str, Trap]] = field(default_factory=dict)
     operands: dict[int, Type] = field(default_factory=dict)  # the `x` before `x += e`
