@@ -125,7 +125,7 @@ class FieldSampler:
                     for name, inner in kind.fields.items()
                     if not (kind.partial and rng.random() < ABSENT)
                 }
-            case SumType() if isinstance(usual, Variant) and kind.variants[usual.name].fields:
+            case SumType() if isinstance(usual, Variant) and kind.payloads[usual.name].fields:
                 payload: Any = self._varied(path, kind.payloads[usual.name], None, None)
                 return usual.with_payload(payload)
             case t.ListType():

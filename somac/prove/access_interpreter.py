@@ -132,6 +132,8 @@ class AccessInterpreter(Interpreter):
         return value
 
     def _unconverted(self, node: n.Node) -> Value:
+        if isinstance(node, n.Int | n.Bool | n.Duration):  # As a default, it precedes any frame.
+            return super()._unconverted(node)
         operation = self._effects.at(self.frame.body, node)
         if isinstance(node, n.Each):
             raise Unmodelled("`each` under policies", node)

@@ -183,6 +183,15 @@ def test_a_faulty_handler_is_found_and_not_proved(tmp_path: Path, name: str) -> 
     assert ("purge" if name == "job" else f"try_{name}") in handlers
 
 
+def test_parameters_may_have_defaults_and_wire_names(tmp_path: Path) -> None:
+    head = 'on page(by: Order, most: Int = 2, all: Bool = true, age: Int = 1h) [GET "/", user]'
+    path = write(tmp_path, {}, head + " { notes.values |> take(most) }")
+    path.write_text(path.read_text() + 'cell type Order { variants { Newest = "newest" } }')
+    program, manifest = loaded(path)
+    assert obstacles(program, manifest) == {0: "`page` may attempt a forbidden access"}
+    assert find_attempts(program, manifest, [0], SearchBudget(0.15)).examples.keys() == {0}
+
+
 CONDITIONS = (
     *("row == ()", "row != ()", "row?.owner == req.user", "row?.owner != req.user", "id > 1"),
     *("row?.owner == name", "notes.has(id)", 'get_status(id) == "open"', "name == req.user"),
