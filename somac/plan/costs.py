@@ -35,6 +35,7 @@ from .program_plans import Case, ProgramPlans, cases_of
 from .stages import Demand
 from .verdicts import Cause, Cost, Growth
 
+NO_HIDDEN_ROW = "if it meets no hidden row"
 _FREE = Cost()
 _BOOKKEEPING = {
     Effect.READ_STATE: 1,
@@ -384,7 +385,7 @@ class _QueryCost:
         found += _lambdas(self._costs, pipeline, rows, filters * is_trusted)
         if policies := self._costs.hiding(self._slot[1]):
             found += self._costs.of_policies(policies, rows)
-            found += _unbounded(Growth.BOUNDED, "if it meets no hidden row", self._read)
+            found += _unbounded(Growth.BOUNDED, NO_HIDDEN_ROW, self._read)
         is_log = self._case.source.part == "list"
         return found + self._costs.reads(self._slot, ONE, ONE) if is_log else found
 

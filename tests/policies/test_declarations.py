@@ -57,6 +57,7 @@ def test_valid(text):
         ('policy "p" for d in docs { d.owner }', "Bool"),
         (OWN + 'policy "q" for old -> new in docs { old.owner == "" }', "old"),
         (OWN + "state s { initial: a  a -> b }", "names no Map slot"),
+        (OWN + "on page() [bounded] { docs.values |> take(5) }", "rows that a policy hides"),
         (OWN + "on total() [bounded] { docs.len }", "grows with the slot docs"),
         (OWN + 'on n() [bounded] { docs.values |> count(d => d.owner == "") }', "grows with"),
     ],

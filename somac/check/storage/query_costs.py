@@ -10,7 +10,7 @@ from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program
 from ...plan.code import text_of
-from ...plan.costs import ProgramCosts
+from ...plan.costs import NO_HIDDEN_ROW, ProgramCosts
 from ...plan.pipelines import pipelines_of
 from ...plan.program_plans import plans_of
 from ...plan.verdicts import Verdict
@@ -84,7 +84,10 @@ def _unbounded(program: Program, body: Body) -> Iterator[Diagnostic]:
     fix = (
         f"limit each query with `take` after conditions that an index serves, or remove `{BOUNDED}`"
     )
-    if not cause.growth:
+    if cause.text == NO_HIDDEN_ROW:
+        problem = f"only {cause.text}: a page also reads the rows that a policy hides"
+        fix = f"remove `{BOUNDED}`; `soma verify` proves whether the query can meet such a row"
+    elif not cause.growth:
         problem = f"only {cause.text}: a negative count selects all rows"
         fix = "constrain the parameter, as in `limit: Int [ge(0), le(100)]`, or use `clamp`"
     message = f"handler '{body.name}' is [{BOUNDED}], but {problem}"
