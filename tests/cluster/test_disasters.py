@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 import subprocess
 import sys
 from collections.abc import Callable
@@ -25,7 +26,7 @@ def commands(title: str) -> list[str]:
 
 def somac(line: str, **replaced: str) -> subprocess.CompletedProcess[str]:
     """Runs a `soma` command of the page, with the places of the test."""
-    words = [replaced.get(re.sub(r"\W", "_", word), word) for word in line.split()]
+    words = [replaced.get(re.sub(r"\W", "_", word), word) for word in shlex.split(line)]
     assert words[0] == "soma"
     command = [sys.executable, "-m", "somac", *words[1:]]
     return subprocess.run(command, capture_output=True, text=True, timeout=120)
@@ -123,9 +124,9 @@ def test_missing_data_is_restored_from_a_backup(cluster: MakeCluster, tmp_path: 
     assert options(serve, "-p", "--data") == []
     beside.start()
     beside.wait_ready()
-    found = beside.get(look.partition(":8110")[2])["result"]
-    assert put_back.endswith(f"/{found}")
-    assert one.request("POST", put_back.partition(":8080")[2]).status == 200
+    assert somac(look, localhost_8110=beside.bus).stdout == "7\n"
+    assert somac(put_back, localhost_8080=one.bus).returncode == 0
+    assert one.get("/look/lost")["result"] == 7
     assert set(one.get("/all")) == {"lost", "after"}
     assert beside.observe_change().keys() == {"monday"}
     assert one.observe_change().keys() == {"n1"}

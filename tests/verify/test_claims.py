@@ -20,7 +20,11 @@ ROWS = re.findall(r"^\| `(.+?)` \| (.+?) \| `(.+?)` \|$", CLAIMS, re.M)
 NAMED = re.compile(r"`(tests/[\w/]+\.py)(?:::(\w+))?`")
 PROMISED = (
     "guides/operations.md",
+    "guides/capacity.md",
+    "guides/backups.md",
     "guides/clusters.md",
+    "guides/cluster-membership.md",
+    "guides/etcd.md",
     "guides/cluster-security.md",
     "guides/http.md",
     "guides/authentication.md",
