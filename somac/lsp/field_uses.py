@@ -53,6 +53,7 @@ class FieldUses:
         self._owners: dict[tuple[Source, int], Owner] = {}
         self._keys: dict[Span, int] = {}  # the offset of the key, by the span of its value
         self._shorthands: set[tuple[Source, int]] = set()
+        self._constants: dict[str, n.Const] = {}
         self._compared: set[tuple[str, str]] = set()
         self._escaping: set[Owner] = set()  # those whose values lose their type somewhere
         self._untyped: list[Span] = []
@@ -172,6 +173,8 @@ class FieldUses:
     def _scan_written(self, node: n.Node) -> None:
         """Locate the keys that have no node of their own, and the shorthands `{ name }`."""
         source = node.span.source
+        if isinstance(node, n.Const):
+            self._constants[node.name] = node
         if isinstance(node, n.Name | n.Binding) and node.name == self.name:
             self._shorthands.add((source, node.span.start))
         if isinstance(node, n.Record | n.MapPattern):
@@ -274,10 +277,18 @@ class FieldUses:
         subject = subject.element if subject.kind == "List" else subject
         for key in args[_KEY_ARGUMENTS.get(name, slice(1, 2))]:
             if self.name in _text(key).split("."):
-                self._scan_path(key.span, subject)
+                for span in (key.span, *self._constant_keys(key, args)):
+                    self._scan_path(span, subject)
             elif re.search(rf"\b{self.name}\b", _text(key)):
                 reason = "it is part of a string; use a lambda there"
                 self._obstacles |= dict.fromkeys(self._own(subject), (key.span, reason))
+
+    def _constant_keys(self, key: n.Expr, args: Sequence[n.Expr]) -> Iterator[Span]:
+        """Yield where `key` is written if it is part of a constant, whose copies have lost that."""
+        constant = self._constants.get(key.span.text.rpartition(".")[2])
+        for node in walk(constant) if constant else ():
+            if isinstance(node, n.Call) and node.args[::2] == tuple(args[::2]):
+                yield from (one.span for one in node.args[::2] if one == key)
 
 
 def _text(node: n.Node) -> str:

@@ -18,6 +18,7 @@ cell type Brief { @: String }
 cell type Book { title: String }
 """
 MAIN = """use "types"
+const BLANK = { @: "x", id: 3, rank: 0 }
 cell Desk {
     const LIMIT = 3
     memory { tickets: Map<Int, Ticket> [persistent, unique(lowercase(@))] }
@@ -25,6 +26,7 @@ cell Desk {
     on made(title: String) { { id: 1, «subject: »title, rank: 0 } }
     on add(title: String, book: Book, change: Patch<Draft>) {
         tickets.set(1, made(book.title))
+        tickets.set(3, BLANK)
         let first = Ticket { id: 2, @: title }
         let second = Ticket { ...first, «subject: »title }
         tickets.set(2, { ...second, @: "{first.@}!", ...change })
@@ -69,7 +71,7 @@ def test_every_use_changes_and_a_stored_field_keeps_its_name(tmp_path, start):
         ("", "id", "already has a field"),
         ('memory { m: Map<String, Map> } on f(t: T) { m.set("a", t) }', "x", "without its type"),
         ("on f(t: T) { g(t) } on g(m: Map) { m.title }", "x", "untyped value"),
-        ('const K = { title: "", id: 1 }\non f() -> T { K }', "x", "would break"),
+        ('on f() -> T { K } const K = L const L = { title: "", id: 1 }', "x", "would break"),
     ],
 )
 def test_an_unsafe_rename_is_rejected(tmp_path, code, new, reason):
@@ -80,9 +82,10 @@ def test_an_unsafe_rename_is_rejected(tmp_path, code, new, reason):
 
 def test_a_migration_keeps_its_digest(tmp_path):
     text = """cell type T { @: String = "" }
+cell type Row { inner: T }
 cell A {
-    memory { rows: Map<String, T> [persistent] }
-    migrate 1 { convert rows(old: String) { { @: old } } }
+    memory { rows: Map<String, Row> [persistent] }
+    migrate 1 { convert rows(old: String) { { inner: { @: old } } } }
 }"""
     found = renamed(tmp_path, {"main": text})["main"]
     assert 'subject: String = "" [was title]' in found
