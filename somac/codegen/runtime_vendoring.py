@@ -272,7 +272,10 @@ FEATURES = (
     ),
     Feature(
         markers=("http_route",),
-        boundary={"http.route_table": ("Endpoint", "RouteMatch", "RouteTable")},
+        boundary={
+            "http.route_table": ("Endpoint", "RouteMatch", "RouteTable"),
+            "http.oauth": ("is_token_endpoint", "token_form"),
+        },
         error="this package has no route table because its program declares no routes",
     ),
     Feature(

@@ -121,6 +121,7 @@ def _paths(
     paths: Json = {}
     tags: Json = {}
     templates: dict[str, str] = {}
+    comments = dict(comments)  # a cell's comment describes only its first tag
     has_groups = len({cell for cell, _ in handlers.values()}) > 1
     for path, (cell, handler) in handlers.items():
         if (route := handler.route) is not None:
@@ -137,7 +138,7 @@ def _paths(
         operation |= _description("\n\n".join(filter(None, texts)))
         if tag := (route and route.tag) or (has_groups and cell):
             operation["tags"] = [tag]
-            tags.setdefault(tag, {"name": tag, **_description(comments.get(cell))})
+            tags.setdefault(tag, {"name": tag, **_description(comments.pop(cell, None))})
         paths.setdefault(path, {})[method] = operation
     return paths, list(tags.values())
 

@@ -225,6 +225,8 @@ class Router:
         with handler.reading():
             if left and request.method in _WITH_CONTENT:
                 content = _content(handler, () if route.embed else left, request)
+                if type(content) is Form and "grant_type" in content:
+                    content = token_form(content, handler, request)
                 if isinstance(content, Form) and self._below_watched.get((cell, handler.name)):
                     content = _without_files(handler, content)
             with nullcontext() if is_small else _bounded_validation():
@@ -421,8 +423,6 @@ def _content(
         return Form() if handler.has_checkboxes and media_type(request) == FORM else None
     raw = _raw_argument(handler, left, request) if left else None
     content = content_of(request) if raw is None else raw
-    if type(content) is Form and "grant_type" in content:
-        return token_form(content, handler, request)
     if handler.exact_json and not isinstance(content, dict | list):
         return ScalarBody(content, is_json(media_type(request)))
     return content

@@ -19,6 +19,7 @@ from ..base import limits
 from ..context.call_context import SYSTEM, UNDER_TEST
 from ..errors import FAILURES, SomaError, as_soma_error, type_error
 from ..executor.app import App, configured
+from ..model.error_location import trace_lines
 from ..model.program_spec import TestAssert, TestBlock, TestProperty
 from ..std.randomness import generator
 from ..txn.program import ProgramSpec, served_cell
@@ -194,6 +195,7 @@ class _TestRunner:
             value = self._call(cell, check.method)
         except SomaError as error:
             self._report(label, f"ERROR: {error}")
+            self._detail_calls(error)
             return
         if check.op is None:
             self._report(label, "" if ops.truthy(value) else FAILED)
@@ -227,8 +229,14 @@ class _TestRunner:
             except FAILURES as error:
                 self._report(label, f"ERROR: {as_soma_error(error)}")
                 self._detail_position(error, method.__code__.co_filename)
+                self._detail_calls(error)
             else:
                 self._report(label)
+
+    def _detail_calls(self, error: BaseException) -> None:
+        """Show where in the program `error` arose, and the calls between there and the test."""
+        for line in trace_lines(error, self._app.spec.source_map)[:-1]:
+            self._detail(line)
 
     def _detail_position(self, error: BaseException, module: str) -> None:
         """Show the innermost line of the test's own module that `error` passed through."""
@@ -268,6 +276,7 @@ class _TestRunner:
             except SomaError as error:
                 self._report(label, f"ERROR: {error}")
                 self._detail(f"{check.variable} = {value}")
+                self._detail_calls(error)
                 return False
             if not holds:
                 self._report(label, f"FAILED with counter-example {check.variable} = {value}")

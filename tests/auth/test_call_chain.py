@@ -1,5 +1,7 @@
 """An error shows its chain of calls to developers and operators, and never to a client."""
 
+import io
+
 import pytest
 import trio
 from served_programs import Served
@@ -7,6 +9,7 @@ from served_programs import Served
 from somart import SomaError
 from somart.executor.admin.error_stats import decode_report, encode_report, report_of
 from somart.model.error_location import SHOWN_CALLERS, callers, render_error
+from somart.node.cell_test_runner import run_tests
 
 PROGRAM = """cell Shop {
     on order(n: Int) {
@@ -45,6 +48,14 @@ def test_the_terminal_the_log_and_the_dashboard_show_callers(edition):
     response = served.ask("GET", "/order/0")
     assert response.status == 500
     assert "app.cell" not in str(response)
+
+
+@pytest.mark.parametrize("test", ['test "a" { order(0) }', "cell test T { assert order(0) == [] }"])
+def test_a_failed_test_shows_callers(test):
+    output = io.StringIO()
+    run_tests(Served(f"{PROGRAM}\n{test}").spec, output, output)
+    for line in ("at app.cell:13:9", *CHAIN):
+        assert line in output.getvalue()
 
 
 def test_a_long_chain_is_shortened():
