@@ -20,7 +20,7 @@ from statistics import median, quantiles
 from lsprotocol import types as lsp
 from pygls.lsp.client import LanguageClient
 
-EXAMPLE = Path(__file__).parents[1] / "examples" / "jobqueue" / "app.cell"
+EXAMPLE = Path(__file__).parents[1] / "tests" / "programs" / "jobqueue" / "app.cell"
 KEYS = "transition(id, "
 
 

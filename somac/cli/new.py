@@ -88,11 +88,9 @@ cell Main {
     }
 }
 
-cell test MainTests {
-    rules {
-        assert greet("Ada") == "Hello Ada, visit 1"
-        assert greet("Ada") == "Hello Ada, visit 2"
-    }
+test "visits are counted" {
+    assert greet("Ada") == "Hello Ada, visit 1"
+    assert greet("Ada") == "Hello Ada, visit 2"
 }
 """
 

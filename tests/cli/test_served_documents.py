@@ -21,6 +21,7 @@ from somart.http.auth.api_keys import new_key
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = sorted(path.parent.name for path in (ROOT / "examples").glob("*/app.cell"))
+EXAMPLES += [f"../tests/programs/{name}" for name in ("inventory", "jobs", "kv")]
 SEED = "1"
 VALUES = "12"  # per operation, in addition to those that its schema suggests
 CHECKS = (
@@ -80,7 +81,7 @@ def tried(source: Path, folder: Path, *checks: str, headers: Sequence[str] = ())
         path
         for path, methods in server.call("/__soma/openapi.json")["paths"].items()
         for operation in methods.values()
-        if "text/event-stream" in operation["responses"]["200"]["content"]
+        if "text/event-stream" in operation["responses"].get("200", {}).get("content", ())
     ]  # they never end
     command += [part for path in streams for part in ("--exclude-path", path)]
     try:
@@ -95,7 +96,8 @@ def tried(source: Path, folder: Path, *checks: str, headers: Sequence[str] = ())
 @pytest.mark.slow
 # The agent needs a model, and its event stream never ends.
 @pytest.mark.parametrize(
-    "name", ci_keeps([name for name in EXAMPLES if name != "agent"], "orders", "kv")
+    "name",
+    ci_keeps([name for name in EXAMPLES if name != "agent"], "orders", "../tests/programs/kv"),
 )
 def test_example_responses_match_openapi(name: str, tmp_path: Path) -> None:
     headers = make_secrets(ROOT / "examples" / name / "soma.toml", tmp_path)

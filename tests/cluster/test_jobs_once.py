@@ -11,7 +11,7 @@ from processes import Cluster, Node, build, until
 
 pytestmark = pytest.mark.slow
 
-EXAMPLE = Path(__file__).resolve().parents[2] / "examples" / "jobqueue" / "app.cell"
+EXAMPLE = Path(__file__).resolve().parents[2] / "tests" / "programs" / "jobqueue" / "app.cell"
 JOBS = 20
 
 

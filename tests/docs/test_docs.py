@@ -34,6 +34,7 @@ PAGES = [
     *sorted(ROOT.glob("*.md")),
     *sorted((ROOT / "docs").rglob("*.md")),
     *sorted((ROOT / "examples").glob("*/README.md")),
+    ROOT / "tests" / "programs" / "jobs" / "README.md",
 ]
 FENCE = re.compile(r"^```(\w*)([^\n]*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 COMMAND_SECONDS = 60
@@ -95,6 +96,7 @@ class Shell:
 
     def __post_init__(self) -> None:
         (self.folder / "examples").symlink_to(ROOT / "examples")
+        (self.folder / "programs").symlink_to(ROOT / "tests" / "programs")
         self.environment = {
             **os.environ,
             "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",

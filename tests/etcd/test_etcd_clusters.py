@@ -157,7 +157,7 @@ class Served:
 
 
 def test_nodes_share_data_through_etcd_and_tolerate_a_crash(tmp_path: Path, three: Members) -> None:
-    source = (ROOT / "examples" / "pricing" / "app.cell").read_text("utf-8")
+    source = (ROOT / "tests" / "programs" / "pricing" / "app.cell").read_text("utf-8")
     (tmp_path / "app.cell").write_text(source, encoding="utf-8")
     (tmp_path / "soma.toml").write_text(MANIFEST, encoding="utf-8")
     found: list[Served] = []

@@ -11,9 +11,14 @@ import pytest
 from soak_cases import ci_keeps
 
 from somac.cli import run_command
+from somac.frontend.editions import edition_of
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = sorted(path.parent.name for path in (ROOT / "examples").glob("*/app.cell"))
+OLDER = [
+    f"../tests/programs/{name}"
+    for name in ("appointments", "chat", "inventory", "jobqueue", "jobs", "kv", "orders", "pricing")
+]
 LINES_MAX = {"pricing": 150, "jobqueue": 120, "chat": 90}
 
 
@@ -32,11 +37,8 @@ def test_all_examples_exist() -> None:
         "agent",
         "appointments",
         "chat",
-        "inventory",
         "jobqueue",
         "jobqueue-paper",
-        "jobs",
-        "kv",
         "orders",
         "pricing",
         "pricing-paper",
@@ -52,21 +54,22 @@ def test_examples_meet_the_sizes_in_the_paper(name: str, lines: int) -> None:
 def test_an_example_is_complete(name: str) -> None:
     folder = ROOT / "examples" / name
     assert {"app.cell", "soma.toml", "README.md"} <= {path.name for path in folder.iterdir()}
+    assert edition_of(app(name)) == (None if name.endswith("-paper") else "2028")
 
 
-@pytest.mark.parametrize("name", EXAMPLES)
+@pytest.mark.parametrize("name", EXAMPLES + OLDER)
 def test_it_checks_without_errors(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert run_command(["check", app(name)]) == 0
     out, err = capsys.readouterr()
     assert "error" not in out.replace("no errors", "")
-    if name in ("jobqueue", "pricing", "pricing-paper"):  # they declare `shard` under `strong`
+    if name.endswith(("/jobqueue", "/pricing", "pricing-paper")):  # `shard` under `strong`
         assert (err.count("warning:"), err.endswith("soma explain A166\n")) == (1, True)
     else:
         assert err == ""
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", EXAMPLES)
+@pytest.mark.parametrize("name", EXAMPLES + OLDER)
 def test_its_own_tests_pass(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     code = run_command(["test", app(name)])
     out, _ = capsys.readouterr()
@@ -83,7 +86,7 @@ def test_state_machines_are_used_by_the_handlers(name: str) -> None:
 
     program = load(app(name)).program
     assert program is not None
-    machine = sections(program.cells[0], n.Machine)[0]
+    machine = sections(program.live[0], n.Machine)[0]
     text = Path(app(name)).read_text("utf-8")
     used = set(re.findall(r'transition\([^()]*,\s*"(\w+)"\)', text))
     assert {t.target for t in machine.transitions} <= used | {machine.initial}
@@ -97,7 +100,7 @@ def test_an_executed_trade_is_never_cancelled() -> None:
 
     program = load(app("pricing")).program
     assert program is not None
-    machine = sections(program.cells[0], n.Machine)[0]
+    machine = sections(program.live[0], n.Machine)[0]
     reached, todo = set(), ["executed"]
     while todo:
         state = todo.pop()
@@ -110,7 +113,7 @@ def test_an_executed_trade_is_never_cancelled() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ci_keeps(EXAMPLES, "orders", "agent"))
+@pytest.mark.parametrize("name", ci_keeps(EXAMPLES + OLDER, "orders", "agent"))
 def test_the_example_package_passes_linters(name: str, tmp_path: Path, mypy_cache: str) -> None:
     """mypy --strict, ruff and black pass with the package's own settings.
 
@@ -119,7 +122,7 @@ def test_the_example_package_passes_linters(name: str, tmp_path: Path, mypy_cach
     dist = tmp_path / "dist"
     assert run_command(["build", app(name), "-o", str(dist)]) == 0
     tools = [["ruff", "check", "."], ["black", "--check", "-q", "."]]
-    if name in ("pricing", "inventory"):
+    if name in ("pricing", "../tests/programs/inventory"):
         tools.append(["mypy", "--strict", "--cache-dir", mypy_cache, "-p", "app"])
     else:
         tools[1] += ["--force-exclude", "/_somart/"]
@@ -128,3 +131,9 @@ def test_the_example_package_passes_linters(name: str, tmp_path: Path, mypy_cach
             [sys.executable, "-m", *tool], cwd=dist, capture_output=True, text=True, timeout=240
         )
         assert done.returncode == 0, f"{tool}\n{done.stdout}{done.stderr}"
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("name", ["appointments", "chat", "jobqueue", "orders", "pricing"])
+def test_it_verifies(name: str) -> None:
+    assert run_command(["verify", app(name)]) == 0

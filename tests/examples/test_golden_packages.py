@@ -18,6 +18,12 @@ GOLDEN = ROOT / "tests" / "golden"
 NAMES = ["pricing", "jobqueue", "chat", "kv", "inventory", "orders"]
 
 
+def source_of(name: str) -> Path:
+    return (
+        ROOT / ("tests/programs" if name in ("kv", "inventory") else "examples") / name / "app.cell"
+    )
+
+
 def own_files(dist: Path) -> dict[str, str]:
     """Return the generated files' contents, without the runtime and the digests."""
     skipped = {"certificate.json", "source_map.json"}
@@ -34,7 +40,7 @@ def own_files(dist: Path) -> dict[str, str]:
 @pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
 def test_the_package_matches_its_snapshot(name: str, tmp_path: Path) -> None:
-    source = ROOT / "examples" / name / "app.cell"
+    source = source_of(name)
     assert run_command(["build", str(source), "-o", str(tmp_path / "dist")]) == 0
     files = own_files(tmp_path / "dist")
     folder = GOLDEN / name
@@ -48,4 +54,4 @@ def test_the_package_matches_its_snapshot(name: str, tmp_path: Path) -> None:
 @pytest.mark.parametrize("name", NAMES)
 def test_snapshots_include_source_and_output(name: str) -> None:
     kept = (GOLDEN / name / "app" / "app.cell").read_text("utf-8")
-    assert kept == (ROOT / "examples" / name / "app.cell").read_text("utf-8")
+    assert kept == source_of(name).read_text("utf-8")

@@ -51,7 +51,7 @@ WORDS = [
 
 def seeds() -> list[str]:
     """Return the seed programs: the examples and the corpus."""
-    folders = (ROOT / "examples", Path(__file__).parent / "corpus")
+    folders = (ROOT / "examples", ROOT / "tests" / "programs", Path(__file__).parent / "corpus")
     return [p.read_text(encoding="utf-8") for f in folders for p in sorted(f.rglob("*.cell"))]
 
 

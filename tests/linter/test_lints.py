@@ -185,7 +185,7 @@ def test_the_command_always_succeeds_on_a_program(
     ],
 )
 def test_lints_of_the_examples(name: str, lines: list[int]) -> None:
-    text = (ROOT / "examples" / name / "app.cell").read_text("utf-8")
+    text = (ROOT / "tests" / "programs" / name / "app.cell").read_text("utf-8")
     told = [row for row in rules(text) if row[0] != "private_helper"]
     assert told == [("unchecked_get", line) for line in lines]
 

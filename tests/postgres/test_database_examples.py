@@ -1,4 +1,4 @@
-"""Every example with `scale` passes its own tests on PostgreSQL, and README sessions work there."""
+"""Every program with `scale` passes its own tests on PostgreSQL, and README sessions work there."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ pytestmark = pytest.mark.slow
 
 EXAMPLES = sorted(
     path.parent.name
-    for path in (ROOT / "examples").glob("*/app.cell")
+    for path in (ROOT / "tests" / "programs").glob("*/app.cell")
     if re.search(r"^\s*scale \{", path.read_text("utf-8"), re.MULTILINE)
 )
 
 
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_the_example_tests_pass_on_postgres(name, database_url):
-    spec, out = program(ROOT / "examples" / name / "app.cell"), io.StringIO()
+    spec, out = program(ROOT / "tests" / "programs" / name / "app.cell"), io.StringIO()
 
     async def run():
         # Without a cache, every read goes to the database.
@@ -43,11 +43,13 @@ def test_the_example_tests_pass_on_postgres(name, database_url):
     assert not [each for each in outcomes if each.failure], out.getvalue()
 
 
-@pytest.mark.parametrize("name", ["appointments", pytest.param("jobs", marks=pytest.mark.soak)])
+@pytest.mark.parametrize(
+    "name", ["examples/appointments", pytest.param("tests/programs/jobs", marks=pytest.mark.soak)]
+)
 def test_the_example_session_prints_the_same_on_postgres(name, database_url, tmp_path):
     """These use jobs, timers and a worker process."""
     page = tmp_path / "README.md"
-    text = (ROOT / "examples" / name / "README.md").read_text("utf-8")
+    text = (ROOT / name / "README.md").read_text("utf-8")
     served = re.sub(r"(app\.cell -p \d+).* &", rf"\1 --database {database_url} &", text)
     assert served != text
     page.write_text(served, "utf-8")

@@ -151,5 +151,5 @@ def test_check_imports_only_what_checking_needs(
 
 @pytest.mark.slow
 def test_run_does_not_import_the_formatter() -> None:
-    loaded = modules_after(["test", "examples/inventory/app.cell"])
+    loaded = modules_after(["test", "tests/programs/inventory/app.cell"])
     assert not loaded & {"black", "rich"}

@@ -28,7 +28,7 @@ from somart.executor.app import App
 
 pytestmark = pytest.mark.slow
 
-EXAMPLES = sorted((Path(__file__).parents[2] / "examples").glob("*/*.cell"))
+EXAMPLES = sorted((Path(__file__).parents[2] / "tests" / "programs").glob("*/*.cell"))
 ARGUMENTS = {"String": ["1", "a", "t1"], "Int": [1, 2, 5], "Float": [0.5, 20.0], "Bool": [True]}
 COMPARABLE = Effect.TRANSACTIONAL | Effect.REPEATABLE | Effect.PRINT | Effect.INDIRECT_CALL
 

@@ -18,7 +18,7 @@ from scripted import Stage
 from somart.sim.client_operations import ERROR, OK, UNKNOWN, ClientOperation
 from somart.sim.machine import Machine
 
-PRICING = Path(__file__).parents[2] / "examples" / "pricing" / "app.cell"
+PRICING = Path(__file__).parents[2] / "tests" / "programs" / "pricing" / "app.cell"
 NODES = 50
 REFUSED = "refused"
 

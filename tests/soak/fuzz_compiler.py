@@ -39,6 +39,7 @@ FOLDERS = (
     "tests/conformance/cases",
     "tests/frontend/corpus",
     "tests/codegen",
+    "tests/programs",
     "tests/soak",
 )
 UNSAFE = ("write_", "read_", "http", "link", "subscribe", "ws_", "use ", "sleep")

@@ -90,7 +90,7 @@ def test_each_claim_names_a_test() -> None:
 def test_every_passing_line_is_a_documented_claim() -> None:
     known = patterns()
     reports = [report_on(PARCEL, PARCEL_TOML)]
-    for path in sorted((ROOT / "examples").glob("*/app.cell")):
+    for path in sorted((ROOT / "tests" / "programs").glob("*/app.cell")):
         program = load(path).program
         assert program is not None
         manifest, _ = load_manifest(path)

@@ -22,7 +22,7 @@ from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.state_graph import MachineGraph
 
-EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
+EXAMPLES = Path(__file__).resolve().parents[2] / "tests" / "programs"
 NAMES = ["pricing", "pricing-paper", "jobqueue", "chat", "inventory"]
 Arrows = tuple[tuple[str, str], ...]
 

@@ -13,7 +13,7 @@ from somac.verify.report import VerifyReport
 from somac.verify.text_report import summary_lines, text_report
 from somart.protocols.capabilities import delivers
 
-EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
+EXAMPLES = Path(__file__).resolve().parents[2] / "tests" / "programs"
 
 
 def report_on_example(name: str) -> VerifyReport:

@@ -20,7 +20,7 @@ from somac.verify.distribution import distribution_block
 from somac.verify.report import CheckResult
 from somac.verify.termination import TerminationChecker
 
-EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
+EXAMPLES = Path(__file__).resolve().parents[2] / "tests" / "programs"
 NAMES = ["pricing", "pricing-paper", "jobqueue", "chat", "inventory", "kv"]
 Judge = Callable[[Program], Iterator[CheckResult]]
 

@@ -195,7 +195,7 @@ def test_a_cached_result_does_not_load_the_solver(soma):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["orders", "inventory", "jobqueue"])
+@pytest.mark.parametrize("name", ["orders", "../tests/programs/inventory", "jobqueue"])
 def test_the_business_rules_of_the_examples_are_proved(name):
     path = EXAMPLES / name / "app.cell"
     manifest = load_manifest(path)[0]

@@ -31,7 +31,7 @@ EXAMPLES = ("pricing-paper", "jobqueue-paper", "chat", "pricing", "jobqueue")
 
 
 def page(example: str) -> VerifySummary:
-    path = ROOT / "examples" / example / "app.cell"
+    path = ROOT / "tests" / "programs" / example / "app.cell"
     loaded = load_text(path.read_text("utf-8"), "app.cell")
     assert loaded.program is not None
     return summary_from_report(
