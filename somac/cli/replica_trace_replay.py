@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from .trace_replay import Steps, compiled, find_machine, take
+from .trace_replay import Steps, app_under_test, compiled, find_machine, take
 
 if TYPE_CHECKING:
     from somart.executor.app import App
@@ -46,12 +46,10 @@ def settle(
     replica rejects a step. Raises ValueError if the program cannot be loaded or has no such state
     machine, or if causal delivery would delay a write.
     """
-    from somart.backends.sqlite.engine import StandaloneEngine
-    from somart.executor.app import App
 
     spec = compiled(program)
     with ExitStack() as stack:
-        apps = [stack.enter_context(App(spec, StandaloneEngine(None))) for _ in range(replicas)]
+        apps = [stack.enter_context(app_under_test(spec)) for _ in range(replicas)]
         nodes = [
             _ReplayReplica(app, machine, entity, number + 1) for number, app in enumerate(apps)
         ]

@@ -53,10 +53,7 @@ def journey(
     """Replay steps like `walk`, and also return what performed each one."""
     import trio
 
-    from somart.backends.sqlite.engine import StandaloneEngine
-    from somart.executor.app import App
-
-    with App(compiled(program), StandaloneEngine(None)) as app:
+    with app_under_test(compiled(program)) as app:
         cell, bound = find_machine(app, machine)
         path: list[TraceStep] = []
 
@@ -68,6 +65,16 @@ def journey(
 
         trio.run(app.run, cell, True, follow)
     return path
+
+
+def app_under_test(spec: ProgramSpec) -> App:
+    """Open a program in memory. If its tests are isolated, a handler that would send fails."""
+    from somart.executor.app import App
+    from somart.node.doubles import Doubles
+
+    app = App(spec)
+    app.doubles = Doubles(app)
+    return app
 
 
 @cache

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 from ..base.url_credentials import redacted
 from ..errors import SomaError
@@ -22,7 +22,7 @@ _CLIENT_ERROR = re.compile(r"(?i)https?://.*?: (?:status code (\d{3})$)?")
 class RequestFailed(SomaError):
     """Rolls back a transactional job that has returned a failed request."""
 
-    def __init__(self, why: Failure) -> None:
+    def __init__(self, why: Mapping[str, Value]) -> None:
         super().__init__(text(why["error"]))
         self.why = why
 
@@ -33,7 +33,7 @@ def _has_error(outcome: Failure) -> bool:
 
 def error_of(
     outcome: Value, strict: bool, is_error: Callable[[Failure], bool] = _has_error
-) -> Failure | None:
+) -> Mapping[str, Value] | None:
     """Return the failure that an `[outside]` handler's result represents, or None.
 
     A failure is a Map that `is_error`, or a response with a retryable status. If `strict`, any

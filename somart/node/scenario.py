@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from inspect import iscoroutinefunction
 from typing import Any
 
@@ -51,7 +52,7 @@ class Scenario:
         self.portal: LoopPortal[App] = LoopPortal(self._clock.running(spec, None), spec.name, 0)
         self.cell: Cell = getattr(self.portal.value, cell.__name__)
         self._request = request_value(COMMAND_LINE)
-        self._doubles = lambda: doubles_of(self.portal.value)
+        self._doubles = partial(doubles_of, self.portal.value)
 
     def run_block(self, method: Callable[[Scenario], object]) -> None:
         """Run the method of a test block."""

@@ -7,6 +7,7 @@ from threading import Thread
 import pytest
 
 from somac.cli.commands import invoke
+from somac.cli.trace_replay import walk
 from somac.frontend.builtins import Effect, builtins_with
 from somart.node.doubles import CONNECTIONS
 
@@ -168,6 +169,16 @@ def test_unstubbed(soma_app):
     output = run_pytest(package.parent).out
     assert "2 passed" in output, output
     assert server.paths == []
+
+
+def test_a_replayed_counterexample_sends_nothing(run, server):
+    text = """cell A {
+        state order { initial: new  new -> paid }
+        on pay(id: String) { http_get("URL")  transition(id, "paid") }
+    }"""
+    assert run(text=text, command="check")[0] == 0
+    path = walk(Path("main.cell"), "order", "a", [("new", "paid", [("pay", [["a"]])])])
+    assert (path, server.paths) == (["new", "paid"], [])
 
 
 # --- HTTP statuses in jobs ------------------------------------------------------------------------
