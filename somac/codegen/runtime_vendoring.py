@@ -190,8 +190,8 @@ FEATURES = (
         error="this package cannot validate constraints because its program declares none",
     ),
     Feature(
-        markers=("SettingSpec",),
-        boundary={"validation.settings": ("Settings", "load_settings")},
+        markers=("SettingSpec", "env_reference"),
+        boundary={"validation.settings": ("Settings", "load_settings", "secret_variable")},
         error="this package has no settings because its program declares none",
     ),
     Feature(
@@ -520,6 +520,8 @@ def _identifiers(source: str) -> Iterator[str]:
                 yield f"std.{name}"
             case ast.keyword(arg="variants", value=ast.Dict(keys=[_, *_])):
                 yield "sum_types"
+            case ast.Constant(value=str(word)) if re.fullmatch(r"env:\S+", word):
+                yield "env_reference"
             case ast.Constant(value=str(declared)) if " [" in declared:
                 yield "constraint"
                 yield from ["pattern_constraint"] * ('pattern("' in declared)

@@ -8,6 +8,7 @@ import shlex
 from dataclasses import dataclass, replace
 
 from somart.base.limits import CACHE_LEAST
+from somart.http.auth.secrets import variables_in
 from somart.protocols.wire.cluster_options import BUS_OFFSET, MAX_PORT
 
 from ..check.contracts.memory_budget import size_in_bytes
@@ -143,13 +144,20 @@ def deployment_spec(program: Program, manifest: Manifest, stem: str, source: str
         port=manifest.serve.port or PORT,  # 0 picks a free port, which no probe would find
         has_websocket=any("ws" in handlers_of(cell) for cell in program.live),
         declared_cache=manifest.cache,
-        settings=tuple(map(setting_text, program.settings.values())),
+        settings=_settings(program, manifest),
         can_cluster=backend_conflict(program, manifest, "cluster") is None,
     )
     highest = MAX_PORT - BUS_OFFSET * spec.replicas  # Compose publishes two ports for each node
     if spec.port > highest:
         raise ValueError(f"nodes also use the ports after `[serve] port`: choose {highest} or less")
     return spec
+
+
+def _settings(program: Program, manifest: Manifest) -> tuple[str, ...]:
+    parts = filter(None, (manifest.auth, manifest.jwt, *manifest.oidc, *manifest.webhooks.values()))
+    names = variables_in({key: getattr(one, key) for key in type(one).kinds} for one in parts)
+    referenced = (f"{name}: String (required by soma.toml)" for name in dict.fromkeys(names))
+    return (*map(setting_text, program.settings.values()), *referenced)
 
 
 def on_postgres(facts: DeploymentSpec, program: Program) -> DeploymentSpec:

@@ -38,6 +38,7 @@ class _SymbolIndexer:
         self.symbol_index = SymbolIndex()
         self.handlers: dict[int, Symbol] = {}
         self.slots: dict[int, Symbol] = {}
+        self.settings: dict[str, Symbol] = {}
         self.types: dict[str, Symbol] = {}
         self.variants: dict[tuple[str, str], Symbol] = {}
         self.cells: dict[str, Symbol] = {}
@@ -55,6 +56,9 @@ class _SymbolIndexer:
     def run(self) -> SymbolIndex:
         for cell in self.program.declared_cells:
             self._declare(cell)
+        for name, one in self.program.settings.items():
+            self.settings[name] = Symbol(SymbolKind.SETTING, name, declaration=one.span.text)
+            self._record_word(self.settings[name], one.span, name, declares=True)
         for module in self.program.modules:
             self._use_written_names(module)
         for cell in self.program.all_cells:
@@ -127,6 +131,8 @@ class _SymbolIndexer:
             parameters = node.type_params if isinstance(node, n.Cell) else parameters
             self.shorthands.update((one.span.source, one.span.start) for one in _keys(node))
             self._use_variant(node)
+            if isinstance(node, n.Name | n.Assign) and node.name in self.settings:
+                self._record_word(self.settings[node.name], node.span, node.name)
             if isinstance(node, n.TypeRef | n.Name | n.Record):
                 name: str | None = node.name.partition(".")[0]
             else:

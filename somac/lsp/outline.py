@@ -25,10 +25,13 @@ class OutlineEntry:
 
 
 def outline(program: Program) -> list[OutlineEntry]:
-    """Return the cells of the main file, in source order."""
+    """Return the settings and the cells of the main file, in source order."""
     interior = set(map(id, program.all_cells)) - set(map(id, program.cells))
-    cells = sorted(program.declared_cells, key=lambda cell: cell.span.start)
-    return [_cell(c) for c in cells if c.span.source is program.source and id(c) not in interior]
+    found = [OutlineEntry(name, "setting", one.span) for name, one in program.settings.items()]
+    found += [_cell(cell) for cell in program.declared_cells if id(cell) not in interior]
+    return sorted(
+        (one for one in found if one.span.source is program.source), key=lambda one: one.span.start
+    )
 
 
 def _cell(cell: n.Cell) -> OutlineEntry:

@@ -54,6 +54,7 @@ COMPLETIONS = {
     "handler": lsp.CompletionItemKind.Method,
     "builtin": lsp.CompletionItemKind.Function,
     "operation": lsp.CompletionItemKind.Method,
+    "setting": lsp.CompletionItemKind.Constant,
     "slot": lsp.CompletionItemKind.Property,
     "state": lsp.CompletionItemKind.EnumMember,
     "type": lsp.CompletionItemKind.Class,
@@ -68,6 +69,7 @@ COMPLETIONS = {
 OUTLINE = {
     "cell": lsp.SymbolKind.Class,
     "type": lsp.SymbolKind.Struct,
+    "setting": lsp.SymbolKind.Constant,
     "slot": lsp.SymbolKind.Property,
     "machine": lsp.SymbolKind.Enum,
     "handler": lsp.SymbolKind.Method,

@@ -20,6 +20,7 @@ class SymbolKind(Enum):
 
     CELL = "cell"
     HANDLER = "handler"
+    SETTING = "setting"
     SLOT = "slot"
     MACHINE = "machine"
     STATE = "state"

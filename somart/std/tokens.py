@@ -6,7 +6,7 @@ from ..context.call_context import UNDER_TEST
 from ..errors import SomaError
 from ..executor.app import current_app
 from ..http.auth import passwords
-from ..http.auth.secrets import MissingSecret
+from ..http.auth.secrets import MissingSecret, environment_of
 from ..txn.replay_recording import observe
 from ..txn.transaction import CURRENT
 from ..values.value_types import Value
@@ -26,7 +26,8 @@ def issue_token(*args: Value) -> str:
         from ..http.auth.tokens import load_issuer  # lazy: PyJWT is slow to import
 
         try:
-            app.sessions.issue_token = load_issuer(app.spec, for_tests=is_test).issue
+            environment = None if is_test else environment_of(app.spec)
+            app.sessions.issue_token = load_issuer(app.spec, environment, for_tests=is_test).issue
         except MissingSecret as error:
             raise SomaError(str(error)) from error
     issued = now()

@@ -21,7 +21,7 @@ from ..values import Value, text
 from ..values.from_python import from_python
 from ..values.json_codec import keeping_digits
 from .codecs import Codecs
-from .declared_types import WITHIN, IntType, ListType, Type, is_string, json_in
+from .declared_types import WITHIN, IntType, ListType, StringType, Type, is_string, json_in
 from .mismatch import TypeMismatch
 
 FILE_VARIABLE, FILE, TEST_FILE = "SOMA_ENV_FILE", ".env", ".env.test"
@@ -109,6 +109,12 @@ def load_settings(
     if problems:
         raise SomaError("\n".join(problems))
     return values
+
+
+def secret_variable(spec: ProgramSpec, name: str) -> str:
+    """Return the value for an `env:NAME` of soma.toml, or "". Raises SomaError."""
+    found = _find(SettingSpec(name, "String"), StringType(), _sources(spec, False), True)
+    return found[1] if found else ""
 
 
 def _sources(spec: ProgramSpec, testing: bool) -> Sources:

@@ -308,3 +308,13 @@ def test_eval_reads_settings_but_no_secret():
     assert compile_code({**request, "code": "FEE"})["python"].count('read("FEE")') == 3
     with pytest.raises(Rejected, match="PAY_KEY is secret"):
         compile_code({**request, "code": "len(PAY_KEY)"})
+
+
+@pytest.mark.slow
+def test_references_of_the_manifest_have_the_same_sources(soma, cell):
+    cell('[package]\nname = "a"\n[auth.jwt]\nsecret = "env:SIGNING_KEY"', "soma.toml")
+    app = cell('cell A { on f() { issue_token("ann") } }')
+    assert "SIGNING_KEY" in soma("run", app, "f").err
+    assert "SIGNING_KEY: String (required" in soma("deploy", "systemd", app).out
+    cell(f"SIGNING_KEY={KEY}", ".env")
+    assert soma("run", app, "f").out.count(".") == 2

@@ -72,3 +72,14 @@ def test_outline_hover_and_quick_fix(document):
     assert "cell type Page<T> { items" in hover(document, TEXT.rindex("Page"))
     assert "title: String" in hover(document, TEXT.index("title, status"))
     assert [fix.edits[0].text for fix, _ in quick_fixes(document.exact)] == ["[1]"]
+
+
+def test_settings_are_symbols(tmp_path):
+    text = 'setting FEE: Int = 1\ncell A { on f() { print(FEE, "{FEE}") } }\ntest "t" { FEE = 2 }'
+    opened, use = Document(str(tmp_path / "main.cell"), text), text.index("FEE,")
+    opened.take(analyze_document(opened.path, text, {}))
+    index = opened.exact.symbol_index
+    assert len(rename(index, index.at(opened.path, use).symbol, "RATE")) == 4
+    assert "setting FEE: Int = 1" in hover(opened, use)
+    assert "FEE" in [one.word for one in complete_at(opened, use)]
+    assert outline(opened.exact.program)[0].name == "FEE"

@@ -16,7 +16,7 @@ from ...model.program_spec import ManifestSpec
 from ...txn.program import ProgramSpec
 from ...txn.sessions import lifetimes_of
 from .api_keys import ApiKeyStore, keys_in_file, parse_keys
-from .secrets import SHORTEST, MissingSecret, file_of, secret_of, signing_secret_of
+from .secrets import SHORTEST, MissingSecret, environment_of, file_of, secret_of, signing_secret_of
 from .sessions import SessionSigner
 from .webhook_signatures import WINDOW, WebhookVerifier
 
@@ -56,6 +56,7 @@ def credentials_of(
     `shared` is the secret that its nodes share. Raises MissingSecret with a suggested fix.
     """
     manifest = spec.manifest
+    environment = environment_of(spec) if environment is None else environment
     secret = _session_secret(spec, data, shared, environment)
     idle_hours, max_hours = lifetimes_of(spec)
     return Credentials(

@@ -3,10 +3,15 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from ...base.text_decoding import TextDecodingError, decode_text
+from ...errors import SomaError
+
+if TYPE_CHECKING:
+    from ...txn.program import ProgramSpec
 
 ENVIRONMENT = "env:"
 FILE = "file:"
@@ -16,6 +21,29 @@ SHORTEST = 16
 
 class MissingSecret(Exception):
     """A secret is unavailable. The message gives its location and a fix, never its content."""
+
+
+def environment_of(spec: ProgramSpec) -> Mapping[str, str]:
+    """Return the environment, in which unset references fall back to the sources of settings."""
+    manifest, found = spec.manifest, dict(os.environ)
+    sections = (manifest.auth, *manifest.webhooks.values(), *manifest.bearer_tokens.values())
+    for name in (name for name in variables_in(sections) if not found.get(name)):
+        from ...validation.settings import secret_variable
+
+        try:
+            found[name] = secret_variable(spec, name)
+        except SomaError as error:
+            raise MissingSecret(f"{ENVIRONMENT}{name} in soma.toml: {error}") from None
+    return found
+
+
+def variables_in(sections: Iterable[Mapping[str, object]]) -> list[str]:
+    """Return the variables that sections of soma.toml refer to."""
+    values = (value for section in sections for value in section.values())
+    words = (
+        one for value in values for one in (value if isinstance(value, list | tuple) else [value])
+    )
+    return [one.removeprefix(ENVIRONMENT) for one in map(str, words) if one.startswith(ENVIRONMENT)]
 
 
 def is_reference(text: str) -> bool:
