@@ -384,6 +384,7 @@ FEATURES = (
     Feature(
         markers=("std.query", "tuple_key"),
         boundary={
+            "model.query": ("Columns", "Comparison", "key_columns"),
             "txn.key_ranges": ("KeyBounds", "string_bounds"),
             "txn.tuple_slot": ("TupleSlot",),
         },

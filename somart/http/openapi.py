@@ -223,7 +223,7 @@ def _schemes(manifest: ManifestSpec, token_url: str | None) -> Json:
     if not manifest.bearer_tokens:
         return _SCHEMES
     token = {"type": "http", "scheme": "bearer", "bearerFormat": "JWT"}
-    flows = {_PASSWORD: {"tokenUrl": token_url, "scopes": {}}}
+    flows: Json = {_PASSWORD: {"tokenUrl": token_url, "scopes": {}}}
     login = {_PASSWORD: {"type": "oauth2", "flows": flows}} if token_url else {}
     return {_TOKEN: token, **login, **(_SCHEMES if manifest.auth.get("keys") else {})}
 

@@ -101,7 +101,8 @@ class Slot(ReleasedMethods):
         self.policy: RowGuard | None = None
         self._stores_unchanged = False
         """Whether a write can bypass `view`."""
-        self._key_columns = key_columns(decl.tuple_key) or (INT_KEY if decl.int_keys else KEY,)
+        whole_key = INT_KEY if decl.int_keys else KEY
+        self._key_columns = key_columns(decl.tuple_key) if decl.tuple_key else (whole_key,)
         self._is_sharded = cell.soma_scale is not None and decl.name in cell.soma_scale.shards
         is_exact = self._spec.types.strict and parse_type(self._type).row.name == "Any"
         self._parses = not (is_exact or _holds_strings(decl.type_text))
