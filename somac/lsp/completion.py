@@ -134,10 +134,9 @@ def _names(symbol_index: SymbolIndex, cell: str, piped: bool) -> list[Completion
     variables = [CompletionCandidate(name, "variable") for name in _variables(cell)]
     return [
         *variables,
-        *_symbols(
-            symbol_index, SymbolKind.SLOT, SymbolKind.SETTING, SymbolKind.VARIANT, SymbolKind.CELL
-        ),
+        *_symbols(symbol_index, SymbolKind.SLOT, SymbolKind.SETTING, SymbolKind.VARIANT),
         *functions,
+        *_symbols(symbol_index, SymbolKind.CELL),
         *words,
     ]
 
