@@ -24,6 +24,10 @@ class BuiltinDoc(NamedTuple):
     result: str
     """The example's output, if any, followed by its value as JSON unless that is `()`."""
 
+    @property
+    def is_deprecated(self) -> bool:
+        return self.text.startswith("Deprecated:")
+
 
 @cache
 def entries() -> dict[str, BuiltinDoc]:

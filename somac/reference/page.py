@@ -12,16 +12,19 @@ cell Desk {
     on double(n: Int) { n * 2 }
 """
 ROWS = """\
-let rows = list(map("item", "pen", "kind", "desk", "price", 3),
-    map("item", "cup", "kind", "tea", "price", 5),
-    map("item", "pot", "kind", "tea", "price", 9))"""
+let rows = [
+    { item: "pen", kind: "desk", price: 3 },
+    { item: "cup", kind: "tea", price: 5 },
+    { item: "pot", kind: "tea", price: 9 },
+]"""
 """The cell and the variable that the examples can use."""
 
 _HEAD = """\
 # Builtins
 
-This page lists every builtin function, with a tested example and its result as JSON.
-`soma explain split` prints one entry. `python -m somac.reference` generates the page.
+This page lists the builtin functions, each with a tested example and its result as JSON.
+`soma explain split` prints one entry, also for a [deprecated one](editions.md).
+`python -m somac.reference` generates the page.
 
 `xs |> f(a)` is `f(xs, a)`. A builtin takes precedence over a handler of the same name, except
 for these, which a handler or variable may shadow: {late}.
@@ -44,7 +47,8 @@ def page() -> str:
     """Return the contents of docs/reference/builtins.md."""
     families: dict[str, list[Builtin]] = {}
     for builtin in documented():
-        families.setdefault(builtin.family, []).append(builtin)
+        if not entries()[builtin.name].is_deprecated:
+            families.setdefault(builtin.family, []).append(builtin)
     late = ", ".join(f"`{name}`" for name, one in BUILTINS.items() if one.late)
     parts = [_HEAD.format(late=late, setting=SETTING, rows=ROWS)]
     for family, members in families.items():

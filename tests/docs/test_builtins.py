@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from test_docs import Shell
+from test_docs import MANIFEST, Shell
 
 from somac.cli.inspect_commands import explain_code
 from somac.frontend.builtin_types import FORMATTED
@@ -76,15 +76,18 @@ def program(examples: list[BuiltinDoc]) -> str:
 
 
 @pytest.mark.slow
-def test_examples_produce_the_documented_results(tmp_path: Path) -> None:
+@pytest.mark.parametrize("deprecated", [False, True])
+def test_examples_produce_the_documented_results(deprecated: bool, tmp_path: Path) -> None:
+    examples = [entry for entry in entries().values() if entry.is_deprecated == deprecated]
     shell = Shell(tmp_path)
     (tmp_path / "served.cell").write_text(SERVED, "utf-8")
     (tmp_path / "secret").write_text("s" * 32, "utf-8")
-    manifest = '[package]\nname = "page"\n[auth.jwt]\nsecret = "file:secret"\n'
+    manifest = "" if deprecated else MANIFEST + '[auth.jwt]\nsecret = "file:secret"\n'
     (tmp_path / "soma.toml").write_text(manifest, "utf-8")
-    (tmp_path / "page.cell").write_text(shell.ported(program(list(entries().values()))), "utf-8")
+    (tmp_path / "page.cell").write_text(shell.ported(program(examples)), "utf-8")
     try:
-        shell.run("soma serve served.cell -p 8080 --data served &")
+        if not deprecated:
+            shell.run("soma serve served.cell -p 8080 --data served &")
         done = subprocess.run(
             [sys.executable, "-m", "somac", "run", "page.cell"],
             cwd=tmp_path,
@@ -98,5 +101,5 @@ def test_examples_produce_the_documented_results(tmp_path: Path) -> None:
         shell.stop()
     assert done.returncode == 0, done.stderr
     results = re.findall(rf"(.*?)\n?{MARK}(\w+)\n", done.stdout, re.S)
-    wanted = {entry.name: shell.ported(entry.result) for entry in entries().values()}
+    wanted = {entry.name: shell.ported(entry.result) for entry in examples}
     assert {name: result for result, name in results} == wanted

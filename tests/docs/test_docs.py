@@ -5,7 +5,8 @@ In Markdown, a block ```soma NAME```, ```python NAME``` or ```toml NAME``` is sa
 anything. A command that ends in ` &` is a server; it runs until the end of the page, or until `kill
 [-9] %1` stops it by job number. `cd` and `export` apply to later commands. A ```terminal``` block
 works the same way on an 80-column terminal, where some commands print less. The ports in
-`SHOWN_PORTS`, and the two after each, are replaced with free ones, also in files.
+`SHOWN_PORTS`, and the two after each, are replaced with free ones, also in files. Guides and
+reference pages start with the `soma.toml` of `MANIFEST`.
 """
 
 from __future__ import annotations
@@ -37,6 +38,7 @@ PAGES = [
     ROOT / "tests" / "programs" / "jobs" / "README.md",
 ]
 FENCE = re.compile(r"^```(\w*)([^\n]*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+MANIFEST = '[package]\nname = "shop"\nedition = "2028"\n'
 COMMAND_SECONDS = 60
 SHOWN_PORTS = (8080, 8090, 8100, 8110, 8120)
 SERVER_PORT = re.compile(r"(?:-p |--port |--bind localhost:)(\d+)")
@@ -214,6 +216,8 @@ CONSOLE_PAGES = [p for p in PAGES if p != TUTORIAL and any(f.kind in SHELLS for 
 @pytest.mark.slow
 @pytest.mark.parametrize("page", CONSOLE_PAGES, ids=lambda page: page.relative_to(ROOT).as_posix())
 def test_commands_print_the_documented_output(page: Path, tmp_path: Path) -> None:
+    if page.parent.name in ("guides", "reference"):
+        (tmp_path / "soma.toml").write_text(MANIFEST, "utf-8")
     type_pages([page], tmp_path)
 
 

@@ -8,22 +8,23 @@ import sys
 from pathlib import Path
 
 import pytest
+from test_docs import MANIFEST
 
 DOCS = Path(__file__).parents[2] / "docs"
 PAGES = (
     "reference/language.md",
     "reference/cells.md",
     "reference/types.md",
-    "guides/http.md",
+    "guides/csv.md",
+    "guides/queries-and-indexes.md",
     "tutorial/coming-from-other-languages.md",
 )
-LATEST_PAGES = (PAGES[0], PAGES[-1])
 EXAMPLE = re.compile(r"```soma\n(.*?)```\n```output\n(.*?)```", re.S)
 
 
 def program(text: str) -> str:
     """Return a block as a complete program, wrapping it in a handler `run` if necessary."""
-    if text.startswith("cell"):
+    if re.search(r"^cell ", text, re.M):
         return text
     return f"cell Page {{ on run() {{\n{text}\n}} }}\n"
 
@@ -33,7 +34,7 @@ def examples(page: str) -> list[tuple[str, str]]:
 
 
 EXAMPLES = [
-    pytest.param(*example, page in LATEST_PAGES, id=f"{page}-{number}")
+    pytest.param(*example, id=f"{page}-{number}")
     for page in PAGES
     for number, example in enumerate(examples(page), 1)
 ]
@@ -47,10 +48,9 @@ def test_every_soma_block_has_an_output(page: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("text", "expected", "is_latest"), EXAMPLES)
-def test_example(text: str, expected: str, is_latest: bool, tmp_path: Path) -> None:
-    if is_latest:
-        (tmp_path / "soma.toml").write_text('[package]\nname = "page"\nedition = "2028"\n')
+@pytest.mark.parametrize(("text", "expected"), EXAMPLES)
+def test_example(text: str, expected: str, tmp_path: Path) -> None:
+    (tmp_path / "soma.toml").write_text(MANIFEST, encoding="utf-8")
     (tmp_path / "page.cell").write_text(program(text), encoding="utf-8")
     done = subprocess.run(
         [sys.executable, "-m", "somac", "run", "page.cell"],

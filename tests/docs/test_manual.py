@@ -3,11 +3,20 @@
 from __future__ import annotations
 
 import re
+from pathlib import Path
 
 import pytest
-from test_docs import FENCE, LINK, ROOT
+import test_builtins
+import test_language
+from test_docs import FENCE, LINK, ROOT, fences
 
+from somac.check.passes import check
+from somac.check.traps.synonyms import DEPRECATED
 from somac.frontend import limits as compiler
+from somac.frontend.diagnostics import Severity
+from somac.frontend.load import load_text
+from somac.manifest import parse_manifest
+from somac.reference.entries import entries
 from somart.base import limits as runtime
 from somart.http.limits import DEFAULT_LIMITS as SERVER
 from somart.protocols.wire.cluster_config import ClusterConfig
@@ -43,6 +52,38 @@ def test_a_topic_has_a_section(topic: str) -> None:
         if topic in heading.lower()
     ]
     assert any(TOPICS[topic] in body and len(body.split()) >= 40 for body in bodies)
+
+
+def test_no_guide_exceeds_2000_words() -> None:
+    words = {page.name: len(page.read_text("utf-8").split()) for page in DOCS.glob("guides/*.md")}
+    assert not {name: count for name, count in words.items() if count > 2000}
+
+
+def problems(text: str, folder: Path) -> list[str]:
+    """Return the errors and deprecations of a program under edition 2028."""
+    loaded = load_text(text, str(folder / "page.cell"), edition="2028")
+    manifest, _ = parse_manifest('[auth.jwt]\nsecret = "env:S"', folder / "soma.toml", "page")
+    found = (*loaded.diagnostics, *(check(loaded.program, manifest) if loaded.program else ()))
+    return [d.message for d in found if d.severity is Severity.ERROR or d.code == DEPRECATED]
+
+
+def test_an_older_form_is_a_problem(tmp_path: Path) -> None:
+    assert problems("cell A { on f() { list(1) } }", tmp_path) == ["`list(…)` is deprecated"]
+
+
+@pytest.mark.slow
+def test_programs_are_written_in_the_current_edition(tmp_path: Path) -> None:
+    programs = {
+        f"{page.name}:{block.line}": test_language.program(block.body)
+        for page in (ROOT / "README.md", *DOCS.rglob("*.md"))
+        if page.name not in ("editions.md", "diagnostics.md")
+        for block in fences(page)
+        if block.kind == "soma"
+    }
+    current = [entry for entry in entries().values() if not entry.is_deprecated]
+    programs["builtins.txt"] = test_builtins.program(current)
+    found = [f"{at}: {one}" for at, text in programs.items() for one in problems(text, tmp_path)]
+    assert not found, "\n".join(found)
 
 
 def test_the_index_lists_every_page() -> None:

@@ -27,7 +27,13 @@ PROMISED = (
     "guides/etcd.md",
     "guides/cluster-security.md",
     "guides/http.md",
+    "guides/http-errors.md",
+    "guides/events.md",
+    "guides/openapi.md",
+    "guides/reverse-proxy.md",
     "guides/authentication.md",
+    "guides/api-keys.md",
+    "guides/tokens.md",
     "reference/replication.md",
     "reference/command-line.md",
 )

@@ -91,7 +91,7 @@ def graph_of(
     steps: Steps, arrows: Arrows, states: Sequence[str], initial: str, final: Sequence[str]
 ) -> Kripke:
     """Convert the steps to a graph. A state whose only exit is the self-loop of `* -> x` counts as
-    resting (see the assumptions in docs/guides/verification.md).
+    resting (see the assumptions in docs/guides/model-checking.md).
     """
 
     def onward(state: str) -> list[str]:
