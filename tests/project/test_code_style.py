@@ -145,6 +145,7 @@ def test_no_file_contains_a_machine_specific_path() -> None:
 def test_tests_never_sleep() -> None:
     sleeping = re.compile(r"\btime\.sleep\(")
     tests = [p for p in TRACKED if place(p).startswith("tests/") and p.suffix == ".py"]
+    tests = [p for p in tests if place(p) != "tests/programs/jobs/worker.py"]  # an application
     found = [
         place(p) for p in tests if p != Path(__file__) and sleeping.search(p.read_text("utf-8"))
     ]

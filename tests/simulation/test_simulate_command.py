@@ -65,7 +65,7 @@ def test_nodes_use_the_timeouts_of_the_manifest(tmp_path: Path, capsys) -> None:
 def test_an_id_of_a_conflicted_attempt_may_be_reused(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    program = Path(__file__).parents[2] / "examples" / "jobqueue" / "app.cell"
+    program = Path(__file__).parents[2] / "tests" / "programs" / "jobqueue" / "app.cell"
     words = ["--nodes", "3", "--seed", "2", "--minutes", "2", "--calls", "150"]
     assert run_command(["simulate", str(program), *words]) == 0, capsys.readouterr().out
 
