@@ -46,6 +46,7 @@ def test_failure_reports_its_location(path: str, capfd: pytest.CaptureFixture[st
     assert err.splitlines() == [
         "         left:  4",
         "         right: 5",
+        "           at app.cell:3:17: on fail() { 1 / 0 }",
         "app.cell:8: assert twice(2) == 5",
         "app.cell:9: assert fail() == 1",
     ]
