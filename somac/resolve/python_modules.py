@@ -48,6 +48,8 @@ def find_module(folder: Path, name: str) -> FoundModule | None:
     own = own_file(folder, name)
     if own is not None or name in sys.builtin_module_names:
         return FoundModule(own)
+    if name.partition(".")[0] in sys.stdlib_module_names and name in sys.modules:
+        name = sys.modules[name].__name__  # `os.path` is an alias
     path: list[str] | None = None
     spec = None
     for end in range(1, name.count(".") + 2):

@@ -79,7 +79,8 @@ def _default(context: BodyContext, node: n.Binary, left: Type) -> Type:
         return right
     if right.kind == "Shape" and not right.fields:  # `?? map()` makes every field `()`
         right = left.present if left.kind == "Map" else t.MAP
-    if not (left.dynamic or right.dynamic or right.kind == "Unit" or _are_related(left, right)):
+    fits_any = right.dynamic or right.kind == "Unit" or right.name == t.RESPONSE.name
+    if not (left.dynamic or fits_any or _are_related(left, right)):
         message = f"the sides of `??` have unrelated types, {left.present} and {right}"
         fix = conversion(right, left.present)
         if right.kind == "Bool" and isinstance(node.right, n.Binary):

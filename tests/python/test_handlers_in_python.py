@@ -13,6 +13,7 @@ import trio
 from python_programs import Open
 
 from somac.cli import run_command
+from somac.resolve.python_modules import find_module
 from somart.errors import SomaError
 from somart.txn.replay_recording import Recording
 
@@ -251,3 +252,8 @@ def test_a_package_includes_its_python_modules(tmp_path: Path) -> None:
         command, cwd=tmp_path / "out", capture_output=True, text=True, timeout=60, check=False
     )
     assert (done.stdout, done.stderr) == ("42\n", "")
+
+
+def test_an_alias_in_the_standard_library_is_found(tmp_path):
+    assert find_module(tmp_path, "os.path").file.stem in ("posixpath", "ntpath")
+    assert find_module(tmp_path, "os.paht") is None

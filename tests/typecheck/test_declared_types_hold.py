@@ -272,3 +272,11 @@ def test_generated_python_shows_the_types():
 def test_the_examples_pass_strict_mypy(tmp_path, mypy_cache):
     paths = sorted((Path(__file__).parents[2] / "examples").glob("*/*.cell"))
     assert mypy_findings([load(path).program for path in paths], tmp_path, mypy_cache) == ""
+
+
+def test_a_response_can_be_the_default_of_a_lookup():
+    text = """cell A { memory { m: Map<String, Int> [persistent] }
+        on f() -> Int [GET "/f"] { (m.get("a") ?? response(404, "no")) %s } }"""
+    assert not rejections(text % "", "2028")
+    assert [one.status_code for one in responses(text % "", [("GET", "/f", None)])] == [404]
+    assert [one.code for one in rejections(text % "+ 1", "2028")] == ["A370"]
