@@ -2,98 +2,145 @@
 
 from __future__ import annotations
 
-from ._somart.client import BaseAsyncClient, BaseClient, ServiceError, Value
+from typing import TypedDict
 
-__all__ = ["AsyncClient", "Client", "ServiceError"]
+from ._somart.client import BaseAsyncClient, BaseClient, ServiceError
+
+__all__ = ["AsyncClient", "Client", "Draft", "Message", "MessageView", "Room", "ServiceError"]
+
+_OBJECT_TYPES = ("Date", "DateTime", "UUID", "Bytes")
+_FIELD_TYPES: dict[str, dict[str, str]] = {
+    "Draft": {"room": "String", "user": "String", "text": "String"},
+    "Message": {
+        "id": "String",
+        "room": "String",
+        "user": "String",
+        "text": "String",
+        "sent_ms": "Int",
+    },
+    "MessageView": {
+        "id": "String",
+        "room": "String",
+        "user": "String",
+        "text": "String",
+        "sent_ms": "Int",
+        "status": "String",
+    },
+    "Room": {"name": "String", "last": "String"},
+}
+
+
+class Draft(TypedDict):
+    """cell type Draft"""
+
+    room: str
+    user: str
+    text: str
+
+
+class Message(TypedDict):
+    """cell type Message"""
+
+    id: str
+    room: str
+    user: str
+    text: str
+    sent_ms: int
+
+
+class MessageView(TypedDict):
+    """cell type MessageView"""
+
+    id: str
+    room: str
+    user: str
+    text: str
+    sent_ms: int
+    status: str
+
+
+class Room(TypedDict):
+    """cell type Room"""
+
+    name: str
+    last: str
 
 
 class Client(BaseClient):
     """Cell Chat of the service; without a URL that on port 8080 here."""
 
-    def post(self, room: str, user: str, text: str) -> dict[str, Value]:
-        """on post(room: String, user: String, text: String)"""
-        answer: dict[str, Value] = self._ask(
-            "post", {"room": room, "user": user, "text": text}, "Map"
+    _object_types = _OBJECT_TYPES
+    _field_types = _FIELD_TYPES
+
+    def post(self, draft: Draft) -> MessageView:
+        """on post(draft: Draft)"""
+        answer: MessageView = self._ask("POST /post", {"draft": draft}, "MessageView")
+        return answer
+
+    def deliver(self, id_: str) -> MessageView:
+        """on deliver(id: String)"""
+        answer: MessageView = self._ask("POST /deliver/{id}", {"id": id_}, "MessageView")
+        return answer
+
+    def seen(self, id_: str) -> MessageView:
+        """on seen(id: String)"""
+        answer: MessageView = self._ask("POST /seen/{id}", {"id": id_}, "MessageView")
+        return answer
+
+    def history(self, room: str) -> list[MessageView]:
+        """on history(room: String)"""
+        answer: list[MessageView] = self._ask(
+            "GET /history/{room}", {"room": room}, "List<MessageView>"
         )
         return answer
 
-    def deliver(self, id_: str) -> dict[str, Value]:
-        """on deliver(id: String)"""
-        answer: dict[str, Value] = self._ask("deliver", {"id": id_}, "Map")
-        return answer
-
-    def seen(self, id_: str) -> dict[str, Value]:
-        """on seen(id: String)"""
-        answer: dict[str, Value] = self._ask("seen", {"id": id_}, "Map")
-        return answer
-
-    def message_view(self, id_: str) -> dict[str, Value]:
-        """on message_view(id: String)"""
-        answer: dict[str, Value] = self._ask("message_view", {"id": id_}, "Map")
-        return answer
-
-    def history(self, room: str) -> list[Value]:
-        """on history(room: String)"""
-        answer: list[Value] = self._ask("history", {"room": room}, "List")
-        return answer
-
-    def room_list(self) -> list[Value]:
+    def room_list(self) -> list[Room]:
         """on room_list()"""
-        answer: list[Value] = self._ask("room_list", {}, "List")
+        answer: list[Room] = self._ask("GET /room_list", {}, "List<Room>")
         return answer
 
-    def people(self) -> list[Value]:
+    def people(self) -> list[str]:
         """on people()"""
-        answer: list[Value] = self._ask("people", {}, "List")
-        return answer
-
-    def expire(self, older_than_ms: int) -> int:
-        """on expire(older_than_ms: Int)"""
-        answer: int = self._ask("expire", {"older_than_ms": older_than_ms}, "Int")
+        answer: list[str] = self._ask("GET /people", {}, "List<String>")
         return answer
 
 
 class AsyncClient(BaseAsyncClient):
     """`Client` for asyncio and trio."""
 
-    async def post(self, room: str, user: str, text: str) -> dict[str, Value]:
-        """on post(room: String, user: String, text: String)"""
-        answer: dict[str, Value] = await self._ask_async(
-            "post", {"room": room, "user": user, "text": text}, "Map"
+    _object_types = _OBJECT_TYPES
+    _field_types = _FIELD_TYPES
+
+    async def post(self, draft: Draft) -> MessageView:
+        """on post(draft: Draft)"""
+        answer: MessageView = await self._ask_async("POST /post", {"draft": draft}, "MessageView")
+        return answer
+
+    async def deliver(self, id_: str) -> MessageView:
+        """on deliver(id: String)"""
+        answer: MessageView = await self._ask_async(
+            "POST /deliver/{id}", {"id": id_}, "MessageView"
         )
         return answer
 
-    async def deliver(self, id_: str) -> dict[str, Value]:
-        """on deliver(id: String)"""
-        answer: dict[str, Value] = await self._ask_async("deliver", {"id": id_}, "Map")
-        return answer
-
-    async def seen(self, id_: str) -> dict[str, Value]:
+    async def seen(self, id_: str) -> MessageView:
         """on seen(id: String)"""
-        answer: dict[str, Value] = await self._ask_async("seen", {"id": id_}, "Map")
+        answer: MessageView = await self._ask_async("POST /seen/{id}", {"id": id_}, "MessageView")
         return answer
 
-    async def message_view(self, id_: str) -> dict[str, Value]:
-        """on message_view(id: String)"""
-        answer: dict[str, Value] = await self._ask_async("message_view", {"id": id_}, "Map")
-        return answer
-
-    async def history(self, room: str) -> list[Value]:
+    async def history(self, room: str) -> list[MessageView]:
         """on history(room: String)"""
-        answer: list[Value] = await self._ask_async("history", {"room": room}, "List")
+        answer: list[MessageView] = await self._ask_async(
+            "GET /history/{room}", {"room": room}, "List<MessageView>"
+        )
         return answer
 
-    async def room_list(self) -> list[Value]:
+    async def room_list(self) -> list[Room]:
         """on room_list()"""
-        answer: list[Value] = await self._ask_async("room_list", {}, "List")
+        answer: list[Room] = await self._ask_async("GET /room_list", {}, "List<Room>")
         return answer
 
-    async def people(self) -> list[Value]:
+    async def people(self) -> list[str]:
         """on people()"""
-        answer: list[Value] = await self._ask_async("people", {}, "List")
-        return answer
-
-    async def expire(self, older_than_ms: int) -> int:
-        """on expire(older_than_ms: Int)"""
-        answer: int = await self._ask_async("expire", {"older_than_ms": older_than_ms}, "Int")
+        answer: list[str] = await self._ask_async("GET /people", {}, "List<String>")
         return answer

@@ -6,15 +6,16 @@ import json
 from pathlib import Path
 
 from ._somart import App as BaseApp
-from ._somart import ManifestSpec, ProgramSpec, SourceMap, StorageFacts
+from ._somart import Exposure, ManifestSpec, ProgramSpec, SettingSpec, SourceMap, StorageFacts
 from .chat import Chat
-from .chat_tests import ChatTests
+from .tests import Tests
 
 
 class App(BaseApp):
     """The running program; handlers reach other cells through it."""
 
     Chat: Chat
+    Tests: Tests
 
 
 def _source_map() -> SourceMap:
@@ -34,12 +35,62 @@ def _source_map() -> SourceMap:
 PROGRAM = ProgramSpec(
     name="chat",
     cells=(Chat,),
-    tests=(ChatTests,),
+    tests=(Tests,),
     manifest=ManifestSpec(name="chat", version="0.1.0", description="A chat with live events"),
     source_map=_source_map(),
     variants={},
+    records={
+        "Draft": (("room", "String"), ("user", "String"), ("text", "String")),
+        "Message": (
+            ("id", "String"),
+            ("room", "String"),
+            ("user", "String"),
+            ("text", "String"),
+            ("sent_ms", "Int"),
+        ),
+        "MessageView": (
+            ("id", "String"),
+            ("room", "String"),
+            ("user", "String"),
+            ("text", "String"),
+            ("sent_ms", "Int"),
+            ("status", "String"),
+        ),
+        "Room": (("name", "String"), ("last", "String")),
+    },
+    comments={
+        "Chat.history": "The messages of a room that have not expired, oldest first.",
+        "_soma_settings": "How long a message stays in the history.",
+    },
+    edition="2028",
     storage=StorageFacts(
-        id_sources={"Chat.messages": {"Chat": "post"}, "Chat.rooms#values": {"Chat": "post"}}
+        id_sources={"Chat.messages": {"Chat": "post"}, "Chat.rooms#values": {"Chat": "post"}},
+        constrained={
+            "Draft.room": 'String [pattern("^[a-z0-9-]+$"), max_length(40)]',
+            "Draft.user": "String [min_length(1), max_length(40)]",
+            "Draft.text": "String [max_length(2000)]",
+            "Message.room": 'String [pattern("^[a-z0-9-]+$"), max_length(40)]',
+            "Message.user": "String [min_length(1), max_length(40)]",
+            "Message.text": "String [max_length(2000)]",
+            "MessageView.room": 'String [pattern("^[a-z0-9-]+$"), max_length(40)]',
+            "MessageView.user": "String [min_length(1), max_length(40)]",
+            "MessageView.text": "String [max_length(2000)]",
+        },
+        formats=("Date", "DateTime", "UUID"),
+        strict_types=True,
+    ),
+    exposure=Exposure(no_broadcast=True, dashboard_token=True),
+    isolates_tests=True,
+    strict_job_status=True,
+    unique_per_handler=True,
+    needs_start_hook=True,
+    settings=(
+        SettingSpec(
+            name="CHAT_RETENTION",
+            type="Int [gt(0)]",
+            default=("int", "2592000000"),
+            is_duration=True,
+        ),
     ),
     package=__package__,
     app_class=App,

@@ -15,6 +15,7 @@ class App(BaseApp):
     """The running program; handlers reach other cells through it."""
 
     Inventory: Inventory
+    InventoryTests: InventoryTests
 
 
 def _source_map() -> SourceMap:

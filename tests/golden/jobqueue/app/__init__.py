@@ -4,8 +4,10 @@
 and `app.testing` has a fixture for pytest.
 """
 
+from collections.abc import Mapping
 from pathlib import Path
 
+from . import types as types
 from ._somart import SomaError
 from ._somart.asgi import AsgiApp
 from ._somart.embedded import EmbeddedApp
@@ -24,6 +26,7 @@ def open_app(
     timers: bool = False,
     database: str | None = None,
     key_file: str | Path | None = None,
+    settings: Mapping[str, object] | None = None,
 ) -> EmbeddedApp:
     """Runs the program inside this process, for calls from any thread, asyncio and trio:
 
@@ -36,5 +39,8 @@ def open_app(
 
     `database` is the URL of a PostgreSQL database for the cells with `scale`, and `key_file` holds
     the key of their encrypted slots. Unless `data` is None, SOMA_DATABASE_URL is the default.
+    `settings` override the values in the environment.
     """
-    return _open_app(PROGRAM, data, timers=timers, database=database, key_file=key_file)
+    return _open_app(
+        PROGRAM, data, timers=timers, database=database, key_file=key_file, settings=settings
+    )

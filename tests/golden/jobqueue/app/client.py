@@ -2,98 +2,167 @@
 
 from __future__ import annotations
 
-from ._somart.client import BaseAsyncClient, BaseClient, ServiceError, Value
+from typing import NotRequired, TypedDict
 
-__all__ = ["AsyncClient", "Client", "ServiceError"]
+from ._somart.client import BaseAsyncClient, BaseClient, ServiceError
+
+__all__ = ["AsyncClient", "Client", "Job", "JobView", "NewJob", "ServiceError", "Stats"]
+
+_OBJECT_TYPES = ("Date", "DateTime", "UUID", "Bytes")
+_FIELD_TYPES: dict[str, dict[str, str]] = {
+    "NewJob": {"id": "String?", "task": "String", "ttl_ms": "Int"},
+    "Job": {
+        "id": "String",
+        "task": "String",
+        "expires_ms": "Int",
+        "attempts": "Int",
+        "worker": "String?",
+        "result": "String?",
+        "reason": "String?",
+    },
+    "JobView": {
+        "id": "String",
+        "task": "String",
+        "expires_ms": "Int",
+        "attempts": "Int",
+        "worker": "String?",
+        "result": "String?",
+        "reason": "String?",
+        "status": "String",
+    },
+    "Stats": {"jobs": "Int", "workers": "Int"},
+}
+
+
+class NewJob(TypedDict):
+    """cell type NewJob"""
+
+    id: NotRequired[str | None]
+    task: NotRequired[str]
+    ttl_ms: NotRequired[int]
+
+
+class Job(TypedDict):
+    """cell type Job"""
+
+    id: str
+    task: str
+    expires_ms: int
+    attempts: int
+    worker: NotRequired[str | None]
+    result: NotRequired[str | None]
+    reason: NotRequired[str | None]
+
+
+class JobView(TypedDict):
+    """cell type JobView"""
+
+    id: str
+    task: str
+    expires_ms: int
+    attempts: int
+    worker: NotRequired[str | None]
+    result: NotRequired[str | None]
+    reason: NotRequired[str | None]
+    status: str
+
+
+class Stats(TypedDict):
+    """cell type Stats"""
+
+    jobs: int
+    workers: int
 
 
 class Client(BaseClient):
     """Cell JobQueue of the service; without a URL that on port 8080 here."""
 
-    def submit(self, data: dict[str, Value]) -> dict[str, Value]:
-        """on submit(data: Map)"""
-        answer: dict[str, Value] = self._ask("submit", {"data": data}, "Map")
+    _object_types = _OBJECT_TYPES
+    _field_types = _FIELD_TYPES
+
+    def submit(self, new: NewJob) -> JobView:
+        """on submit(new: NewJob)"""
+        answer: JobView = self._ask("POST /submit", {"new": new}, "JobView")
         return answer
 
-    def claim(self, worker: str) -> dict[str, Value]:
+    def claim(self, worker: str) -> JobView:
         """on claim(worker: String)"""
-        answer: dict[str, Value] = self._ask("claim", {"worker": worker}, "Map")
+        answer: JobView = self._ask("POST /claim/{worker}", {"worker": worker}, "JobView")
         return answer
 
-    def complete(self, id_: str, result: str) -> dict[str, Value]:
+    def complete(self, id_: str, result: str) -> JobView:
         """on complete(id: String, result: String)"""
-        answer: dict[str, Value] = self._ask("complete", {"id": id_, "result": result}, "Map")
+        answer: JobView = self._ask(
+            "POST /complete/{id}/{result}", {"id": id_, "result": result}, "JobView"
+        )
         return answer
 
-    def fail_(self, id_: str, reason: str) -> dict[str, Value]:
-        """on fail(id: String, reason: String)"""
-        answer: dict[str, Value] = self._ask("fail", {"id": id_, "reason": reason}, "Map")
+    def report_failure(self, id_: str, reason: str) -> JobView:
+        """on report_failure(id: String, reason: String)"""
+        answer: JobView = self._ask(
+            "POST /fail/{id}/{reason}", {"id": id_, "reason": reason}, "JobView"
+        )
         return answer
 
-    def cancel(self, id_: str) -> dict[str, Value]:
+    def cancel(self, id_: str) -> JobView:
         """on cancel(id: String)"""
-        answer: dict[str, Value] = self._ask("cancel", {"id": id_}, "Map")
+        answer: JobView = self._ask("POST /cancel/{id}", {"id": id_}, "JobView")
         return answer
 
-    def job(self, id_: str) -> dict[str, Value]:
+    def job(self, id_: str) -> JobView:
         """on job(id: String)"""
-        answer: dict[str, Value] = self._ask("job", {"id": id_}, "Map")
+        answer: JobView = self._ask("GET /job/{id}", {"id": id_}, "JobView")
         return answer
 
-    def stats(self) -> dict[str, Value]:
+    def stats(self) -> Stats:
         """on stats()"""
-        answer: dict[str, Value] = self._ask("stats", {}, "Map")
-        return answer
-
-    def sweep(self) -> Value:
-        """on sweep()"""
-        answer: Value = self._ask("sweep", {}, "")
+        answer: Stats = self._ask("GET /stats", {}, "Stats")
         return answer
 
 
 class AsyncClient(BaseAsyncClient):
     """`Client` for asyncio and trio."""
 
-    async def submit(self, data: dict[str, Value]) -> dict[str, Value]:
-        """on submit(data: Map)"""
-        answer: dict[str, Value] = await self._ask_async("submit", {"data": data}, "Map")
+    _object_types = _OBJECT_TYPES
+    _field_types = _FIELD_TYPES
+
+    async def submit(self, new: NewJob) -> JobView:
+        """on submit(new: NewJob)"""
+        answer: JobView = await self._ask_async("POST /submit", {"new": new}, "JobView")
         return answer
 
-    async def claim(self, worker: str) -> dict[str, Value]:
+    async def claim(self, worker: str) -> JobView:
         """on claim(worker: String)"""
-        answer: dict[str, Value] = await self._ask_async("claim", {"worker": worker}, "Map")
+        answer: JobView = await self._ask_async(
+            "POST /claim/{worker}", {"worker": worker}, "JobView"
+        )
         return answer
 
-    async def complete(self, id_: str, result: str) -> dict[str, Value]:
+    async def complete(self, id_: str, result: str) -> JobView:
         """on complete(id: String, result: String)"""
-        answer: dict[str, Value] = await self._ask_async(
-            "complete", {"id": id_, "result": result}, "Map"
+        answer: JobView = await self._ask_async(
+            "POST /complete/{id}/{result}", {"id": id_, "result": result}, "JobView"
         )
         return answer
 
-    async def fail_(self, id_: str, reason: str) -> dict[str, Value]:
-        """on fail(id: String, reason: String)"""
-        answer: dict[str, Value] = await self._ask_async(
-            "fail", {"id": id_, "reason": reason}, "Map"
+    async def report_failure(self, id_: str, reason: str) -> JobView:
+        """on report_failure(id: String, reason: String)"""
+        answer: JobView = await self._ask_async(
+            "POST /fail/{id}/{reason}", {"id": id_, "reason": reason}, "JobView"
         )
         return answer
 
-    async def cancel(self, id_: str) -> dict[str, Value]:
+    async def cancel(self, id_: str) -> JobView:
         """on cancel(id: String)"""
-        answer: dict[str, Value] = await self._ask_async("cancel", {"id": id_}, "Map")
+        answer: JobView = await self._ask_async("POST /cancel/{id}", {"id": id_}, "JobView")
         return answer
 
-    async def job(self, id_: str) -> dict[str, Value]:
+    async def job(self, id_: str) -> JobView:
         """on job(id: String)"""
-        answer: dict[str, Value] = await self._ask_async("job", {"id": id_}, "Map")
+        answer: JobView = await self._ask_async("GET /job/{id}", {"id": id_}, "JobView")
         return answer
 
-    async def stats(self) -> dict[str, Value]:
+    async def stats(self) -> Stats:
         """on stats()"""
-        answer: dict[str, Value] = await self._ask_async("stats", {}, "Map")
-        return answer
-
-    async def sweep(self) -> Value:
-        """on sweep()"""
-        answer: Value = await self._ask_async("sweep", {}, "")
+        answer: Stats = await self._ask_async("GET /stats", {}, "Stats")
         return answer

@@ -23,24 +23,24 @@ from ._somart import (
     read_ahead,
     std,
 )
+from .types import Job, JobView, NewJob, Stats
 
 if TYPE_CHECKING:
     from .program import App
 
 
 class JobQueue(Cell):
-    """cell JobQueue — app.cell:4"""
+    """cell JobQueue — app.cell:21"""
 
     soma_name = "JobQueue"
-    soma_loops = ("claim", "stats", "sweep", "_every_1")
-    soma_scale = ScaleSpec(
-        replicas=10, shard="jobs", consistency="strong", tolerance=2, memory="1Gi"
-    )
+    soma_loops = ("claim", "sweep", "_every_1")
+    soma_scale = ScaleSpec(replicas=10, consistency="strong", tolerance=2, memory="1Gi")
+    soma_migrations = ()
     soma_rules = (
         RuleSpec(
             "rule",
             "completed jobs have results",
-            "4c0a3d735f89",
+            "2349edb894bf",
             (
                 RulePart(
                     "_rule_1",
@@ -58,16 +58,15 @@ class JobQueue(Cell):
 
     jobs = SlotDecl(
         "jobs",
-        "Map<String, Map>",
-        (Prop("persistent"), Prop("consistent")),
+        "Map<String, Job>",
+        (Prop("persistent"),),
         shared=True,
-        fully_listed=True,
-        indexes=(".expires_ms:Any", ".id|state:String"),
+        any_key=True,
+        indexes=(".expires_ms:Int", ".id|state:String"),
     )
     workers = SlotDecl(
-        "workers", "Map<String, Int>", (Prop("ephemeral"), Prop("local")), fully_listed=True
+        "workers", "Map<String, Int>", (Prop("ephemeral"), Prop("local")), any_key=True
     )
-    metrics = SlotDecl("metrics", "Map<String, Int>", (Prop("ephemeral"), Prop("local")))
     job_lifecycle = MachineDecl(
         "job_lifecycle",
         "queued",
@@ -81,270 +80,244 @@ class JobQueue(Cell):
             Arrow("claimed", "cancelled"),
             Arrow("*", "expired"),
         ),
+        any_id=True,
         shared=True,
     )
 
     async def _rule_1(self, _id: str) -> Value:
-        return (
-            await self.get_status_async(_id) != "completed"
-            or ops.entry(await self.jobs.get(_id), "result") is not None
-        )
+        _holds = await self.get_status_async(_id) != "completed"
+        if not _holds:
+            _value: Value
+            _subject: Value = await self.jobs.get(_id)
+            if _subject is None:
+                _value = None
+            else:
+                the_value = _subject
+                _value = ops.entry(the_value, "result")
+            _holds = _value is not None
+        return _holds
 
-    @handler("submit", "data: Map", returns="Map", answers=("404", "409"), memory_only=True)
-    async def submit(self, data: dict[str, Value]) -> Value:
-        """on submit(data: Map) — app.cell:31"""
-        id_ = ops.text(
+    @handler(
+        "submit",
+        "new: NewJob",
+        http_route="POST /submit",
+        returns="JobView",
+        answers=("404", "409"),
+        memory_only=True,
+        affinity={"jobs": "new.id", "#states": ""},
+    )
+    async def submit(self, new: NewJob) -> JobView:
+        """on submit(new: NewJob) — app.cell:38"""
+        id_: str = (
             _value
-            if (_value := ops.entry(data, "id")) is not None
+            if (_value := ops.entry(new, "id")) is not None
             else f"J{await self.next_id_async()}"
         )
         if await self.jobs.has(id_):
-            return std.response(409, {"error": f"job {id_} exists already"})
-        expires = ops.add(
-            std.now_ms(),
-            _value_2 if (_value_2 := ops.entry(data, "ttl_ms")) is not None else 3600000,
+            raise ops.refused(409, f"job {id_} already exists")
+        return await self.save(
+            ops.typed(
+                {
+                    "id": id_,
+                    "task": new["task"],
+                    "attempts": 0,
+                    "expires_ms": std.now_ms() + new["ttl_ms"],
+                }
+            )
         )
-        task = _value_3 if (_value_3 := ops.entry(data, "task")) is not None else "none"
-        await self.jobs.set(id_, {"id": id_, "task": task, "attempts": 0, "expires_ms": expires})
-        self._tally("submitted")
-        return await self.job(id_)
 
-    @handler("claim", "worker: String", returns="Map", answers=("404", "409"), memory_only=True)
+    @handler(
+        "claim",
+        "worker: String",
+        http_route="POST /claim/{worker}",
+        returns="JobView",
+        inferred=True,
+        answers=("204", "404", "409"),
+        memory_only=True,
+    )
     async def claim(self, worker: str) -> Value:
-        """on claim(worker: String) — app.cell:42"""
-        if type(worker) is str:
-            return await self._claim_checked(worker)
-        self.workers.set(worker, std.now_ms())
+        """on claim(worker: String) — app.cell:45"""
+        self.workers.set(worker, self.app.codecs.checked(std.now_ms(), "workers", "Int"))
+        _value: Value = std.query(self.jobs, "values")
 
-        async def _operand(entry: Value) -> Value:
-            return await self.get_status_async(ops.entry(entry, "id")) == "queued"
+        async def _step(j: Value) -> Value:
+            return await self.get_status_async(j["id"]) == "queued"
 
-        for entry in read_ahead.items(
-            await std.query(self.jobs, "values")
-            .matching(
-                Lambda("entry", _operand, batched=True),
-                condition=(".id|state:String", "==", "queued"),
-            )
-            .run_async(),
-            self.soma_keys_1_claim,
-            may_stop=True,
-        ):
-            if preempt.due:
-                preempt.poll()
-            if await self.get_status_async(ops.entry(entry, "id")) == "queued":
-                await self.transition_async(ops.entry(entry, "id"), "claimed")
-                await self.transition_async(ops.entry(entry, "id"), "running")
-                await self.jobs.set(
-                    ops.entry(entry, "id"),
-                    std.with_(
-                        entry,
-                        "worker",
-                        worker,
-                        "attempts",
-                        ops.add(ops.entry(entry, "attempts"), 1),
-                    ),
-                )
-                return await self.job(ops.entry(entry, "id"))
-        return {"id": None, "status": "idle"}
-
-    async def _claim_checked(self, worker: str) -> Value:
-        self.workers.set(worker, std.now_ms())
-
-        async def _operand_2(entry: Value) -> Value:
-            return await self.get_status_async(ops.entry(entry, "id")) == "queued"
-
-        for entry in read_ahead.items(
-            await std.query(self.jobs, "values")
-            .matching(
-                Lambda("entry", _operand_2, batched=True),
-                condition=(".id|state:String", "==", "queued"),
-            )
-            .run_async(),
-            self.soma_keys_1_claim,
-            may_stop=True,
-        ):
-            if preempt.due:
-                preempt.poll()
-            if await self.get_status_async(ops.entry(entry, "id")) == "queued":
-                await self.transition_async(ops.entry(entry, "id"), "claimed")
-                await self.transition_async(ops.entry(entry, "id"), "running")
-                await self.jobs.set(
-                    ops.entry(entry, "id"),
-                    std.with_(
-                        entry,
-                        "worker",
-                        worker,
-                        "attempts",
-                        ops.add(ops.entry(entry, "attempts"), 1),
-                    ),
-                )
-                return await self.job(ops.entry(entry, "id"))
-        return {"id": None, "status": "idle"}
+        next_: Value = await _value.find(
+            Lambda("j", _step, batched=True), condition=(".id|state:String", "==", "queued")
+        ).run_async()
+        if next_ is None:
+            return std.response(204, "")
+        await self.transition_async(next_["id"], "claimed")
+        await self.transition_async(next_["id"], "running")
+        return await self.save(
+            ops.typed(std.with_(next_, "worker", worker, "attempts", next_["attempts"] + 1))
+        )
 
     @handler(
         "complete",
         "id: String",
         "result: String",
-        returns="Map",
+        http_route="POST /complete/{id}/{result}",
+        returns="JobView",
         answers=("404", "409"),
         memory_only=True,
         affinity={"#states": "id", "jobs": "id"},
     )
-    async def complete(self, id_: str, result: str) -> Value:
-        """on complete(id: String, result: String) — app.cell:55"""
+    async def complete(self, id_: str, result: str) -> JobView:
+        """on complete(id: String, result: String) — app.cell:53"""
         read_ahead.expect(self.soma_keys_complete, id_, result)
         await self.transition_async(id_, "completed")
-        return await self._note(id_, "result", result)
+        return await self.save(ops.typed(std.with_(await self.stored(id_), "result", result)))
 
     @handler(
-        "fail",
+        "report_failure",
         "id: String",
         "reason: String",
-        returns="Map",
+        http_route="POST /fail/{id}/{reason}",
+        returns="JobView",
         answers=("404", "409"),
         memory_only=True,
-        affinity={"#states": "id", "jobs": "id"},
     )
-    async def fail_(self, id_: str, reason: str) -> Value:
-        """on fail(id: String, reason: String) — app.cell:61"""
-        read_ahead.expect(self.soma_keys_fail_, id_, reason)
+    async def report_failure(self, id_: str, reason: str) -> JobView:
+        """on report_failure(id: String, reason: String) — app.cell:57"""
+        read_ahead.expect(self.soma_keys_report_failure, id_, reason)
         await self.transition_async(id_, "failed")
-        if ops.lt(ops.entry(await self.jobs.get(id_), "attempts"), 3):
+        if (await self.stored(id_))["attempts"] < self.app.settings.read("JOB_ATTEMPTS"):
             await self.transition_async(id_, "queued")
-        return await self._note(id_, "reason", reason)
+        return await self.save(ops.typed(std.with_(await self.stored(id_), "reason", reason)))
 
     @handler(
         "cancel",
         "id: String",
-        returns="Map",
+        http_route="POST /cancel/{id}",
+        returns="JobView",
         answers=("404", "409"),
         memory_only=True,
         affinity={"#states": "id", "jobs": "id"},
     )
-    async def cancel(self, id_: str) -> Value:
-        """on cancel(id: String) — app.cell:67"""
+    async def cancel(self, id_: str) -> JobView:
+        """on cancel(id: String) — app.cell:62"""
         read_ahead.expect(self.soma_keys_cancel, id_)
         await self.transition_async(id_, "cancelled")
-        return await self._note(id_, "reason", "cancelled by the client")
+        return await self.save(
+            ops.typed(std.with_(await self.stored(id_), "reason", "cancelled by the client"))
+        )
 
     @handler(
         "job",
         "id: String",
-        returns="Map",
+        http_route="GET /job/{id}",
+        returns="JobView",
         answers=("404",),
         memory_only=True,
         affinity={"jobs": "id", "#states": "id"},
         changes=False,
     )
-    async def job(self, id_: str) -> Value:
-        """on job(id: String) — app.cell:71"""
+    async def job(self, id_: str) -> JobView:
+        """on job(id: String) — app.cell:66"""
         read_ahead.expect(self.soma_keys_job, id_)
-        found = await self.jobs.get(id_)
-        if found is None:
-            return std.response(404, {"error": f"unknown job {ops.text(id_)}"})
-        return std.with_(found, "status", await self.get_status_async(id_))
-
-    @handler("stats", returns="Map", inferred=True, memory_only=True, changes=False)
-    async def stats(self) -> Value:
-        """on stats() — app.cell:76"""
-        _value = std.query(self.jobs, "keys")
-
-        async def _step(id_: Value) -> Value:
-            return {"status": await self.get_status_async(id_)}
-
-        states: list[Value] = await _value.map(Lambda("id", _step, batched=True)).run_async()
-        counts: list[Value] = std.agg(states, "status", "status:count")
-        return {"jobs": await self.jobs.len(), "workers": self.workers.len(), "by_status": counts}
-
-    @handler("sweep", answers=("409",), memory_only=True)
-    async def sweep(self) -> Value:
-        """on sweep() — app.cell:83"""
-        overdue: list[Value] = (
-            await std.query(self.jobs, "values")
-            .filter(
-                Lambda("j", lambda j: ops.le(ops.entry(j, "expires_ms"), std.now_ms())),
-                condition=(".expires_ms:Any", "<=", std.unrecorded(lambda: std.now_ms())),
-            )
-            .run_async()
+        return ops.typed(
+            std.with_(await self.stored(id_), "status", await self.get_status_async(id_))
         )
-        for j in read_ahead.items(overdue, self.soma_keys_2_sweep):
-            if preempt.due:
-                preempt.poll()
-            status = await self.get_status_async(ops.entry(j, "id"))
-            if status != "completed" and status != "cancelled" and status != "expired":
-                await self.transition_async(ops.entry(j, "id"), "expired")
-                self._tally("expired")
-        return _value if (_value := self.metrics.get("expired")) is not None else 0
+
+    @handler("stats", http_route="GET /stats", returns="Stats", memory_only=True, changes=False)
+    async def stats(self) -> Stats:
+        """on stats() — app.cell:67"""
+        return ops.typed({"jobs": await self.jobs.len(), "workers": self.workers.len()})
 
     @handler(
-        "_note",
+        "stored",
         "id: String",
-        "key: String",
-        "value: String",
-        returns="Map",
-        inferred=True,
+        returns="Job",
         answers=("404",),
         memory_only=True,
+        affinity={"jobs": "id"},
+        changes=False,
+        inner=True,
     )
-    async def _note(self, id_: str, key: str, value: str) -> Value:
-        """on _note(id: String, key: String, value: String) — app.cell:95"""
-        read_ahead.expect(self.soma_keys__note, id_, key, value)
-        if not await self.jobs.has(id_):
-            raise ops.refused(404, f"unknown job {ops.text(id_)}")
-        await self.jobs.set(id_, std.with_(await self.jobs.get(id_), key, value))
-        self.emit("job_changed", id_, await self.get_status_async(id_))
-        return await self.job(id_)
+    async def stored(self, id_: str) -> Job:
+        """on stored(id: String) — app.cell:69"""
+        _subject: Value = await self.jobs.get(id_)
+        the_value = _subject
+        if the_value is None:
+            raise ops.refused(404, f"unknown job {id_}")
+        return ops.typed(the_value)
 
-    @handler("_tally", "name: String")
-    def _tally(self, name: str) -> Value:
-        """on _tally(name: String) — app.cell:101"""
-        self.metrics.set(
-            name, ops.add(_value if (_value := self.metrics.get(name)) is not None else 0, 1)
-        )
-        return None
+    @handler(
+        "save",
+        "row: Job",
+        returns="JobView",
+        answers=("404",),
+        memory_only=True,
+        affinity={"jobs": "row.id", "#states": "row.id"},
+        inner=True,
+    )
+    async def save(self, row: Job) -> JobView:
+        """on save(row: Job) — app.cell:70"""
+        await self.jobs.set(row["id"], self.app.codecs.checked(row, "jobs", "Job"))
+        return await self.job(row["id"])
+
+    @handler(
+        "sweep",
+        answers=("409",),
+        memory_only=True,
+        affinity={"jobs": "", "#states": ""},
+        inner=True,
+    )
+    async def sweep(self) -> Value:
+        """on sweep() — app.cell:75"""
+        j: Value
+        _last: Value = None
+        for j in read_ahead.items(
+            await std.query(self.jobs, "values")
+            .filter(
+                Lambda("j", lambda j: j["expires_ms"] <= std.now_ms()),
+                condition=(".expires_ms:Int", "<=", std.unrecorded(lambda: std.now_ms())),
+            )
+            .run_async(),
+            self.soma_keys_1_sweep,
+        ):
+            if preempt.due:
+                preempt.poll()
+            status: str = await self.get_status_async(j["id"])
+            if status != "completed" and status != "cancelled" and status != "expired":
+                _last = await self.transition_async(j["id"], "expired")
+            else:
+                _last = None
+        return _last
 
     @every(5_000)
     async def _every_1(self) -> Value:
-        """every — app.cell:102"""
+        """every — app.cell:83"""
         return await self.sweep()
-
-    def soma_keys_1_claim(self, soma_keys: read_ahead.KeyCollector, entry: Value) -> None:
-        soma_keys.state(self, ops.entry(entry, "id"))
-        soma_keys.state(self, ops.entry(entry, "id"), changes=True)
-        soma_keys.call(self.soma_keys_job, ops.entry(entry, "id"))
 
     def soma_keys_complete(
         self, soma_keys: read_ahead.KeyCollector, id_: Value = None, result: Value = None
     ) -> None:
         soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys__note, id_, None, None)
+        soma_keys.call(self.soma_keys_stored, id_)
 
-    def soma_keys_fail_(
+    def soma_keys_report_failure(
         self, soma_keys: read_ahead.KeyCollector, id_: Value = None, reason: Value = None
     ) -> None:
         soma_keys.state(self, id_, changes=True)
-        soma_keys.row(self.jobs, id_)
-        soma_keys.call(self.soma_keys__note, id_, None, None)
+        soma_keys.call(self.soma_keys_stored, id_)
 
     def soma_keys_cancel(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
         soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys__note, id_, None, None)
+        soma_keys.call(self.soma_keys_stored, id_)
 
     def soma_keys_job(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
-        soma_keys.row(self.jobs, id_)
+        soma_keys.call(self.soma_keys_stored, id_)
         soma_keys.state(self, id_)
 
-    def soma_keys_2_sweep(self, soma_keys: read_ahead.KeyCollector, j: Value) -> None:
-        soma_keys.state(self, ops.entry(j, "id"))
-        soma_keys.state(self, ops.entry(j, "id"), changes=True)
-
-    def soma_keys__note(
-        self,
-        soma_keys: read_ahead.KeyCollector,
-        id_: Value = None,
-        key: Value = None,
-        value: Value = None,
-    ) -> None:
+    def soma_keys_stored(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
         soma_keys.row(self.jobs, id_)
-        soma_keys.state(self, id_)
-        soma_keys.call(self.soma_keys_job, id_)
+
+    def soma_keys_save(self, soma_keys: read_ahead.KeyCollector, row: Value = None) -> None:
+        soma_keys.call(self.soma_keys_job, row["id"])
+
+    def soma_keys_1_sweep(self, soma_keys: read_ahead.KeyCollector, j: Value) -> None:
+        soma_keys.state(self, j["id"])
+        soma_keys.state(self, j["id"], changes=True)

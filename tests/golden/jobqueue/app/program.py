@@ -6,15 +6,16 @@ import json
 from pathlib import Path
 
 from ._somart import App as BaseApp
-from ._somart import ManifestSpec, ProgramSpec, SourceMap, StorageFacts
+from ._somart import Exposure, ManifestSpec, ProgramSpec, SettingSpec, SourceMap, StorageFacts
 from .job_queue import JobQueue
-from .job_queue_tests import JobQueueTests
+from .tests import Tests
 
 
 class App(BaseApp):
     """The running program; handlers reach other cells through it."""
 
     JobQueue: JobQueue
+    Tests: Tests
 
 
 def _source_map() -> SourceMap:
@@ -34,13 +35,52 @@ def _source_map() -> SourceMap:
 PROGRAM = ProgramSpec(
     name="jobqueue",
     cells=(JobQueue,),
-    tests=(JobQueueTests,),
+    tests=(Tests,),
     manifest=ManifestSpec(
         name="jobqueue", version="0.1.0", description="A job queue: every job completes or expires"
     ),
     source_map=_source_map(),
     variants={},
-    storage=StorageFacts(id_sources={"JobQueue.jobs": {"JobQueue": "submit"}}),
+    records={
+        "NewJob": (("id", "String?"), ("task", "String"), ("ttl_ms", "Int")),
+        "Job": (
+            ("id", "String"),
+            ("task", "String"),
+            ("expires_ms", "Int"),
+            ("attempts", "Int"),
+            ("worker", "String?"),
+            ("result", "String?"),
+            ("reason", "String?"),
+        ),
+        "JobView": (
+            ("id", "String"),
+            ("task", "String"),
+            ("expires_ms", "Int"),
+            ("attempts", "Int"),
+            ("worker", "String?"),
+            ("result", "String?"),
+            ("reason", "String?"),
+            ("status", "String"),
+        ),
+        "Stats": (("jobs", "Int"), ("workers", "Int")),
+    },
+    comments={
+        "JobQueue.claim": "Gives the next job to a worker, or responds with 204 if there is none."
+    },
+    edition="2028",
+    storage=StorageFacts(
+        field_defaults={"NewJob.task": ("string", "none"), "NewJob.ttl_ms": ("int", "3600000")},
+        id_sources={"JobQueue.jobs": {"JobQueue": "submit"}},
+        constrained={"NewJob.id": "String? [min_length(1)]", "NewJob.ttl_ms": "Int [ge(0)]"},
+        formats=("Date", "DateTime", "UUID"),
+        strict_types=True,
+    ),
+    exposure=Exposure(no_broadcast=True, dashboard_token=True),
+    isolates_tests=True,
+    strict_job_status=True,
+    unique_per_handler=True,
+    needs_start_hook=True,
+    settings=(SettingSpec(name="JOB_ATTEMPTS", type="Int [ge(1)]", default=("int", "3")),),
     package=__package__,
     app_class=App,
 )

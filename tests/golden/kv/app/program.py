@@ -15,6 +15,7 @@ class App(BaseApp):
     """The running program; handlers reach other cells through it."""
 
     KeyValue: KeyValue
+    KeyValueTests: KeyValueTests
 
 
 def _source_map() -> SourceMap:

@@ -17,24 +17,27 @@ from ._somart import (
     Value,
     handler,
     ops,
-    preempt,
+    read_ahead,
     std,
 )
+from .types import OrderView, Profile
 
 if TYPE_CHECKING:
     from .program import App
 
 
 class Orders(Cell):
-    """cell Orders — app.cell:4"""
+    """cell Orders — app.cell:9"""
 
     soma_name = "Orders"
     soma_loops = ("mine",)
+    soma_shareable = True
+    soma_migrations = ()
     soma_rules = (
         RuleSpec(
             "rule",
             "only an order with a price is paid or refunded",
-            "40a69d4eb231",
+            "ba6087573e0f",
             (
                 RulePart(
                     "_rule_1",
@@ -50,55 +53,90 @@ class Orders(Cell):
     if TYPE_CHECKING:
         app: App
 
-    customers = SlotDecl("customers", "Map<String, Map>", (Prop("persistent"),))
+    customers = SlotDecl(
+        "customers", "Map<String, Customer>", (Prop("persistent"),), shared=True, any_key=True
+    )
     orders = SlotDecl(
         "orders",
-        "Map<String, Map>",
+        "Map<String, Order>",
         (Prop("persistent"),),
-        fully_listed=True,
-        indexes=(".customer:Any",),
+        shared=True,
+        any_key=True,
+        indexes=(".customer:String",),
     )
     order = MachineDecl(
         "order",
         "open",
         (Arrow("open", "paid"), Arrow("paid", "refunded"), Arrow("open", "cancelled")),
+        any_id=True,
+        shared=True,
     )
 
-    def _rule_1(self, _id: str) -> Value:
-        return self.get_status(_id) == "open" or ops.gt(ops.entry(self.orders.get(_id), "cents"), 0)
+    async def _rule_1(self, _id: str) -> Value:
+        _holds = await self.get_status_async(_id) == "open"
+        if not _holds:
+            _value: Value
+            _subject: Value = await self.orders.get(_id)
+            if _subject is None:
+                _value = None
+            else:
+                the_value = _subject
+                _value = the_value["cents"]
+            _holds = (_value if _value is not None else 0) > 0
+        return _holds
 
     @handler(
         "register",
-        "name: String",
-        "password: String",
-        returns="Map",
-        inferred=True,
-        answers=("409", "422"),
+        'name: String [pattern("^\\\\w+$"), max_length(40)]',
+        "password: String [min_length(8)]",
+        http_route="POST /register",
+        returns="Profile",
+        answers=("409",),
+        affinity={"customers": "name"},
     )
-    async def register(self, name: str, password: str) -> Value:
-        """on register(name: String, password: String) — app.cell:18"""
-        if std.len(password) < 8:
-            raise ops.refused(422, "a password has 8 characters or more")
-        hash_ = await std.hash_password(password)
-        if self.customers.has(name):
-            raise ops.refused(409, f"there is a customer {ops.text(name)}")
-        self.customers.set(name, {"hash": hash_, "roles": []})
-        return {"name": name}
+    async def register(self, name: str, password: str) -> Profile:
+        """on register(name: String [pattern( ^  w+$ ), max_length(40)], password: String [min_length(8)]) — app.cell:22"""
+        hash_: str = await std.hash_password(password)
+        if await self.customers.has(name):
+            raise ops.refused(409, f"customer {name} already exists")
+        await self.customers.set(
+            name, self.app.codecs.checked({"hash": hash_, "roles": []}, "customers", "Customer")
+        )
+        return ops.typed({"name": name, "roles": []})
 
     @handler(
-        "login", "name: String", "password: String", returns="Map", inferred=True, answers=("401",)
+        "login",
+        "name: String",
+        "password: String",
+        http_route="POST /login",
+        returns="Profile",
+        answers=("401",),
+        affinity={"customers": "name"},
     )
-    async def login(self, name: str, password: str) -> Value:
-        """on login(name: String, password: String) — app.cell:26"""
-        known = _value if (_value := self.customers.get(name)) is not None else {}
-        if not await std.check_password(password, ops.entry(known, "hash")):
+    async def login(self, name: str, password: str) -> Profile:
+        """on login(name: String, password: String) — app.cell:31"""
+        known = await self.customers.get(name)
+        _value: Value
+        if known is None:
+            _value = None
+        else:
+            the_value = known
+            _value = the_value["hash"]
+        if not await std.check_password(password, _value):
             raise ops.refused(401, "wrong name or password")
-        std.sign_in(name, ops.entry(known, "roles"))
-        return {"name": name, "roles": ops.entry(known, "roles")}
+        _value_2: Value
+        if known is None:
+            _value_2 = None
+        else:
+            the_value_2 = known
+            _value_2 = the_value_2["roles"]
+        roles: list[Value] = _value_2 if _value_2 is not None else []
+        std.sign_in(name, roles)
+        return ops.typed({"name": name, "roles": roles})
 
-    @handler("logout")
+    @handler("logout", http_route="POST /logout")
     def logout(self) -> Value:
-        """on logout() — app.cell:33"""
+        """on logout() — app.cell:38"""
         std.sign_out()
         return None
 
@@ -106,112 +144,148 @@ class Orders(Cell):
         "appoint",
         "name: String",
         "role: String",
-        returns="Map",
-        inferred=True,
+        http_route="POST /appoint/{name}/{role}",
+        returns="Profile",
         answers=("404",),
         roles=("admin",),
+        memory_only=True,
+        affinity={"customers": "name"},
     )
-    def appoint(self, name: str, role: str) -> Value:
-        """on appoint(name: String, role: String) — app.cell:36"""
-        known = self.customers.get(name)
+    async def appoint(self, name: str, role: str) -> Profile:
+        """on appoint(name: String, role: String) — app.cell:41"""
+        known = await self.customers.get(name)
         if known is None:
-            raise ops.refused(404, f"no customer {ops.text(name)}")
-        roles: list[Value] = std.distinct(std.push(ops.entry(known, "roles"), role))
-        self.customers.set(name, std.with_(known, "roles", roles))
-        return {"name": name, "roles": roles}
+            raise ops.refused(404, f"no customer {name}")
+        roles: list[Value] = std.distinct(std.push(known["roles"], role))
+        await self.customers.set(
+            name, self.app.codecs.checked(std.with_(known, "roles", roles), "customers", "Customer")
+        )
+        return ops.typed({"name": name, "roles": roles})
 
     @handler(
         "buy",
-        "item: String",
-        "cents: Int",
         "req: Request",
-        returns="Map",
-        inferred=True,
-        answers=("422",),
+        "item: String",
+        "cents: Int [gt(0)]",
+        http_route="POST /buy",
+        returns="OrderView",
+        answers=("404",),
         user=True,
         requests=("req",),
+        memory_only=True,
+        affinity={"orders": "", "#states": ""},
     )
-    def buy(self, item: str, cents: int, req: Value) -> Value:
-        """on buy(item: String, cents: Int, req: Request) — app.cell:44"""
-        if not ops.gt(cents, 0):
-            raise ops.refused(422, "a price is above 0")
-        id_ = f"o{self.next_id()}"
-        self.orders.insert(
-            id_, {"id": id_, "item": item, "cents": cents, "customer": ops.entry(req, "user")}
+    async def buy(self, req: Value, item: str, cents: int) -> OrderView:
+        """on buy(req: Request, item: String, cents: Int [gt(0)]) — app.cell:48"""
+        id_ = f"o{await self.next_id_async()}"
+        await self.orders.insert(
+            id_,
+            self.app.codecs.checked(
+                {"id": id_, "item": item, "cents": cents, "customer": ops.entry(req, "user")},
+                "orders",
+                "Order",
+            ),
         )
-        return self._shown(id_)
+        return await self.view(id_)
 
     @handler(
         "mine",
         "req: Request",
-        returns="List",
-        inferred=True,
+        http_route="GET /mine",
+        returns="List<OrderView>",
+        answers=("404",),
         user=True,
         requests=("req",),
+        memory_only=True,
+        affinity={"orders": "req.user", "#states": ""},
         changes=False,
     )
-    def mine(self, req: Value) -> Value:
-        """on mine(req: Request) — app.cell:51"""
-        return [
-            self._shown(ops.entry(o, "id"))
-            for o in preempt.paced(
-                std.query(self.orders, "values")
-                .filter(
-                    Lambda("o", lambda o: ops.eq(ops.entry(o, "customer"), ops.entry(req, "user"))),
-                    condition=(".customer:Any", "==", lambda: ops.entry(req, "user")),
-                )
-                .run()
+    async def mine(self, req: Value) -> list[OrderView]:
+        """on mine(req: Request) — app.cell:53"""
+        _value: Value = (
+            await std.query(self.orders, "values")
+            .filter(
+                Lambda("o", lambda o: o["customer"] == ops.entry(req, "user")),
+                condition=(".customer:String", "==", lambda: ops.entry(req, "user")),
             )
-        ]
+            .run_async()
+        )
+
+        async def _step(o: Value) -> Value:
+            return await self.view(o["id"])
+
+        return ops.typed(await std.map_async(_value, Lambda("o", _step, batched=True)))
 
     @handler(
         "cancel",
-        "id: String",
         "req: Request",
-        returns="Map",
-        inferred=True,
+        "id: String",
+        http_route="POST /cancel/{id}",
+        returns="OrderView",
         answers=("404", "409"),
         user=True,
         requests=("req",),
+        memory_only=True,
+        affinity={"orders": "id", "#states": "id"},
     )
-    def cancel(self, id_: str, req: Value) -> Value:
-        """on cancel(id: String, req: Request) — app.cell:55"""
-        found = _value if (_value := self.orders.get(id_)) is not None else {}
-        if ops.ne(ops.entry(found, "customer"), ops.entry(req, "user")):
-            raise ops.refused(404, f"no order {ops.text(id_)} of yours")
-        return self._move(id_, "cancelled")
+    async def cancel(self, req: Value, id_: str) -> OrderView:
+        """on cancel(req: Request, id: String) — app.cell:56"""
+        read_ahead.expect(self.soma_keys_cancel, req, id_)
+        _value: Value
+        _subject: Value = await self.orders.get(id_)
+        if _subject is None:
+            _value = None
+        else:
+            the_value = _subject
+            _value = the_value["customer"]
+        if ops.ne(_value, ops.entry(req, "user")):
+            raise ops.refused(404, f"no order {id_}")
+        return await self.advance(id_, "cancelled")
 
     @handler(
         "paid",
         "event: Map",
+        http_route="POST /paid",
         returns="Map",
+        shape={"received": "Any"},
         inferred=True,
         answers=("404", "409"),
         signed=("payments",),
+        memory_only=True,
+        affinity={"#states": "event.order", "orders": "event.order"},
     )
-    def paid(self, event: dict[str, Value]) -> Value:
+    async def paid(self, event: dict[str, Value]) -> Value:
         """on paid(event: Map) — app.cell:62"""
+        read_ahead.expect(self.soma_keys_paid, event)
         if (
             ops.eq(ops.entry(event, "type"), "payment.succeeded")
-            and self.get_status(ops.entry(event, "order")) == "open"
+            and await self.get_status_async(ops.entry(event, "order")) == "open"
         ):
-            self._move(ops.entry(event, "order"), "paid")
+            await self.advance(
+                self.app.codecs.typed(
+                    ops.entry(event, "order"), "String", "parameter 'id' of 'advance'"
+                ),
+                "paid",
+            )
         return {"received": ops.entry(event, "id")}
 
     @handler(
         "refund",
         "id: String",
-        returns="Map",
-        inferred=True,
+        http_route="POST /refund/{id}",
+        returns="OrderView",
         answers=("404", "409"),
         roles=("refunds",),
+        memory_only=True,
+        affinity={"#states": "id", "orders": "id"},
     )
-    def refund(self, id_: str) -> Value:
-        """on refund(id: String) — app.cell:69"""
-        return self._move(id_, "refunded")
+    async def refund(self, id_: str) -> OrderView:
+        """on refund(id: String) — app.cell:68"""
+        return await self.advance(id_, "refunded")
 
     @handler(
         "changes",
+        http_route="GET /changes",
         returns="Map",
         inferred=True,
         answers=("200 text/event-stream",),
@@ -223,17 +297,80 @@ class Orders(Cell):
         return std.sse("order_changed")
 
     @handler(
-        "_move", "id: String", "state: String", returns="Map", inferred=True, answers=("404", "409")
+        "advance",
+        "id: String",
+        "status: String",
+        returns="OrderView",
+        answers=("404", "409"),
+        memory_only=True,
+        affinity={"#states": "id", "orders": "id"},
+        inner=True,
     )
-    def _move(self, id_: str, state: str) -> Value:
-        """on _move(id: String, state: String) — app.cell:73"""
-        if not self.orders.has(id_):
-            raise ops.refused(404, f"no order {ops.text(id_)}")
-        self.transition(id_, state)
-        self.emit("order_changed", id_, state)
-        return self._shown(id_)
+    async def advance(self, id_: str, status: str) -> OrderView:
+        """on advance(id: String, status: String) — app.cell:73"""
+        read_ahead.expect(self.soma_keys_advance, id_, status)
+        await self.transition_async(id_, status)
+        self.emit("order_changed", id_, status)
+        return await self.view(id_)
 
-    @handler("_shown", "id: String", returns="Map", inferred=True, changes=False)
-    def _shown(self, id_: str) -> Value:
-        """on _shown(id: String) — app.cell:80"""
-        return std.with_(self.orders.get(id_), "status", self.get_status(id_))
+    @handler(
+        "view",
+        "id: String",
+        returns="OrderView",
+        answers=("404",),
+        memory_only=True,
+        affinity={"orders": "id", "#states": "id"},
+        changes=False,
+        inner=True,
+    )
+    async def view(self, id_: str) -> OrderView:
+        """on view(id: String) — app.cell:78"""
+        read_ahead.expect(self.soma_keys_view, id_)
+        found = await self.orders.get(id_)
+        if found is None:
+            raise ops.refused(404, f"no order {id_}")
+        return ops.typed(std.with_(found, "status", await self.get_status_async(id_)))
+
+    def soma_keys_register(
+        self, soma_keys: read_ahead.KeyCollector, name: Value = None, password: Value = None
+    ) -> None:
+        soma_keys.row(self.customers, name)
+
+    def soma_keys_login(
+        self, soma_keys: read_ahead.KeyCollector, name: Value = None, password: Value = None
+    ) -> None:
+        soma_keys.row(self.customers, name)
+
+    def soma_keys_appoint(
+        self, soma_keys: read_ahead.KeyCollector, name: Value = None, role: Value = None
+    ) -> None:
+        soma_keys.row(self.customers, name)
+
+    def soma_keys_cancel(
+        self, soma_keys: read_ahead.KeyCollector, req: Value = None, id_: Value = None
+    ) -> None:
+        soma_keys.row(self.orders, id_)
+        soma_keys.call(self.soma_keys_advance, id_, None)
+
+    def soma_keys_paid(self, soma_keys: read_ahead.KeyCollector, event: Value = None) -> None:
+        soma_keys.state(self, ops.entry(event, "order"))
+        soma_keys.call(
+            self.soma_keys_advance,
+            self.app.codecs.typed(
+                ops.entry(event, "order"), "String", "parameter 'id' of 'advance'"
+            ),
+            None,
+        )
+
+    def soma_keys_refund(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
+        soma_keys.call(self.soma_keys_advance, id_, None)
+
+    def soma_keys_advance(
+        self, soma_keys: read_ahead.KeyCollector, id_: Value = None, status: Value = None
+    ) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys_view, id_)
+
+    def soma_keys_view(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
+        soma_keys.row(self.orders, id_)
+        soma_keys.state(self, id_)

@@ -8,13 +8,14 @@ from pathlib import Path
 from ._somart import App as BaseApp
 from ._somart import Exposure, ManifestSpec, ProgramSpec, SourceMap, StorageFacts
 from .orders import Orders
-from .orders_tests import OrdersTests
+from .tests import Tests
 
 
 class App(BaseApp):
     """The running program; handlers reach other cells through it."""
 
     Orders: Orders
+    Tests: Tests
 
 
 def _source_map() -> SourceMap:
@@ -34,7 +35,7 @@ def _source_map() -> SourceMap:
 PROGRAM = ProgramSpec(
     name="orders",
     cells=(Orders,),
-    tests=(OrdersTests,),
+    tests=(Tests,),
     manifest=ManifestSpec(
         name="orders",
         version="0.1.0",
@@ -44,8 +45,37 @@ PROGRAM = ProgramSpec(
     ),
     source_map=_source_map(),
     variants={},
-    storage=StorageFacts(id_sources={"Orders.orders": {"Orders": "buy"}}),
-    exposure=Exposure(offers=(("Orders", "changes", ("order_changed",), False),)),
+    records={
+        "Customer": (("hash", "String"), ("roles", "List<String>")),
+        "Profile": (("name", "String"), ("roles", "List<String>")),
+        "Order": (("id", "String"), ("item", "String"), ("cents", "Int"), ("customer", "String")),
+        "OrderView": (
+            ("id", "String"),
+            ("item", "String"),
+            ("cents", "Int"),
+            ("customer", "String"),
+            ("status", "String"),
+        ),
+    },
+    comments={
+        "Orders.appoint": "Grants a role, effective at the customer's next login.",
+        "Orders.paid": "The provider repeats an event until it gets a 200. Its events vary, so they have no record.",
+    },
+    edition="2028",
+    storage=StorageFacts(
+        id_sources={"Orders.orders": {"Orders": "buy"}},
+        formats=("Date", "DateTime", "UUID"),
+        strict_types=True,
+    ),
+    exposure=Exposure(
+        offers=(("Orders", "changes", ("order_changed",), False),),
+        no_broadcast=True,
+        dashboard_token=True,
+    ),
+    isolates_tests=True,
+    strict_job_status=True,
+    unique_per_handler=True,
+    needs_start_hook=True,
     package=__package__,
     app_class=App,
 )

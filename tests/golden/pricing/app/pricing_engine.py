@@ -18,31 +18,33 @@ from ._somart import (
     ops,
     preempt,
     read_ahead,
-    require_failed,
     std,
 )
+from .types import NewTrade, Position, Quote, TradeView
 
 if TYPE_CHECKING:
     from .program import App
 
 
 class PricingEngine(Cell):
-    """cell PricingEngine — app.cell:4"""
+    """cell PricingEngine — app.cell:16"""
 
     soma_name = "PricingEngine"
-    soma_loops = ("blotter", "stats", "revalue", "freeze", "_every_1")
-    soma_scale = ScaleSpec(
-        replicas=50, shard="trades", consistency="strong", tolerance=2, cpu=4, memory="8Gi"
-    )
+    soma_loops = ("blotter", "revalue", "freeze", "_every_1")
+    soma_scale = ScaleSpec(replicas=50, consistency="strong", tolerance=2, cpu=4, memory="8Gi")
+    soma_migrations = ()
     if TYPE_CHECKING:
         app: App
 
     trades = SlotDecl(
-        "trades", "Map<String, Map>", (Prop("persistent"), Prop("consistent")), shared=True
+        "trades", "Map<String, Trade>", (Prop("persistent"),), shared=True, any_key=True
     )
-    greeks = SlotDecl("greeks", "Map<String, Map>", (Prop("persistent"),), shared=True)
-    price_cache = SlotDecl("price_cache", "Map<String, Float>", (Prop("ephemeral"), Prop("local")))
-    events = SlotDecl("events", "Map<String, Int>", (Prop("ephemeral"), Prop("local")))
+    greeks = SlotDecl(
+        "greeks", "Map<String, Position>", (Prop("persistent"),), shared=True, any_key=True
+    )
+    price_cache = SlotDecl(
+        "price_cache", "Map<String, Float>", (Prop("ephemeral"), Prop("local")), any_key=True
+    )
     trade_lifecycle = MachineDecl(
         "trade_lifecycle",
         "pending",
@@ -58,238 +60,297 @@ class PricingEngine(Cell):
             Arrow("retrying", "failed"),
             Arrow("*", "eod_frozen"),
         ),
+        any_id=True,
         shared=True,
     )
 
-    @handler("book_trade", "data: Map", returns="Map", answers=("404", "409"), memory_only=True)
-    async def book_trade(self, data: dict[str, Value]) -> Value:
-        """on book_trade(data: Map) — app.cell:45"""
-        read_ahead.expect(self.soma_keys_book_trade, data)
-        if ops.entry(data, "id") is None:
-            raise require_failed("a trade needs an id: constraint violated")
-        if ops.entry(data, "symbol") is None:
-            raise require_failed("a trade needs a symbol: constraint violated")
-        if await self.trades.has(ops.entry(data, "id")):
-            return std.response(
-                409, {"error": f"trade {ops.text(ops.entry(data, 'id'))} is booked already"}
-            )
-        booked: dict[str, Value] = {
-            "id": ops.entry(data, "id"),
-            "symbol": ops.entry(data, "symbol"),
-            "quantity": _value if (_value := ops.entry(data, "quantity")) is not None else 0,
-            "price": _value_2 if (_value_2 := ops.entry(data, "price")) is not None else 0.0,
-            "booked_ms": std.now_ms(),
-        }
-        await self.trades.set(ops.entry(data, "id"), booked)
-        self._tally("booked")
-        return await self.trade(ops.entry(data, "id"))
-
-    @handler("quote", "symbol: String", "price: Float", returns="Map")
-    def quote(self, symbol: str, price: float) -> Value:
-        """on quote(symbol: String, price: Float) — app.cell:63"""
-        self.price_cache.set(symbol, _value if (_value := std.to_float(price)) is not None else 0.0)
-        self._tally("quotes")
-        return {"symbol": symbol, "price": self.price_cache.get(symbol)}
-
-    @handler("confirm", "id: String", returns="Map", answers=("404", "409"), memory_only=True)
-    async def confirm(self, id_: str) -> Value:
-        """on confirm(id: String) — app.cell:69"""
-        read_ahead.expect(self.soma_keys_confirm, id_)
-        return await self._move(id_, await self.transition_async(id_, "confirmed"))
-
-    @handler("execute", "id: String", returns="Map", answers=("404", "409"), memory_only=True)
-    async def execute(self, id_: str) -> Value:
-        """on execute(id: String) — app.cell:70"""
-        read_ahead.expect(self.soma_keys_execute, id_)
-        return await self._move(id_, await self.transition_async(id_, "executed"))
-
-    @handler("settle", "id: String", returns="Map", answers=("404", "409"), memory_only=True)
-    async def settle(self, id_: str) -> Value:
-        """on settle(id: String) — app.cell:71"""
-        read_ahead.expect(self.soma_keys_settle, id_)
-        return await self._move(id_, await self.transition_async(id_, "settled"))
-
-    @handler("reject", "id: String", returns="Map", answers=("404", "409"), memory_only=True)
-    async def reject(self, id_: str) -> Value:
-        """on reject(id: String) — app.cell:72"""
-        read_ahead.expect(self.soma_keys_reject, id_)
-        return await self._move(id_, await self.transition_async(id_, "failed"))
-
-    @handler("retry", "id: String", returns="Map", answers=("404", "409"), memory_only=True)
-    async def retry(self, id_: str) -> Value:
-        """on retry(id: String) — app.cell:73"""
-        read_ahead.expect(self.soma_keys_retry, id_)
-        return await self._move(id_, await self.transition_async(id_, "retrying"))
-
-    @handler("cancel", "id: String", returns="Map", answers=("404", "409"), memory_only=True)
-    async def cancel(self, id_: str) -> Value:
-        """on cancel(id: String) — app.cell:74"""
-        read_ahead.expect(self.soma_keys_cancel, id_)
-        return await self._move(id_, await self.transition_async(id_, "cancelled"))
-
     @handler(
-        "_move",
-        "id: String",
-        "step: Map",
-        returns="Map",
-        inferred=True,
-        answers=("404",),
+        "book_trade",
+        "data: NewTrade",
+        http_route="POST /book_trade",
+        returns="TradeView",
+        answers=("404", "409"),
         memory_only=True,
     )
-    async def _move(self, id_: str, step: dict[str, Value]) -> Value:
-        """on _move(id: String, step: Map) — app.cell:77"""
-        read_ahead.expect(self.soma_keys__move, id_, step)
-        if not await self.trades.has(id_):
-            raise ops.refused(404, "unknown trade")
-        self._tally(ops.entry(step, "to"))
-        self.emit("trade_moved", id_, ops.entry(step, "from"), ops.entry(step, "to"))
+    async def book_trade(self, data: NewTrade) -> TradeView:
+        """on book_trade(data: NewTrade) — app.cell:36"""
+        read_ahead.expect(self.soma_keys_book_trade, data)
+        if await self.trades.has(data["id"]):
+            raise ops.refused(409, "".join(["trade ", str(data["id"]), " is already booked"]))
+        await self.trades.set(
+            data["id"],
+            self.app.codecs.checked(std.with_(data, "booked_ms", std.now_ms()), "trades", "Trade"),
+        )
+        return await self.trade(data["id"])
+
+    @handler("quote", "latest: Quote", http_route="POST /quote", returns="Quote")
+    def quote(self, latest: Quote) -> Quote:
+        """on quote(latest: Quote) — app.cell:41"""
+        self.price_cache.set(
+            latest["symbol"], self.app.codecs.checked(latest["price"], "price_cache", "Float")
+        )
+        return latest
+
+    @handler(
+        "confirm",
+        "id: String",
+        http_route="POST /confirm/{id}",
+        returns="TradeView",
+        answers=("404", "409"),
+        memory_only=True,
+    )
+    async def confirm(self, id_: str) -> TradeView:
+        """on confirm(id: String) — app.cell:47"""
+        read_ahead.expect(self.soma_keys_confirm, id_)
+        await self.transition_async(id_, "confirmed")
         return await self.trade(id_)
 
     @handler(
-        "trade", "id: String", returns="Map", answers=("404",), memory_only=True, changes=False
+        "execute",
+        "id: String",
+        http_route="POST /execute/{id}",
+        returns="TradeView",
+        answers=("404", "409"),
+        memory_only=True,
     )
-    async def trade(self, id_: str) -> Value:
-        """on trade(id: String) — app.cell:84"""
+    async def execute(self, id_: str) -> TradeView:
+        """on execute(id: String) — app.cell:51"""
+        read_ahead.expect(self.soma_keys_execute, id_)
+        await self.transition_async(id_, "executed")
+        return await self.trade(id_)
+
+    @handler(
+        "settle",
+        "id: String",
+        http_route="POST /settle/{id}",
+        returns="TradeView",
+        answers=("404", "409"),
+        memory_only=True,
+    )
+    async def settle(self, id_: str) -> TradeView:
+        """on settle(id: String) — app.cell:55"""
+        read_ahead.expect(self.soma_keys_settle, id_)
+        await self.transition_async(id_, "settled")
+        return await self.trade(id_)
+
+    @handler(
+        "reject",
+        "id: String",
+        http_route="POST /reject/{id}",
+        returns="TradeView",
+        answers=("404", "409"),
+        memory_only=True,
+    )
+    async def reject(self, id_: str) -> TradeView:
+        """on reject(id: String) — app.cell:59"""
+        read_ahead.expect(self.soma_keys_reject, id_)
+        await self.transition_async(id_, "failed")
+        return await self.trade(id_)
+
+    @handler(
+        "retry",
+        "id: String",
+        http_route="POST /retry/{id}",
+        returns="TradeView",
+        answers=("404", "409"),
+        memory_only=True,
+    )
+    async def retry(self, id_: str) -> TradeView:
+        """on retry(id: String) — app.cell:63"""
+        read_ahead.expect(self.soma_keys_retry, id_)
+        await self.transition_async(id_, "retrying")
+        return await self.trade(id_)
+
+    @handler(
+        "cancel",
+        "id: String",
+        http_route="POST /cancel/{id}",
+        returns="TradeView",
+        answers=("404", "409"),
+        memory_only=True,
+    )
+    async def cancel(self, id_: str) -> TradeView:
+        """on cancel(id: String) — app.cell:67"""
+        read_ahead.expect(self.soma_keys_cancel, id_)
+        await self.transition_async(id_, "cancelled")
+        return await self.trade(id_)
+
+    @handler(
+        "trade",
+        "id: String",
+        http_route="GET /trade/{id}",
+        returns="TradeView",
+        answers=("404",),
+        memory_only=True,
+        changes=False,
+    )
+    async def trade(self, id_: str) -> TradeView:
+        """on trade(id: String) — app.cell:72"""
         read_ahead.expect(self.soma_keys_trade, id_)
         found = await self.trades.get(id_)
         if found is None:
-            return std.response(404, {"error": f"unknown trade {ops.text(id_)}"})
-        mark = (
+            raise ops.refused(404, f"unknown trade {id_}")
+        mark: float = (
             _value
-            if (_value := self.price_cache.get(ops.entry(found, "symbol"))) is not None
-            else ops.entry(found, "price")
+            if (_value := self.price_cache.get(found["symbol"])) is not None
+            else found["price"]
         )
-        return std.with_(
-            std.with_(
-                std.with_(found, "status", await self.get_status_async(id_)),
-                "value",
-                ops.mul(ops.entry(found, "quantity"), mark),
-            ),
-            "profit",
-            ops.mul(ops.entry(found, "quantity"), ops.sub(mark, ops.entry(found, "price"))),
+        profit: float = ops.mul(found["quantity"], mark - found["price"])
+        return ops.typed(
+            self.app.codecs.returned(
+                std.with_(
+                    found,
+                    "status",
+                    await self.get_status_async(id_),
+                    "value",
+                    ops.mul(found["quantity"], mark),
+                    "profit",
+                    profit,
+                ),
+                "TradeView",
+                "trade",
+            )
         )
 
-    @handler("blotter", returns="List", answers=("404",), memory_only=True, changes=False)
-    async def blotter(self) -> Value:
-        """on blotter() — app.cell:94"""
-        _value = std.query(self.trades, "keys")
+    @handler(
+        "blotter",
+        http_route="GET /blotter",
+        returns="List<TradeView>",
+        answers=("404",),
+        memory_only=True,
+        changes=False,
+    )
+    async def blotter(self) -> list[TradeView]:
+        """on blotter() — app.cell:78"""
+        _value: Value = std.query(self.trades, "keys")
 
-        async def _step(id_: Value) -> Value:
-            return await self.trade(id_)
+        async def _step(argument_1: Value) -> Value:
+            return await self.trade(argument_1)
 
-        return std.sort_by(await _value.map(Lambda("id", _step, batched=True)).run_async(), "id")
+        return ops.typed(await _value.map(Lambda("argument 1", _step, batched=True)).run_async())
 
-    @handler("risk", returns="List", memory_only=True, affinity={"greeks": ""}, changes=False)
-    async def risk(self) -> Value:
-        """on risk() — app.cell:95"""
-        return await self.greeks.values()
+    @handler(
+        "risk",
+        http_route="GET /risk",
+        returns="List<Position>",
+        memory_only=True,
+        affinity={"greeks": ""},
+        changes=False,
+    )
+    async def risk(self) -> list[Position]:
+        """on risk() — app.cell:79"""
+        return ops.typed(await self.greeks.values())
 
-    @handler("stats", returns="Map", inferred=True, memory_only=True, changes=False)
-    async def stats(self) -> Value:
-        """on stats() — app.cell:97"""
-        return {
-            "trades": await self.trades.len(),
-            "events": std.query(self.events, "keys")
-            .map(Lambda("k", lambda k: f"{ops.text(k)}: {ops.text(self.events.get(k))}"))
-            .run(),
-        }
-
-    @handler("revalue", returns="Int", inferred=True, answers=("404",), memory_only=True)
+    @handler("revalue", answers=("404",), memory_only=True, inner=True)
     async def revalue(self) -> Value:
-        """on revalue() — app.cell:102"""
-        open_: list[Value] = [
-            t
-            for t in preempt.paced(await self.blotter())
-            if ops.eq(t.get("status"), "pending") or ops.eq(t.get("status"), "confirmed")
-        ]
-        positions: dict[str, Value] = std.group_by(open_, "symbol")
-        for group in ops.iterate(positions):
+        """on revalue() — app.cell:82"""
+        for symbol in read_ahead.items(await self.greeks.keys(), self.soma_keys_1_revalue):
             if preempt.due:
                 preempt.poll()
-            quantity = std.sum_by(ops.entry(group, "value"), "quantity")
-            mark = (
-                _value
-                if (_value := self.price_cache.get(ops.entry(group, "key"))) is not None
-                else ops.entry(std.nth(ops.entry(group, "value"), 0), "price")
-            )
-            exposure = ops.mul(quantity, mark)
+            await self.greeks.delete(symbol)
+        t: Value
+        for t in read_ahead.items(
+            await std.query(await self._query_1_blotter())
+            .filter(Lambda("t", lambda t: t["status"] == "pending" or t["status"] == "confirmed"))
+            .run_async(),
+            self.soma_keys_2_revalue,
+        ):
+            if preempt.due:
+                preempt.poll()
+            _value: Value
+            _subject: Value = await self.greeks.get(t["symbol"])
+            if _subject is None:
+                _value = None
+            else:
+                the_value = _subject
+                _value = the_value["delta"]
+            delta: int = (_value if _value is not None else 0) + t["quantity"]
+            _value_2: Value
+            _subject_2: Value = await self.greeks.get(t["symbol"])
+            if _subject_2 is None:
+                _value_2 = None
+            else:
+                the_value_2 = _subject_2
+                _value_2 = the_value_2["exposure"]
+            exposure: float = (_value_2 if _value_2 is not None else 0.0) + t["value"]
             await self.greeks.set(
-                ops.entry(group, "key"),
-                {"symbol": ops.entry(group, "key"), "delta": quantity, "exposure": exposure},
+                t["symbol"],
+                self.app.codecs.checked(
+                    {"symbol": t["symbol"], "delta": delta, "exposure": exposure},
+                    "greeks",
+                    "Position",
+                ),
             )
-        return await self.greeks.len()
+        return None
 
-    @handler("freeze", returns="Map", inferred=True, answers=("404", "409"), memory_only=True)
-    async def freeze(self) -> Value:
-        """on freeze() — app.cell:115"""
-        frozen = 0
-        for t in read_ahead.items(await self.blotter(), self.soma_keys_1_freeze):
+    @handler(
+        "freeze", http_route="POST /freeze", returns="Int", answers=("404", "409"), memory_only=True
+    )
+    async def freeze(self) -> int:
+        """on freeze() — app.cell:93"""
+        frozen: int = 0
+        for id_ in read_ahead.items(
+            [t["id"] for t in preempt.paced(await self.blotter())], self.soma_keys_1_freeze
+        ):
             if preempt.due:
                 preempt.poll()
-            if (
-                ops.ne(t.get("status"), "settled")
-                and ops.ne(t.get("status"), "cancelled")
-                and ops.ne(t.get("status"), "eod_frozen")
-            ):
-                await self.transition_async(t.get("id"), "eod_frozen")
+            status: str = await self.get_status_async(id_)
+            if status != "settled" and status != "cancelled" and status != "eod_frozen":
+                await self.transition_async(id_, "eod_frozen")
                 frozen += 1
-        return {"frozen": frozen}
-
-    @handler("_tally", "event: String")
-    def _tally(self, event: str) -> Value:
-        """on _tally(event: String) — app.cell:126"""
-        self.events.set(
-            event, ops.add(_value if (_value := self.events.get(event)) is not None else 0, 1)
-        )
-        return None
+        return frozen
 
     @every(30_000)
     async def _every_1(self) -> Value:
-        """every — app.cell:127"""
+        """every — app.cell:90"""
         return await self.revalue()
 
+    async def _query_1_blotter(self) -> Value:
+        _value_2: Value = std.query(self.trades, "keys")
+
+        async def _step_2(argument_1: Value) -> Value:
+            return await self.trade(argument_1)
+
+        return _value_2.map(Lambda("argument 1", _step_2, batched=True))
+
     def soma_keys_book_trade(self, soma_keys: read_ahead.KeyCollector, data: Value = None) -> None:
-        soma_keys.row(self.trades, ops.entry(data, "id"))
-        soma_keys.call(self.soma_keys_trade, ops.entry(data, "id"))
+        soma_keys.row(self.trades, data["id"])
+        soma_keys.call(self.soma_keys_trade, data["id"])
 
     def soma_keys_confirm(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
         soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys__move, id_, None)
+        soma_keys.call(self.soma_keys_trade, id_)
 
     def soma_keys_execute(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
         soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys__move, id_, None)
+        soma_keys.call(self.soma_keys_trade, id_)
 
     def soma_keys_settle(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
         soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys__move, id_, None)
+        soma_keys.call(self.soma_keys_trade, id_)
 
     def soma_keys_reject(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
         soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys__move, id_, None)
+        soma_keys.call(self.soma_keys_trade, id_)
 
     def soma_keys_retry(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
         soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys__move, id_, None)
+        soma_keys.call(self.soma_keys_trade, id_)
 
     def soma_keys_cancel(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
         soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys__move, id_, None)
-
-    def soma_keys__move(
-        self, soma_keys: read_ahead.KeyCollector, id_: Value = None, step: Value = None
-    ) -> None:
-        soma_keys.row(self.trades, id_)
         soma_keys.call(self.soma_keys_trade, id_)
 
     def soma_keys_trade(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
         soma_keys.row(self.trades, id_)
         soma_keys.state(self, id_)
 
-    def soma_keys_1_freeze(self, soma_keys: read_ahead.KeyCollector, t: Value) -> None:
-        if (
-            ops.ne(t.get("status"), "settled")
-            and ops.ne(t.get("status"), "cancelled")
-            and ops.ne(t.get("status"), "eod_frozen")
-        ):
-            soma_keys.state(self, t.get("id"), changes=True)
+    def soma_keys_1_revalue(self, soma_keys: read_ahead.KeyCollector, symbol: Value) -> None:
+        soma_keys.row(self.greeks, symbol)
+
+    def soma_keys_2_revalue(self, soma_keys: read_ahead.KeyCollector, t: Value) -> None:
+        soma_keys.row(self.greeks, t["symbol"])
+
+    def soma_keys_1_freeze(self, soma_keys: read_ahead.KeyCollector, id_: Value) -> None:
+        soma_keys.state(self, id_)
+        soma_keys.state(self, id_, changes=True)

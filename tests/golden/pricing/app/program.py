@@ -6,15 +6,16 @@ import json
 from pathlib import Path
 
 from ._somart import App as BaseApp
-from ._somart import ManifestSpec, ProgramSpec, SourceMap
+from ._somart import Exposure, ManifestSpec, ProgramSpec, SourceMap, StorageFacts
 from .pricing_engine import PricingEngine
-from .pricing_tests import PricingTests
+from .tests import Tests
 
 
 class App(BaseApp):
     """The running program; handlers reach other cells through it."""
 
     PricingEngine: PricingEngine
+    Tests: Tests
 
 
 def _source_map() -> SourceMap:
@@ -34,7 +35,7 @@ def _source_map() -> SourceMap:
 PROGRAM = ProgramSpec(
     name="pricing",
     cells=(PricingEngine,),
-    tests=(PricingTests,),
+    tests=(Tests,),
     manifest=ManifestSpec(
         name="pricing",
         version="0.1.0",
@@ -42,6 +43,62 @@ PROGRAM = ProgramSpec(
     ),
     source_map=_source_map(),
     variants={},
+    records={
+        "NewTrade": (
+            ("id", "String"),
+            ("symbol", "String"),
+            ("quantity", "Int"),
+            ("price", "Float"),
+        ),
+        "Trade": (
+            ("id", "String"),
+            ("symbol", "String"),
+            ("quantity", "Int"),
+            ("price", "Float"),
+            ("booked_ms", "Int"),
+        ),
+        "TradeView": (
+            ("id", "String"),
+            ("symbol", "String"),
+            ("quantity", "Int"),
+            ("price", "Float"),
+            ("booked_ms", "Int"),
+            ("status", "String"),
+            ("value", "Float"),
+            ("profit", "Float"),
+        ),
+        "Quote": (("symbol", "String"), ("price", "Float")),
+        "Position": (("symbol", "String"), ("delta", "Int"), ("exposure", "Float")),
+    },
+    comments={
+        "PricingEngine.confirm": "Each handler is one transaction: for an unknown trade, the 404 also undoes the transition.",
+        "PricingEngine.freeze": "Ends the day by freezing the unfinished trades, and returns their number.",
+    },
+    edition="2028",
+    storage=StorageFacts(
+        constrained={
+            "NewTrade.id": "String [min_length(1)]",
+            "NewTrade.symbol": "String [min_length(1)]",
+            "NewTrade.quantity": "Int [ge(-1000000000), le(1000000000)]",
+            "NewTrade.price": "Float [ge(0), le(1000000000)]",
+            "Trade.id": "String [min_length(1)]",
+            "Trade.symbol": "String [min_length(1)]",
+            "Trade.quantity": "Int [ge(-1000000000), le(1000000000)]",
+            "Trade.price": "Float [ge(0), le(1000000000)]",
+            "TradeView.id": "String [min_length(1)]",
+            "TradeView.symbol": "String [min_length(1)]",
+            "TradeView.quantity": "Int [ge(-1000000000), le(1000000000)]",
+            "TradeView.price": "Float [ge(0), le(1000000000)]",
+            "Quote.price": "Float [ge(0), le(1000000000)]",
+        },
+        formats=("Date", "DateTime", "UUID"),
+        strict_types=True,
+    ),
+    exposure=Exposure(no_broadcast=True, dashboard_token=True),
+    isolates_tests=True,
+    strict_job_status=True,
+    unique_per_handler=True,
+    needs_start_hook=True,
     package=__package__,
     app_class=App,
 )

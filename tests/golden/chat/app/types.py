@@ -1,0 +1,47 @@
+"""The types of app.cell."""
+
+from __future__ import annotations
+
+import sys
+from typing import TypedDict
+
+
+class Draft(TypedDict):
+    """cell type Draft — app.cell:6"""
+
+    room: str
+    user: str
+    text: str
+
+
+class Message(TypedDict):
+    """cell type Message — app.cell:12"""
+
+    id: str
+    room: str
+    user: str
+    text: str
+    sent_ms: int
+
+
+class MessageView(TypedDict):
+    """cell type MessageView — app.cell:13"""
+
+    id: str
+    room: str
+    user: str
+    text: str
+    sent_ms: int
+    status: str
+
+
+class Room(TypedDict):
+    """cell type Room — app.cell:14"""
+
+    name: str
+    last: str
+
+
+# Each type can also be imported from a module of its own name.
+for _name in ("draft", "message", "message_view", "room"):
+    sys.modules[f"{__package__}.{_name}"] = sys.modules[__name__]

@@ -1,0 +1,115 @@
+"""Cell Tests of app.cell."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ._somart import FAILURES, Cell, Value, ops, std, test_block
+
+if TYPE_CHECKING:
+    from .program import App
+
+
+class Tests(Cell):
+    """cell Tests — app.cell:84"""
+
+    soma_name = "Tests"
+    soma_kind = "test"
+    if TYPE_CHECKING:
+        app: App
+
+    @test_block("a customer logs in with the right password")
+    def _test_1(self, _test: Value) -> Value:
+        _test.call(
+            self.app.Orders,
+            "register",
+            [
+                self.app.codecs.typed(
+                    "ann",
+                    'String [pattern("^\\\\w+$"), max_length(40)]',
+                    "parameter 'name' of 'register'",
+                ),
+                self.app.codecs.typed(
+                    "tea with milk", "String [min_length(8)]", "parameter 'password' of 'register'"
+                ),
+            ],
+        )
+        _test.compare(
+            ops.entry(_test.call(self.app.Orders, "login", ["ann", "tea with milk"]), "name"),
+            "==",
+            "ann",
+        )
+        try:
+            _outcome = ops.succeeded(_test.call(self.app.Orders, "login", ["ann", "coffee, black"]))
+        except FAILURES as _error:
+            _outcome = ops.failed(_error)
+        _test.check(std.contains(_outcome.get("error"), "wrong name or password"))
+        try:
+            _outcome_2 = ops.succeeded(
+                _test.call(self.app.Orders, "login", ["eve", "tea with milk"])
+            )
+        except FAILURES as _error_2:
+            _outcome_2 = ops.failed(_error_2)
+        _test.check(std.contains(_outcome_2.get("error"), "wrong name or password"))
+        return None
+
+    @test_block("customers have access only to their own orders")
+    def _test_2(self, _test: Value) -> Value:
+        _test.as_user("ann")
+        id_ = ops.entry(
+            _test.call(
+                self.app.Orders,
+                "buy",
+                [
+                    _test.test_request(),
+                    "pen",
+                    self.app.codecs.typed(250, "Int [gt(0)]", "parameter 'cents' of 'buy'"),
+                ],
+            ),
+            "id",
+        )
+        _test.compare(std.len(_test.call(self.app.Orders, "mine", [_test.test_request()])), "==", 1)
+        _test.as_user("eve")
+        _test.compare(_test.call(self.app.Orders, "mine", [_test.test_request()]), "==", [])
+        try:
+            _outcome = ops.succeeded(
+                _test.call(self.app.Orders, "cancel", [_test.test_request(), id_])
+            )
+        except FAILURES as _error:
+            _outcome = ops.failed(_error)
+        _test.check(std.contains(_outcome.get("error"), "no order"))
+        return None
+
+    @test_block("a refund needs a payment and a role")
+    def _test_3(self, _test: Value) -> Value:
+        _test.as_user("ann")
+        event: Value = {
+            "id": "e1",
+            "type": "payment.succeeded",
+            "order": ops.entry(
+                _test.call(
+                    self.app.Orders,
+                    "buy",
+                    [
+                        _test.test_request(),
+                        "pen",
+                        self.app.codecs.typed(250, "Int [gt(0)]", "parameter 'cents' of 'buy'"),
+                    ],
+                ),
+                "id",
+            ),
+        }
+        _test.call(self.app.Orders, "paid", [event])
+        _test.call(self.app.Orders, "paid", [event])
+        try:
+            _outcome = ops.succeeded(_test.call(self.app.Orders, "refund", [event["order"]]))
+        except FAILURES as _error:
+            _outcome = ops.failed(_error)
+        _test.compare(_outcome.get("error"), "!=", None)
+        _test.as_user("bob", ["refunds"])
+        _test.compare(
+            ops.entry(_test.call(self.app.Orders, "refund", [event["order"]]), "status"),
+            "==",
+            "refunded",
+        )
+        return None

@@ -1,0 +1,44 @@
+"""The types of app.cell."""
+
+from __future__ import annotations
+
+import sys
+from typing import TypedDict
+
+
+class Customer(TypedDict):
+    """cell type Customer — app.cell:4"""
+
+    hash: str
+    roles: list[str]
+
+
+class Profile(TypedDict):
+    """cell type Profile — app.cell:5"""
+
+    name: str
+    roles: list[str]
+
+
+class Order(TypedDict):
+    """cell type Order — app.cell:6"""
+
+    id: str
+    item: str
+    cents: int
+    customer: str
+
+
+class OrderView(TypedDict):
+    """cell type OrderView — app.cell:7"""
+
+    id: str
+    item: str
+    cents: int
+    customer: str
+    status: str
+
+
+# Each type can also be imported from a module of its own name.
+for _name in ("customer", "profile", "order", "order_view"):
+    sys.modules[f"{__package__}.{_name}"] = sys.modules[__name__]

@@ -1,0 +1,58 @@
+"""The types of app.cell."""
+
+from __future__ import annotations
+
+import sys
+from typing import TypedDict
+
+
+class NewTrade(TypedDict):
+    """cell type NewTrade — app.cell:4"""
+
+    id: str
+    symbol: str
+    quantity: int
+    price: float
+
+
+class Trade(TypedDict):
+    """cell type Trade — app.cell:11"""
+
+    id: str
+    symbol: str
+    quantity: int
+    price: float
+    booked_ms: int
+
+
+class TradeView(TypedDict):
+    """cell type TradeView — app.cell:12"""
+
+    id: str
+    symbol: str
+    quantity: int
+    price: float
+    booked_ms: int
+    status: str
+    value: float
+    profit: float
+
+
+class Quote(TypedDict):
+    """cell type Quote — app.cell:13"""
+
+    symbol: str
+    price: float
+
+
+class Position(TypedDict):
+    """cell type Position — app.cell:14"""
+
+    symbol: str
+    delta: int
+    exposure: float
+
+
+# Each type can also be imported from a module of its own name.
+for _name in ("new_trade", "trade", "trade_view", "quote", "position"):
+    sys.modules[f"{__package__}.{_name}"] = sys.modules[__name__]
