@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator
 from copy import copy
 from dataclasses import replace
+from functools import cache
 
 from ..frontend.policies import READ
 from ..frontend.program import Program
@@ -57,7 +58,7 @@ class AccessProver:
             for one in self._properties
             if one.gap is None and self._usable.issuperset(one.run.tables_read)
         ]
-        self._probes: dict[Property, list[Step]] = {}
+        self._attempts: dict[Property, dict[t.Term, tuple[Step, AccessRun, Table]]] = {}
         self._claims = [self._of_policy(one) for one in self._policies]
 
     def _runs(self, step: Step) -> Iterator[tuple[Step, AccessRun]]:
@@ -93,18 +94,23 @@ class AccessProver:
         claim = Property("policy", name, lambda _: t.not_(BEFORE.has(table.name, t.EMPTY)))
         claim.translate(context, number)
         self._properties.append(claim)
-        probes = {}
+        attempts = self._attempts[claim] = {}
         for step, run in self._calls:
             found = any_of(one for one in run.now.attempts if counts(step, run, one))
-            if found is not t.FALSE and found not in probes:
-                probe = probes[found] = copy(step)
-                # Policies add reads to loops, so the invariant is not known at their heads.
-                assumed = tuple(one for one in run.now.assumed if one.tables is None)
-                now = Progress(path=found, assumed=assumed, reads=run.now.reads)
-                probe.run = Execution(run.name, run.types, now=now, tables_read=run.tables_read)
-                probe.run.write(table, t.EMPTY, NULL, None)
-        self._probes[claim] = list(probes.values())
+            if found is not t.FALSE:
+                attempts.setdefault(found, (step, run, table))
         return claim
+
+    def _probes(self, claim: Property, exact: bool) -> Iterator[Step]:
+        """Yield the steps that write to the table of a claim when a call attempts an access."""
+        for condition, (step, run, table) in self._attempts[claim].items():
+            # Policies add reads to loops, so the invariant is not known at their heads.
+            assumed = tuple(one for one in run.now.assumed if one.tables is None)
+            path = condition if exact else _without_nested_sums(condition, run)
+            probe, now = copy(step), Progress(path=path, assumed=assumed, reads=run.now.reads)
+            probe.run = Execution(run.name, run.types, now=now, tables_read=run.tables_read)
+            probe.run.write(table, t.EMPTY, NULL, None)
+            yield probe
 
     def prove(self, numbers: Collection[int], thorough: bool) -> dict[int, Proof]:
         """Return the results for some policies. A `thorough` attempt also uses the rules."""
@@ -128,7 +134,18 @@ class AccessProver:
         return replace(found, message=f"hidden rows may change what `{found.handler}` writes")
 
     def _prove(self, claims: list[Property], thorough: bool) -> list[Proof]:
-        steps = [*self._steps, *(probe for one in claims for probe in self._probes[one])]
+        found = self._outcomes(claims, thorough, exact=False)
+        unproved = (one for one in claims if found[one].obstacle)
+        blurred = [one for one in unproved if any(x.height > 1 for x in self._attempts[one])]
+        if blurred:
+            exact = self._outcomes(blurred, thorough, exact=True)
+            found |= {one: exact[one] for one in blurred if not exact[one].is_limited}
+        return [self._proof(one, found[one]) for one in claims]
+
+    def _outcomes(
+        self, claims: list[Property], thorough: bool, exact: bool
+    ) -> dict[Property, Outcome]:
+        steps = [*self._steps, *(probe for one in claims for probe in self._probes(one, exact))]
         duties = [(step, one) for step in steps for one in step.obligations]
         prover, found = Prover(self._context, Solver, duties, self._usable), {}
         effort = Effort.FEW_LEMMAS if thorough else Effort.CHEAP_FACTS
@@ -136,7 +153,7 @@ class AccessProver:
             found[one] = outcome
             if found.keys() >= set(claims):
                 break
-        return [self._proof(one, found[one]) for one in claims]
+        return found
 
     def _proof(self, claim: Property, outcome: Outcome) -> Proof:
         if (found := outcome.obstacle) is not None:
@@ -153,6 +170,23 @@ class AccessProver:
         for run in (*(run for _, run in self._calls), *(one.run for one in self._steps if used)):
             assumed |= run.assumptions
         return Proof(claim.kind, claim.name, None, (*lemmas,), (*rules,), (*assumed,))
+
+
+def _without_nested_sums(condition: t.Term, run: AccessRun) -> t.Term:
+    """Give arbitrary values to the sums that contain sums, which only adds behaviours.
+
+    They come from filters that search for words, rarely decide an access, and exhaust the solver.
+    """
+
+    @cache
+    def visit(term: t.Term) -> t.Term:
+        if term.height < 2:
+            return term
+        if term.op == "sum":
+            return run.fresh(term.sort)
+        return t.rebuild(term, tuple(map(visit, term.args)))
+
+    return visit(condition)
 
 
 def _may_hide(context: Context, policy: RowPolicy) -> bool:

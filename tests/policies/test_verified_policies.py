@@ -70,7 +70,9 @@ cell Notes {
 """
 MINE = "notes.values |> filter(x => x.owner == req.user)"
 LOADED = 'let note = notes[id] ?? fail(404, "missing")\n'
+WORDS = 'all(split(name, " "), w => contains(split(x.text, " "), w))'
 CORRECT = {
+    "search": f"{MINE} |> filter(x => {WORDS}) |> take(5) |> map(x => get_status(x.id))",
     "get": "owned(req.user, id)",
     "forbidden": LOADED + 'require note.owner == req.user else 403 "not yours"\n note',
     "page": f'{MINE} |> sort_by("id") |> take(5)',
@@ -93,6 +95,7 @@ CORRECT = {
     "bypass": "exists(id)",
 }
 FAULTY = {
+    "search": f"notes.values |> filter(x => x.owner == req.user || !{WORDS})",
     "get": "notes[id]",
     "has": "notes.has(id)",
     "absent": 'require !notes.has(id) else 409 "taken"',
