@@ -439,6 +439,8 @@ class _LineBreaker:
         if self.marks.constructs.get(first) == end:
             return True
         inner = self._last_opener(first, end)
+        if inner is not None and self.words[first + 1] == ":" and self.words[inner - 1] != "=":
+            return False  # the constraints of a parameter
         simple = all(self.words[i] not in OPENERS for i in range(opener + 1, items[-1][0]))
         few = simple and len(items) <= _FEW + 1 and self.words[opener] == "("
         return few and inner is not None and not self.operators(first, end)

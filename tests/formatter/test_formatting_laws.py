@@ -32,6 +32,12 @@ def test_comments_survive_joined_lines() -> None:
     assert assert_formats("cell A { on f() { match 0 % (/* a */\n/* b\n */-2) { _ -> { } } } }")
 
 
+def test_a_long_signature_breaks_between_parameters_and_not_in_constraints() -> None:
+    last = "new_password: String [min_length(8), max_length(128)]"
+    text = f"cell A {{ on change_password(r: Request, current_password: String, {last}) {{ 1 }} }}"
+    assert f"\n        {last},\n" in (assert_formats(text) or "")
+
+
 def test_pipe_in_a_lambda_after_a_prefix_operator_keeps_its_line() -> None:
     assert assert_formats("cell A { on f() { g(1 * !row => 2\n|> h) } }")
 
