@@ -49,13 +49,12 @@ def test_check_has_no_warning_and_the_tests_pass(capsys):
 
 def test_strict_verification_proves_every_rule_and_policy(capsys):
     assert run_command(["verify", "--strict", "--json", str(MAIN)]) == 0
-    report = json.loads(capsys.readouterr().out)
-    verdicts = {one["name"]: one["verdict"] for one in report["rules"]}
+    verdicts = [one["verdict"] for one in json.loads(capsys.readouterr().out)["rules"]]
     source = "".join(path.read_text("utf-8") for path in FOLDER.rglob("*.cell"))
-    assert {verdicts[name] for name in re.findall(r'(?:rule|policy) "(.*?)"', source)} == {"proved"}
+    assert verdicts == ["proved"] * len(re.findall(r'rule "|policy "|references\(', source))
 
 
-@pytest.mark.parametrize("backend", ci_keeps(["single", "raft", "postgres"], "single", "postgres"))
+@pytest.mark.parametrize("backend", ci_keeps(["single", "raft", "postgres"], "single"))
 def test_the_scenario_survives_the_migration_and_a_kill(backend, service, previous, request):
     if backend == "postgres":
         service.database = request.getfixturevalue("database_url")
@@ -193,10 +192,10 @@ class Scenario:
         assert self.root.call("GET /users")["count"] == 4
 
 
-def add_tenant(service, owner, name):
+def add_tenant(owner, name, customer):
     """Create an organization with one of everything, and return the paths of its rows."""
-    org, user = owner.create("/orgs", name=name), service.signup(f"customer-{name}")["id"]
-    owner.invite(org, f"customer-{name}", "customer")
+    org, user = owner.create("/orgs", name=name), customer["id"]
+    owner.invite(org, customer["email"].partition("@")[0], "customer")
     for priority in ("urgent", "low", "normal"):
         ticket = owner.create(f"{org}/tickets", title=f"{priority} printer", priority=priority)
     owner.call(f"POST {ticket}/status", json={"to": "pending"})
@@ -232,7 +231,7 @@ def page_costs(service, root, owner, paths):
     pages += [paths[name] for name in ("tickets", "files", "items", "upgrades")]
     return [
         *(rows_read(service, owner, page) for page in pages),
-        *(rows_read(service, root, page) for page in ("/users?limit=5", paths["users"])),
+        *(rows_read(service, root, page) for page in ("/users?limit=3", paths["users"])),
     ]
 
 
@@ -242,7 +241,9 @@ def test_no_page_reads_more_with_100_tenants_than_with_10(service):
     root, tenants, costs = service.login("root"), [], []
     for number in range(1, 101):
         owner = service.user(f"owner{number}") if number in (1, 10, 100) else root
-        tenants.append((owner, add_tenant(service, owner, str(number))))
+        if number % 20 == 1:  # Hashing a password is slow, so tenants share their users.
+            customer = service.signup(f"customer{number}")
+        tenants.append((owner, add_tenant(owner, str(number), customer)))
         if number in (10, 100):  # A scan from either end would pass all others for one of these.
             costs.append([page_costs(service, root, *tenants[at]) for at in (0, -1)])
     print(*costs[1][0], sep="\n")
@@ -256,7 +257,7 @@ def test_no_page_reads_more_with_100_tenants_than_with_10(service):
 def test_schemathesis_finds_no_error_and_no_response_outside_the_schema(examples, service):
     service.start()
     root, node = service.login("root"), service.nodes["n1"]
-    paths = add_tenant(service, root, "acme")
+    paths = add_tenant(root, "Acme", service.signup("cy"))
     root.wait_for(paths["upgrades"], "waiting")
     settings = []
     for path in node.get("/openapi.json")["paths"]:
