@@ -279,7 +279,8 @@ def build(
     file: File = None,
     out: Annotated[str, typer.Option("-o", "--out", help="Output directory.")] = "dist",
     package: Annotated[
-        str | None, typer.Option(help="Name of the Python package (default: the file's stem).")
+        str | None,
+        typer.Option(help="Name of the Python package (default: import_name, or the file's stem)."),
     ] = None,
     runtime: Annotated[
         str, typer.Option(help="vendored: inside the package; shared: an installed somart.")
