@@ -15,7 +15,8 @@ from ..frontend.lexer import AMOUNT, CONTEXTUAL_KEYWORDS, RESERVED, SECTION_WORD
 
 _SOFT_KEYWORDS = (
     *(*SECTION_WORDS, *CONTEXTUAL_KEYWORDS, "const", "each", "later", "cancel", "invariant"),
-    *("rule", "policy", "migrate", "convert", "into", "drop", "forall", "ensures", "settings"),
+    *("rule", "policy", "migrate", "convert", "into", "drop", "forall", "ensures", "setting"),
+    "revert",
 )
 
 

@@ -46,6 +46,7 @@ OTHER_RECORDING = {
     "preview/26": "`soma verify` prints one report with an edition",
     "0.1.0/01": "a client sends a number for a String",
     "0.1.0/15": "the dashboard needs a token",
+    "0.2.0/10": "the script adds a `[hold]` without a `revert`, which edition 2028 rejects",
 }
 """The recordings that show a change outside the program. Results and rows are still compared."""
 
