@@ -539,7 +539,11 @@ class BodyChecker:
         found = list_literal(items)
         is_mixed = self._strict and found.element.dynamic and bool(t.join_all(items).members)
         is_tuple = is_mixed or (node.is_tuple and self.context.signatures.infers)
-        return t.tuple_of(items) if is_tuple else found
+        found = t.tuple_of(items) if is_tuple else found
+        if is_mixed and found.parts and any(one.kind == "Record" for one in items):
+            # As `Any`, a scalar among the records would give `()` for each of their fields.
+            return found._replace(item=t.join_all(items))
+        return found
 
     def _not(self, node: n.Not) -> Type:
         self.infer(node.operand)

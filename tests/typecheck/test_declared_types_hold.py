@@ -280,3 +280,12 @@ def test_a_response_can_be_the_default_of_a_lookup():
     assert not rejections(text % "", "2028")
     assert [one.status_code for one in responses(text % "", [("GET", "/f", None)])] == [404]
     assert [one.code for one in rejections(text % "+ 1", "2028")] == ["A370"]
+
+
+@pytest.mark.parametrize("other", ["Int", "String", "DateTime"])
+@pytest.mark.parametrize("use", [".count", '.has("count")'])
+def test_a_member_of_a_record_is_rejected_on_a_union_with_a_scalar(other, use):
+    text = """cell type Item { count: Int }
+        cell A { on f(item: Item, other: %s) { [item, other] |> map(one => one%s) } }"""
+    assert not rejections(text % ("Item", use), "2028")
+    assert rejections(text % (other, use), "2028")
