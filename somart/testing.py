@@ -47,7 +47,7 @@ class TestApp(EmbeddedApp):
     def calls(self, target: str) -> list[Value]:
         """Return the arguments of each call of `target` so far, by name."""
         self.clock.start()
-        return doubles_of(self.portal.value).calls(target)
+        return list(doubles_of(self.portal.value).calls(target))
 
     async def _invoke(self, cell: str, handler: str, values: Sequence[Value]) -> Value:
         return await self.clock.step(super()._invoke, cell, handler, values)

@@ -85,7 +85,8 @@ class RecordPipeline:
         result, fast = lowering.temp("result"), self._loop(stages, items.text)
         with lowering.out.suite("try:"):
             tests = " and ".join(dict.fromkeys([f"type({items.text}) is list", *self._tests]))
-            with lowering.out.suite(f"if not ({tests}):"):
+            fails = f"not ({tests})" if self._tests else f"type({items.text}) is not list"
+            with lowering.out.suite(f"if {fails}:"):
                 lowering.out.add("raise TypeError")
             lowering.out.add(f"{result}: {lowering.use('Value')} = {fast}")
         with lowering.out.suite("except (KeyError, TypeError):"):
