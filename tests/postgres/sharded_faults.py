@@ -25,7 +25,7 @@ from strong_faults import killed, others
 from somart.backends.postgres.url import VARIABLE
 
 STEPS = {
-    "lock": rb"pg_advisory_xact_lock",
+    "lock": rb"soma\.lock_batch",
     "prepare": rb"prepare transaction",
     "decide": rb"(?s)\A(?=.*soma\.commit)(?=.*(__[0-9a-f]{24}|5f5f[0-9a-f]{48}))",
     "finish": rb"commit prepared",

@@ -157,8 +157,10 @@ def other_password(site):
 @contextmanager
 def unreachable(site):
     site.proxy.silence()
-    yield
-    site.proxy.heal()
+    try:
+        yield
+    finally:
+        site.proxy.heal()
 
 
 OUTAGES = {
@@ -193,8 +195,9 @@ def test_an_outage_is_reported_and_ends_without_a_restart(site, package, tmp_pat
     with outage(site):
         log = start_up_error(package, tmp_path, site.node.environment[VARIABLE])
         assert re.search(f"error: .*({OUTAGES[outage]})", log)
-        response = call(site.node, "add", key + "new")
-        assert (response.status, response.body["definite"]) == (503, True), response
+        # Unlike `add`, this is never forwarded to a node that still reaches the database.
+        response = call(site.node, "add_both", key + "new")
+        assert (response.status, response.body.get("definite")) == (503, True), response
         assert "Retry-After" in response.headers
         assert response.body["error"] == "the database is unavailable"
         wait_until(lambda: re.search(OUTAGES[outage], site.node.log), "the reason is logged")

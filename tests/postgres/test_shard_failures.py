@@ -26,10 +26,10 @@ at_moments = pytest.mark.parametrize(
     ids=["around the decision", "all"],
 )
 _MARKS = {
-    "lock": "pg_advisory_xact_lock(l)",
+    "lock": "soma.commit(",
     "prepare": "prepare transaction",
     "commit": "commit prepared",
-    "decide": "soma.commit(",
+    "decide": "soma.commit(",  # on the last database
 }
 
 
@@ -40,7 +40,7 @@ def at(monkeypatch):
 
     async def faulty(self, *statements, **options):
         text = " ".join(one.sql for one in statements)
-        step = next((name for name, mark in _MARKS.items() if mark in text), ""), self._url.secret
+        step = next((mark for mark in _MARKS.values() if mark in text), ""), self._url.secret
         if fault := armed.pop(("before", *step), None):
             await fault()
         rows = await send(self, *statements, **options)
@@ -53,7 +53,7 @@ def at(monkeypatch):
     def arm(moment, urls, fault):
         assert not armed
         name, number = moment[1].split()
-        armed[moment[0], name, urls[int(number) - 1]] = fault
+        armed[moment[0], _MARKS[name], urls[int(number) - 1]] = fault
 
     monkeypatch.setattr(Connection, "run", faulty)
     return arm

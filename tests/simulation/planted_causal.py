@@ -62,7 +62,8 @@ def keeps_nothing_for_others(patch: Patch) -> None:
     patch.setattr(RetainedWrites, "keep", keep)
 
 
-@mutant("ring", quick=False, **RING)
+# Both owners of a key must be expelled, and two others must join and take it over.
+@mutant("ring", first=207, **{**RING, "nodes": 3, "calls": 400, "faults": ("expel", "join")})
 def drops_what_nobody_else_has(patch: Patch) -> None:
     """An expelled node does not check what the others now hold (found by this simulator)."""
 
