@@ -100,6 +100,11 @@ def pytest_xdist_auto_num_workers() -> int:
     return (os.cpu_count() or 1) + 2
 
 
+def pytest_itemcollected(item: pytest.Item) -> None:
+    if item.get_closest_marker("soak") and not item.get_closest_marker("timeout"):
+        item.add_marker(pytest.mark.timeout(1200))  # some compute for minutes, on a shared core
+
+
 def pytest_collection_finish() -> None:
     """All tests and their modules stay to the end: to look for garbage among them again and again
     takes minutes."""

@@ -115,7 +115,6 @@ def has_type(schema, kind, value):
     )
 
 
-@pytest.mark.timeout(1200)
 @pytest.mark.parametrize("pairs", [40, pytest.param(3000, marks=pytest.mark.soak)])
 def test_a_program_that_starts_reads_every_row_as_its_type(tmp_path, pairs):
     outcomes = Counter()

@@ -13,6 +13,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from statistics import mean, stdev
 
+sys.path.insert(0, str(Path(__file__).parents[1]))
 sys.path.insert(0, str(Path(__file__).parents[1] / "cluster_unit"))
 
 from cluster_cells import BOARD

@@ -3,7 +3,7 @@
 import random
 
 import pytest
-from typed_programs import loaded, running
+from typed_programs import loaded, rejections, running
 
 from somac.typecheck import infer
 
@@ -34,7 +34,8 @@ FORMS = {
     "Items": """all_; items.values; [<Item>]; push(<Items>, <Item>); <Items> + <Items>;
         filter(<Items>, x => x.name != <String>); map(<Items>, x => with(x, "count", <Int>));
         sort_by(<Items>, "count"); take(<Items>, <Int>)""",
-    "Int?": "opt; counts.get(<String>); to_int(<String>); <Int>",
+    # Edition 2027 trusts `to_int` of a literal, as released programs do. See the last test.
+    "Int?": "opt; counts.get(<String>); to_int(s + <String>); <Int>",
     "Item?": """maybe; lookup(<String>); first(<Items>); <Item>;
         find(<Items>, x => x.count == <Int>)""",
     "Statement": """items.set(<String>, <Item>); counts.set(<String>, <Int>); n = <Int>; n += <Int>;
@@ -85,3 +86,8 @@ def test_an_accepted_handler_raises_no_type_error(seed):
             for arguments in ARGUMENTS:
                 print(text)
                 assert type(app.call("A", f"f{number}", arguments)) is int
+
+
+def test_only_edition_2028_treats_a_parsed_literal_as_optional():
+    text = 'cell A { on f() -> Int { to_int("a") } }'
+    assert [bool(rejections(text, edition)) for edition in ("2027", "2028")] == [False, True]
