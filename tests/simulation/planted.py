@@ -5,6 +5,7 @@ A mutant patches one function, usually with a minimal change.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any
 
 import planted_jobs  # noqa: F401 — its bugs are counted with these
@@ -29,6 +30,8 @@ from somart.cluster.replication.decommission_drain import DepartureDrain
 from somart.cluster.replication.remote_reads import ReadCoordinator
 from somart.cluster.replication.ring_segment_fetch import SegmentFetcher
 from somart.cluster.replication.segment_handoff import SegmentHandoff
+from somart.errors import SomaError
+from somart.jobs.served_ticks import ServedTicks
 from somart.protocols.conflict_resolution import BEGINNING, HlcTimestamp
 from somart.protocols.raft.proposal import TransactionId
 from somart.protocols.raft.replicated_state import CommandOutcome, ReplicatedState
@@ -378,7 +381,7 @@ def hand_over_does_not_wait(patch: Patch) -> None:
     _no_anti_entropy(patch)
 
 
-@mutant("ring", **{**RING, "nodes": 3, "minutes": 12, "calls": 500, "faults": ("expel",)})
+@mutant("deletions", first=329, nodes=3, minutes=8, calls=500, faults=("expel",))
 def the_expelled_keep_what_they_had(patch: Patch) -> None:
     """An expelled node returns with keys that others have deleted and forgotten."""
     patch.setattr(ClusterCore, "_move_to_quarantine", lambda self: None)
@@ -501,9 +504,16 @@ def strong_answers_come_before_the_quorum(patch: Patch) -> None:
 _TICKS = CAMPAIGNS["ticks"].changes
 
 
-@mutant("pulse", **_TICKS)
+@mutant("pulse", first=1, nodes=3, calls=5, minutes=1.5, faults=("pause",))
 def ticks_are_not_fenced(patch: Patch) -> None:
-    """A tick is applied whatever has been served since its node thought that it leads."""
+    """A deposed leader's tick is applied. The log and the stored due time each prevent that."""
+    claim = ServedTicks.claim
+
+    def claim_again(self: ServedTicks, tick) -> None:
+        with suppress(SomaError):
+            claim(self, tick)
+
+    patch.setattr(ServedTicks, "claim", claim_again)
     plain = ReplicatedState._find_conflict
     patch.setattr(
         ReplicatedState,

@@ -48,7 +48,7 @@ def vouches_for_what_it_has_dropped(patch: Patch) -> None:
     patch.setattr(RetainedWrites, "_mark_released", lambda self, origin, number: None)
 
 
-@mutant("walls", first=60, **RING)
+@mutant("walls", first=63, **RING)
 def keeps_nothing_for_others(patch: Patch) -> None:
     """A node immediately drops the writes it has seen for segments that it does not own."""
 

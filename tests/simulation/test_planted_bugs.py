@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 from planted import MUTANTS
 from workloads import failures, run, settings_of
@@ -46,3 +48,10 @@ def test_a_new_node_joins_although_its_first_message_is_lost(
     )
     outcome = run("strong", settings_of(3, nodes=3, minutes=2, faults=(), calls=40))
     assert outcome.passed, failures("strong", outcome)
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("name", [name for name, mutant in MUTANTS.items() if mutant.first])
+def test_a_chosen_schedule_fails_only_with_its_bug(name: str) -> None:
+    assert MUTANTS[name].found(1) is not None
+    assert replace(MUTANTS[name], plant=lambda _: None).found(1) is None

@@ -23,6 +23,7 @@ from somart.protocols.raft.messages import SnapshotChunk
 from somart.protocols.wire.cluster_config import ClusterConfig
 from somart.protocols.wire.ring_hash import segment_of
 from somart.sim.client_operations import ERROR, OK, UNKNOWN, ClientOperation
+from somart.sim.cluster_invariants import WriteLedger, lost_writes
 from somart.sim.cluster_node import SimulatedMember
 from somart.sim.failure_minimizer import format_only_option
 from somart.sim.fault_schedule import FORGET_MS, KINDS
@@ -291,6 +292,21 @@ class Ring(Sharded):
         return cell, handler, args
 
 
+class Deletions(Ring):
+    """A variant whose tombstones are purged before an expelled node returns.
+
+    The standard check then allows any deleted key to return, because the node's own unreplicated
+    writes may. This one allows none, so it suits only schedules without such writes.
+    """
+
+    name = "deletions"
+    config = ClusterConfig(forget_ms=30_000, compare_ms=5_000, tombstone_ms=5_000)
+
+    def verdict(self) -> Sequence[str]:
+        ledger = WriteLedger([*self.operations, *self.carried])
+        return super().verdict() or lost_writes(self.processes(), ledger)
+
+
 class Lifecycle(Bundled):
     name = "lifecycle"
 
@@ -329,7 +345,7 @@ class Ticker(Bundled):
 MIXED = (Registers, Counters, Logs, Sharded, Causal, Lifecycle, Ticker, Strong, Walls)
 WORKLOADS: dict[str, Callable[[], Bundled]] = {
     kind.name: kind
-    for kind in (*MIXED, Ring, Bank, Pulse, Payments, CausalPayments, StrongPayments)
+    for kind in (*MIXED, Ring, Deletions, Bank, Pulse, Payments, CausalPayments, StrongPayments)
 }
 
 
