@@ -324,6 +324,8 @@ FEATURES = (
                 *("TimerGate", "TimerSchedule", "apply_decision", "begin"),
                 *("decide_timer", "run_timers", "schedule_of"),
             ),
+            "jobs.resumable_runs": ("Block", "ResumableRuns"),
+            "jobs.timer_state": ("TimerDueTimes",),
             "executor.timer_tables": ("create_timer_tables",),
             "model.calendar_schedule": ("Calendar",),
         },

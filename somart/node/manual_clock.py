@@ -171,7 +171,8 @@ class TestClock:
             if doubles is not None and doubles.failure:
                 return
         self._milliseconds = end
-        errors += [line for line in self._complaints if not line.startswith("[later] warning: ")]
+        harmless = "[later] warning: ", "  "  # the indented lines are a warning's chain of calls
+        errors += [line for line in self._complaints if not line.startswith(harmless)]
         self._complaints.clear()
 
     async def _run_timers(self, schedule: TimerSchedule, errors: list[str]) -> None:
