@@ -8,6 +8,7 @@ import pytest
 from typed_programs import LIBRARY, loaded, rejections
 
 from somac.frontend import nodes as n
+from somac.frontend.program import python_of
 from somac.frontend.slot_operations import OPERATIONS
 from somac.resolve import resolve
 from somac.resolve.name_resolution import HandlerCall
@@ -46,7 +47,7 @@ class Mutations:
         return "7" if ref.name in self.program.records else WRONG.get(ref.name)
 
     def result(self, body):
-        declared = body.handler and body.handler.returns
+        declared = body.handler and not python_of(body.handler) and body.handler.returns
         if declared and self.wrong(declared) and isinstance(body.root.statements[-1], n.ExprStmt):
             yield "result", edit(body.root.statements[-1], self.wrong(declared))
 
