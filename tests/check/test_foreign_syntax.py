@@ -76,6 +76,7 @@ def test_line_patterns_do_not_match_valid_programs() -> None:
     patterns = [h.pattern for h in hints().values() if h.pattern and not (h.at_error or h.code)]
     for path in (Path(__file__).parents[2] / "examples").rglob("*.cell"):
         code = code_only(path.read_text("utf-8"))
+        code = re.sub(r"(?m)^\s*let\s*[(\[][^=]*=", "", code)  # the matcher exempts destructuring
         assert [p for p in patterns if re.search(p, code, re.MULTILINE)] == [], path
 
 

@@ -52,7 +52,7 @@ def build(name: str, out: Path, *options: str) -> Path:
 
 
 def serves(command: list[str], folder: Path, path: str) -> None:
-    server = Server(command, folder, folder / "data")
+    server = Server(command, folder, folder / f"data-{Path(path).name}")  # one for each program
     try:
         assert server.call(path) == []
     finally:

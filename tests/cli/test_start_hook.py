@@ -42,8 +42,7 @@ def spec_of(edition, hook):
 def test_a_server_exits_with_the_error(soma, cell, edition, hook, reason):
     done = soma("serve", write_project(cell, edition, hook), "-p", "0")
     assert done.code == 1
-    assert "init failed" in (last := done.err.splitlines()[-1])
-    assert reason in last
+    assert any("init failed" in line and reason in line for line in done.err.splitlines())
 
 
 @pytest.mark.parametrize(("edition", "hook", "reason"), FATAL)

@@ -127,6 +127,7 @@ def test_values_survive_jobs_python_and_a_restart(sample, tmp_path):
         values = [app.A.parse(json.dumps(row)) for row in sample.rows]
         for number, value in enumerate(values):
             app.A.enqueue(str(number), value)
+        app.passthrough("echo")
         app.clock.move(seconds=1)
     with open_app(spec, tmp_path / "data") as app:
         assert repr([app.A.get(str(number)) for number in range(len(values))]) == repr(values)
