@@ -138,6 +138,8 @@ def test_a_dead_worker_is_replaced_and_its_waiting_clients_are_served(
     with serve("--workers", "2") as node:
         node.ready()
         first, second = workers_of(node)
+        # The surviving worker must have its connections before the database rejects new ones.
+        assert set(map(status_of, [sent(node, "/add/0") for _ in range(8)])) == {200}
         pause(first)
         waiting = [sent(node, f"/add/{number}") for number in range(4)]
         name = database_name(database_url)
