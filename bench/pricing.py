@@ -1,7 +1,7 @@
 """The CPU time of examples/pricing-paper on several PostgreSQL servers. Requires Linux.
 
 Measures `book_trade`, an idle node and `revalue`: the inputs of the projection in
-docs/guides/scaling-out.md. It should end before the program's timer runs `revalue`, after 30 s.
+docs/reference/benchmarks.md. It should end before the timer runs `revalue`, after 30 s.
 """
 
 import argparse
@@ -62,7 +62,7 @@ def main():
     add("--clients", type=int, default=8)
     add("--seconds", type=int, default=8, help="of booking, and of idling")
     add("--port", type=int, default=23500, help="the first port to try")
-    parser.set_defaults(program=PROGRAM, cache="256MiB")
+    parser.set_defaults(workers=1, program=PROGRAM, cache="256MiB")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(2))
     with tempfile.TemporaryDirectory(prefix="pricing-") as folder:

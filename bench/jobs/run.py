@@ -101,7 +101,7 @@ def main():
         help="the settings of DBOS's queue; concurrency 0 is unlimited, and 0/1 is its default",
     )
     parser.add_argument("--port", type=int, default=21_000, help="the first port to try")
-    parser.set_defaults(program=HERE / "queue.cell", cache="256MiB", count_runs=False)
+    parser.set_defaults(workers=1, program=HERE / "queue.cell", cache="256MiB", count_runs=False)
     options = parser.parse_args()
     if options.jobs % options.clients:
         parser.error("--jobs must be a multiple of --clients")
