@@ -1,4 +1,4 @@
-"""A node's idle traffic does not grow with the cluster (docs/reference/benchmarks.md)."""
+"""A node's idle traffic does not grow with the cluster (docs/design/replicas.md)."""
 
 from __future__ import annotations
 
