@@ -2,8 +2,8 @@
 
 Clusters of the given sizes (3 to 200) form through one seed node, idle, lose a node, have one
 suspended, and are partitioned in half and healed. Then complete nodes with data idle and write.
-Everything runs in virtual time from one random seed. Prints the tables of
-docs/reference/benchmarks.md, and fails if traffic per node grows with the cluster.
+Everything runs in virtual time from one random seed. Prints tables of the
+traffic and delays, and fails if traffic per node grows with the cluster.
 """
 
 from __future__ import annotations
