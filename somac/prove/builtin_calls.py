@@ -9,9 +9,11 @@ from fractions import Fraction
 
 from ..frontend import nodes as n
 from ..frontend.builtins import HIGHER_ORDER, ROUND_PLACES, Builtin, Effect
+from ..frontend.settings import setting_read
 from . import assumptions
 from . import terms as t
 from . import values as v
+from .declared_types import validated_types, within_bounds
 from .evaluator import Evaluator
 from .execution import Gap, Unmodelled
 from .functions import ROUNDINGS, applied, new_uuid, rounded
@@ -41,6 +43,8 @@ class Builtins:
         name, code = builtin.name, self._code
         if name == "decimal" and len(written) == 1 and isinstance(written[0], n.Float):
             return v.of_fraction(DECIMAL, Fraction(written[0].digits or repr(written[0].value)))
+        if setting := setting_read(node):
+            return self._setting(setting)
         args = [code.value(arg) for arg in written]
         if not all(arg.cases for arg in args):
             return v.NOTHING
@@ -83,6 +87,14 @@ class Builtins:
             lambda: self._ops.pushed(args[0], tuple(args[1:])),
             lambda: v.of_elements(args),
         )
+
+    def _setting(self, name: str) -> Value:
+        """Return any value of a setting with which a node would start."""
+        program = self._code.context.program
+        declared = program.settings[name].field.type
+        value = self._run.unknown(validated_types(program, declared, ()))
+        self._run.assume(within_bounds(program, declared, value))
+        return value
 
     def _map_or_entry(self, args: list[Value], node: n.Node) -> Value:
         """Evaluate `map(x, f)`, which builds a Map unless `x` is a List."""
@@ -290,7 +302,8 @@ class Builtins:
             case "without", [base, *keys] if all(key.literal is not None for key in keys):
                 gone = dict.fromkeys((key.literal or "" for key in keys), NULL)
                 rest = v.of_map(gone, self._some_size(), base.only(MAP))
-                return base.is_(MAP), replace(rest, names=None)
+                self._run.fail(t.not_(base.is_(MAP)))
+                return TRUE, replace(rest, names=None)
             case "merge", [a, b]:
                 return both(a, b, MAP), self._merged(a.only(MAP), b.only(MAP))
         return None

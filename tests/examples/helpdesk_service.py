@@ -34,7 +34,7 @@ def previous_version(folder):
     text = tickets.read_text("utf-8")
     for pattern, replacement in (
         (r"(?s)    migrate 1 \{.*?\n    \}\n", ""),
-        (r", words: (List<String>|\[\]|words_of\(.*?\))", ""),
+        (r", words: (List<String>|words_of\(.*?\))", ""),
         (r'without\((.*?), "words"\)', r"\1"),
         (r"t\.words", "words_of(t.title)"),
     ):

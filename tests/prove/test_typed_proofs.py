@@ -58,6 +58,13 @@ PAIRS = {
         "0",
         "-1",
     ),
+    "a row without a field": (
+        "memory { m: Map<String, Draft> } on g(id: String) { m.set(id, { n: 1 }) }"
+        ' on f(id: String) { let d = m[id]  require d != () else 404 "no"'
+        '  n.set(id, without(d, "status").n - §) }',
+        "1",
+        "2",
+    ),
     "a default": ("on f(id: String) { let d: Draft = {}  n.set(id, d.n - §) }", "3", "4"),
     "a widened Int": (
         'on f(id: String) { let x: § = 1  if to_string(x) != "1" { n.set(id, -1) } }',

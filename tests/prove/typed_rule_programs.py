@@ -66,6 +66,8 @@ _THEMES = {
             r.set(k, {{ ...o, n: o.n «+¦-» 1 }}) }} }}
         (n: Int) {{ for k in r.keys {{ {_OLD}
             if k >= n {{ r.set(k, {{ ...o, n: «2¦o.n» }}) }} }} }}
+        (k: Int) {{ let o = r[k]  require o != () else no
+            r.set(k, {{ n: «0¦1», s: "a", ...without(o, "«n¦s»") }}) }}
         (k: Int, x: Any) {{ {_OLD}  r.set(k, {{ ...o, n: x }}) }}""",
         """for (k, o) in r { o.id == k }
         for e in refs { r.has(e) }
