@@ -46,7 +46,7 @@ _NO_MEMBERS = (
     "just start and stop them"
 )
 _STORED_SECRET = (
-    "warning: the session secret is stored in the database, so its backups can forge them: "
+    "warning: the session secret is stored in the database, so its backups can forge sessions: "
     'set [auth] secret = "env:NAME" in soma.toml'
 )
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -18,6 +19,8 @@ if TYPE_CHECKING:
     from .options import ServeOptions
 
 VERSION = "0.3.0"
+SHORTEST_SECRET = 16
+_GENERATED_HANDLER = re.compile(r"_(policy|migrate)_[0-9]+_")
 
 
 def display_host(host: str) -> str:
@@ -41,7 +44,8 @@ def banner(
     line, host = partial(log.record, INFO), display_host(options.host)
     line(f"soma serve v{VERSION}")
     line(f"cell: {cell.soma_name}")
-    line(f"handlers: [{', '.join(cell.soma_handlers)}]")
+    written = (name for name in cell.soma_handlers if not _GENERATED_HANDLER.match(name))
+    line(f"handlers: [{', '.join(written)}]")
     if (scale := cell.soma_scale) is not None:
         shard = ",".join(scale.shards) or "none"
         line(f"scale: replicas={scale.replicas} shard={shard} consistency={scale.consistency}")
@@ -65,8 +69,19 @@ def banner(
     if forgotten := " and ".join(f"'{name}'" for name in volatile):
         text = f"the states of {forgotten} are lost on restart: no slot is [persistent]"
         log.record(WARNING, text)
+    _warn_about_short_secrets(log, app)
     _describe_jobs(log, app)
     line("---")
+
+
+def _warn_about_short_secrets(log: ServerLog, app: App) -> None:
+    """Masking an error that quotes a client's input confirms a correct guess of a secret."""
+    for name in (one.name for one in app.spec.settings if one.secret):
+        value = (app.spec.setting_values or {}).get(name)
+        parts = value if type(value) is list else [value]
+        if any(type(part) is str and len(part) < SHORTEST_SECRET for part in parts):
+            remedy = f"use at least {SHORTEST_SECRET} random characters"
+            log.record(WARNING, f"the secret {name} is short enough to be guessed: {remedy}")
 
 
 def _describe_jobs(log: ServerLog, app: App) -> None:

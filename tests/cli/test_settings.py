@@ -1,5 +1,6 @@
 """Typed settings: their sources, secrets, and every command that meets them."""
 
+import re
 from decimal import Decimal
 
 import pytest
@@ -173,7 +174,7 @@ def test_all_problems_stop_a_command(soma, cell, shop, tmp_path, words):
 
 @pytest.mark.slow
 def test_a_built_package_neither_contains_nor_shows_a_secret(soma, cell, shop, tmp_path):
-    dotenv = cell(f"PAY_KEY={KEY}\nFEE=7", ".env")
+    dotenv = cell(f"PAY_KEY={KEY}\nFEE=7\nTAGS={KEY},hunter2", ".env")
     assert soma("build", shop, "-o", "dist", "--backend", "single").code == 0
     dist = tmp_path / "dist"
     assert not any(b"sk_live" in one.read_bytes() for one in dist.rglob("*") if one.is_file())
@@ -187,6 +188,7 @@ def test_a_built_package_neither_contains_nor_shows_a_secret(soma, cell, shop, t
     assert fee in (7, {"result": 7})
     assert all("[secret]" in str(one) for one in errors)
     assert "sk_live" not in f"{errors}{server.log}"
+    assert re.findall(r"warning: the secret (\w+) is short", str(server.log)) == ["TAGS"]
 
 
 @pytest.mark.slow
@@ -262,10 +264,12 @@ def test_an_unset_variable_is_not_formatted(edition, level, value):
         ("FEE", 1, "FEE is -1"),
         ('if MODE == "refund" { -1 } else { 1 }', 1, 'MODE is "refund"'),
         ("max(FEE, 0)", 0, "prove"),
+        ("TIP", 0, "prove"),
+        ("TIP - 1", 1, "TIP is 0"),
     ],
 )
 def test_verify_does_not_assume_the_default(soma, cell, shop, amount, code, shown):
-    cell(f"""setting FEE: Int = 30  setting MODE: String
+    cell(f"""setting FEE: Int = 30  setting MODE: String  setting TIP: Int [ge(0)] = 5
     cell A {{
         memory {{ fees: Map<String, Int> [persistent] }}
         rule "not negative" [proved] for fee in fees {{ fee >= 0 }}
@@ -318,3 +322,15 @@ def test_references_of_the_manifest_have_the_same_sources(soma, cell):
     assert "SIGNING_KEY: String (required" in soma("deploy", "systemd", app).out
     cell(f"SIGNING_KEY={KEY}", ".env")
     assert soma("run", app, "f").out.count(".") == 2
+
+
+@pytest.mark.slow
+def test_a_cached_proof_does_not_outlive_the_constraint_that_it_used(soma, cell, shop):
+    for least, code in [(0, 0), (-1, 1)]:
+        cell(f"""setting FEE: Int [ge({least})] = 30
+        cell A {{
+            memory {{ fees: Map<String, Int> [persistent] }}
+            rule "not negative" [proved] for fee in fees {{ fee >= 0 }}
+            on pay(id: String) [POST "/pay"] {{ fees.set(id, FEE) }}
+        }}""")
+        assert soma("verify", shop).code == code

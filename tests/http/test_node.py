@@ -76,6 +76,20 @@ def node(
 
 
 @pytest.mark.slow
+def test_the_banner_omits_generated_handlers(tmp_path: Path) -> None:
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (source := tmp_path / "app.cell").write_text("""cell A {
+        memory { m: Map<String, Int> [persistent] }
+        policy "open" for row in m { true }
+        migrate 1 { convert m(row: Int) { row + 1 } }
+        on ws(message: String) { message }
+    }""")
+    command = (sys.executable, "-m", "somac", "serve", str(source))
+    with node(tmp_path / "data", program=command) as running:
+        assert running.line("handlers:") == "handlers: [ws]"
+
+
+@pytest.mark.slow
 def test_node_startup_and_shutdown(tmp_path: Path) -> None:
     with node(tmp_path / "data") as running:
         port = running.port
