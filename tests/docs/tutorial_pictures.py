@@ -25,7 +25,7 @@ from somart.base.dashboard_token import dashboard_token  # noqa: E402
 
 PAGE = ROOT / "docs" / "tutorial" / "getting-started.md"
 PICTURE = re.compile(r"^\[!\[([^\]]*)\]\((pictures/[\w.-]+)\)\]\((http[^)]+)\)$", re.MULTILINE)
-SIZE = {"width": 900, "height": 520}
+SIZE = {"width": 1100, "height": 520}
 LARGEST = 60_000  # bytes
 
 

@@ -45,7 +45,7 @@ def proofs_line(spec: ProgramSpec) -> dict[str, str]:
     except (OSError, ValueError, KeyError, AttributeError):
         found, checks = {}, {}
     if not found:
-        text = "This program was started without verification results. Run `soma verify`."
+        text = "No verification results: only a package from `soma build` includes them."
         return {"level": "warn", "text": text}
     results = [*found.get("properties", ()), *found.get("rules", ())]
     failed = [one.get("property") or one["demand"] for one in results if not one["passed"]]
