@@ -34,7 +34,7 @@ def claims_what_it_has_not(patch: Patch) -> None:
     )
 
 
-@mutant("walls", **RING)
+@mutant("walls", first=21, **RING)
 def counts_as_seen_what_anybody_has_seen(patch: Patch) -> None:
     """Also of segments that those do not hold who have seen it (found by this simulator)."""
     patch.setattr(
@@ -42,7 +42,7 @@ def counts_as_seen_what_anybody_has_seen(patch: Patch) -> None:
     )
 
 
-@mutant("walls", **RING)
+@mutant("walls", first=21, **RING)
 def vouches_for_what_it_has_dropped(patch: Patch) -> None:
     """A node says that it keeps all that it has seen."""
     patch.setattr(RetainedWrites, "_mark_released", lambda self, origin, number: None)
