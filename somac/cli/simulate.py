@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import shlex
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import redirect_stdout
@@ -300,7 +301,8 @@ def replay_command(wanted: Wanted, outcome: SimulationResult) -> str:
 
     settings = outcome.settings
     words = [
-        f"somac simulate {wanted.path} --nodes {settings.nodes} --seed {settings.seed}",
+        f"soma simulate {shlex.quote(str(wanted.path))}",
+        f"--nodes {settings.nodes} --seed {settings.seed}",
         f"--minutes {settings.minutes:g} --faults {wanted.faults} --calls {settings.calls}",
     ]
     only = format_only_option(settings)

@@ -19,7 +19,18 @@ from ..base.url_credentials import without_secret_parameters
 from ..context import trace_context
 from ..context.call_context import CAUSE, ENTITY, CallContext
 from ..txn.transaction import CURRENT
-from .log_format import ERROR, INFO, JSON, TEXT, UNNAMED, Fields, as_json, as_text, split_level
+from .log_format import (
+    ERROR,
+    INFO,
+    JSON,
+    TEXT,
+    UNNAMED,
+    WARNING,
+    Fields,
+    as_json,
+    as_text,
+    split_level,
+)
 
 LOG_RIGHTS = 0o640
 """Readable by the group too, since log collectors usually run as a different user."""
@@ -150,7 +161,8 @@ class ServerLog:
         tail = f" {printable(error)}" if error is not None and status == 500 else ""
         method, target = printable(method), printable(without_secret_parameters(target))
         text = f"{method} {target} → {status} {round(seconds * 1000)}ms{tail}"
-        level = ERROR if status >= 500 else INFO
+        is_unready = (status, target) == (503, "/__soma/ready")  # as at every start and stop
+        level = WARNING if is_unready else ERROR if status >= 500 else INFO
         if not self.structured:
             if call is not None and (call.rows_read or call.round_trips):
                 text += f" rows_read={call.rows_read} round_trips={call.round_trips}"

@@ -497,6 +497,16 @@ def test_control_characters_are_escaped_in_the_log() -> None:
     assert out.getvalue().partition(": ")[2] == "GET /a\\nb\\x1b[2J\\u2028 → 500 2ms x\\ny\n"
 
 
+@pytest.mark.parametrize(
+    ("target", "status", "level"),
+    [("/__soma/ready", 503, "warning"), ("/__soma/ready", 500, "error"), ("/ready", 503, "error")],
+)
+def test_a_node_that_is_not_ready_logs_no_error(target, status, level):
+    out = io.StringIO()
+    ServerLog(stream=out).request("GET", target, status, 0.0, None)
+    assert f" {level}: GET {target}" in out.getvalue()
+
+
 def test_verbose_shows_arguments_and_the_response() -> None:
     out = io.StringIO()
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 from pathlib import Path
 
 import pytest
@@ -72,7 +73,7 @@ def test_an_id_of_a_conflicted_attempt_may_be_reused(
 
 @pytest.mark.slow
 def test_a_violation_is_minimized(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    program = tmp_path / "doors.cell"
+    program = tmp_path / "two doors.cell"
     program.write_text(BROKEN)
     (tmp_path / "soma.toml").write_text(
         '[package]\nname = "doors"\n[verify.after.shut]\nnever = ["open"]\n'
@@ -82,12 +83,12 @@ def test_a_violation_is_minimized(tmp_path: Path, capsys: pytest.CaptureFixture[
     printed = capsys.readouterr().out
     assert "FAILED" in printed
     assert "verified property broken: door" in printed
-    replay = re.search(r"replay: somac (simulate .*)", printed)
+    replay = re.search(r"replay: soma (simulate .*)", printed)
     assert replay is not None
     picks = re.search(r"--only (\S+)", replay[1])
     assert picks is not None
     assert picks[1].count("c") <= 2, "two calls are enough"
-    assert run_command(replay[1].split()) == 1
+    assert run_command(shlex.split(replay[1])) == 1
     assert "verified property broken: door" in capsys.readouterr().out
 
 
