@@ -9,20 +9,18 @@ from __future__ import annotations
 import http.client
 import json
 import os
-import random
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import threading
 import time
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack
 from dataclasses import dataclass, field
-from itertools import cycle, islice
 from pathlib import Path
 from typing import Any
+
+from ports import free_port
 
 from somac.cli import run_command
 
@@ -44,13 +42,6 @@ dial_most_ms = 300
 """
 
 
-_WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
-_OWN_PORTS = range(12_000 + _WORKER % 16 * 498, 12_000 + (_WORKER % 16 + 1) * 498, 3)
-"""Below the ephemeral ports, so that a node that restarts finds its own free. Each worker has its
-own range and takes from it in turn, since a port is chosen before its node listens."""
-_NEXT_PORT = islice(cycle(_OWN_PORTS), random.randrange(len(_OWN_PORTS)), None)
-
-
 def build(source: str, folder: Path, manifest: str = MANIFEST, runtime: str = "shared") -> Path:
     """Builds a program once; gives the folder to run `python -m nodes` in. The runtime is that of
     this repository, which is compiled already, unless it is to be `vendored`."""
@@ -61,20 +52,6 @@ def build(source: str, folder: Path, manifest: str = MANIFEST, runtime: str = "s
     command = ["build", str(folder / "nodes.cell"), "-o", str(dist), "--runtime", runtime]
     assert run_command(command) == 0
     return dist
-
-
-def free_ports() -> int:
-    """A port whose two neighbours are free as well."""
-    while True:
-        with ExitStack() as stack:
-            port = next(_NEXT_PORT)
-            try:
-                for offset in (0, 1, 2):
-                    probe = stack.enter_context(socket.socket())
-                    probe.bind(("127.0.0.1", port + offset))
-            except (OSError, OverflowError):
-                continue
-            return port
 
 
 def until(condition: Callable[[], object], what: str, seconds: float = WAIT_SECONDS) -> None:
@@ -226,7 +203,7 @@ class Cluster:
     def add(self, **settings: Any) -> Node:
         """A node that has not been started."""
         name = settings.pop("name", f"n{len(self.nodes) + 1}")
-        port = settings.pop("port", None) or free_ports()
+        port = settings.pop("port", None) or free_port()
         node = Node(self.package, self.folder / name, name, port, **settings)
         self.nodes.append(node)
         return node

@@ -24,11 +24,12 @@ import termios
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
+from ports import free_port
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = [
@@ -74,17 +75,7 @@ def pattern(expected: str) -> re.Pattern[str]:
 
 def free_ports() -> dict[int, int]:
     """Return a free port for each shown one, whose next two (WebSocket, bus) are also free."""
-    ports: list[int] = []
-    with ExitStack() as stack:  # all stay bound until the end, so that no two servers share one
-        while len(ports) < len(SHOWN_PORTS):
-            first = stack.enter_context(socket.socket())
-            first.bind(("127.0.0.1", 0))
-            port: int = first.getsockname()[1]
-            with suppress(OSError, OverflowError):
-                for offset in (1, 2):
-                    stack.enter_context(socket.socket()).bind(("127.0.0.1", port + offset))
-                ports.append(port)
-    return dict(zip(SHOWN_PORTS, ports, strict=True))
+    return {shown: free_port() for shown in SHOWN_PORTS}
 
 
 @dataclass

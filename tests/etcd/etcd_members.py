@@ -5,10 +5,8 @@ from __future__ import annotations
 import http.client
 import json
 import os
-import random
 import shutil
 import signal
-import socket
 import subprocess
 import threading
 import time
@@ -17,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from ports import free_port
 
 MEMBER_SECONDS = "240"
 _PAUSE = threading.Event()  # never set
@@ -25,21 +24,6 @@ ETCD = os.environ.get("SOMA_TEST_ETCD") or shutil.which("etcd")
 needs_etcd = pytest.mark.skipif(
     ETCD is None, reason="no `etcd` on this machine (Debian: apt-get install etcd-server)"
 )
-
-
-BELOW_EPHEMERAL = (12_000, 32_000)
-"""Ports below the ephemeral range, so that a restarted member finds its port free."""
-
-
-def _free_ports(number: int) -> list[int]:
-    found: list[int] = []
-    while len(found) < number:
-        port = random.SystemRandom().randrange(*BELOW_EPHEMERAL)
-        with socket.socket() as probe, suppress(OSError):
-            probe.bind(("127.0.0.1", port))
-            if port not in found:
-                found.append(port)
-    return found
 
 
 def _stopped(parent: int) -> bool:
@@ -60,7 +44,7 @@ class Members:
         tls: bool = False,
         program: str | None = None,
     ) -> None:
-        ports = _free_ports(2 * size)
+        ports = [free_port() for _ in range(2 * size)]
         self._folder = folder
         self._extra = extra
         self._program = program or ETCD or "etcd"
@@ -93,7 +77,7 @@ class Members:
 
     def add_learner(self, folder: Path) -> tuple[str, subprocess.Popen[bytes]]:
         """Starts a member that is being added to a cluster of one: its endpoint, its process."""
-        client, peer = _free_ports(2)
+        client, peer = free_port(), free_port()
         url, endpoint = f"http://127.0.0.1:{peer}", f"http://127.0.0.1:{client}"
         body = json.dumps({"peerURLs": [url], "isLearner": True})
         connection = http.client.HTTPConnection("127.0.0.1", self._clients[0], timeout=60)

@@ -2,21 +2,18 @@
 
 import json
 import re
-import sys
 import warnings
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 from helpdesk_service import DECLINED_SEATS, FOLDER, MAIN, Client, Service, previous_version
+from ports import free_port
 from postgres_server import wait_until
 from schemathesis.cli import schemathesis
 from soak_cases import ci_keeps
 
 from somac.cli import run_command
-
-sys.path.append(str(Path(__file__).resolve().parents[1] / "cluster"))
-from processes import free_ports
 
 pytestmark = pytest.mark.slow
 
@@ -60,10 +57,10 @@ def test_the_scenario_survives_the_migration_and_a_kill(backend, service, previo
         service.database = request.getfixturevalue("database_url")
         service.options = {"web": ("--workers", "2")}
     elif backend == "raft":
-        seed = free_ports()
+        seed = free_port()
         service.options = {"n1": ("-p", str(seed))}
         for name in ("n2", "n3"):
-            service.options[name] = "-p", str(free_ports()), "--join", f"127.0.0.1:{seed}"
+            service.options[name] = "-p", str(free_port()), "--join", f"127.0.0.1:{seed}"
     service.start(previous)
     if backend == "raft":
         service.wait_for_log("voters to n1, n2, n3")

@@ -17,6 +17,7 @@ from pathlib import Path
 
 import pytest
 from browsers import CHROMIUM, opened_browser
+from ports import free_port
 from test_node import HANDSHAKE, RunningNode, node, read_until
 
 PAGE = Path(__file__).parents[2] / "docs" / "guides" / "reverse-proxy.md"
@@ -69,8 +70,7 @@ def configuration(folder: Path, port: int, running: RunningNode, bare: bool) -> 
 @contextmanager
 def nginx_before(running: RunningNode, folder: Path, bare: bool = False) -> Iterator[int]:
     """Run nginx as a subprocess and yield its port. It uses TLS if `folder` has `tls.pem`."""
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port: int = probe.getsockname()[1]
+    port = free_port()
     file = folder / "nginx.conf"
     file.write_text(configuration(folder, port, running, bare), "utf-8")
     process = subprocess.Popen([str(NGINX), "-p", str(folder), "-c", str(file)])

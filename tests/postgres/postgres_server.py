@@ -9,10 +9,8 @@ import atexit
 import itertools
 import os
 import pwd
-import random
 import shutil
 import signal
-import socket
 import subprocess
 import tempfile
 import threading
@@ -25,6 +23,7 @@ from typing import Any, Self
 
 import psycopg
 import pytest
+from ports import free_port
 
 USER = "soma"
 """Owns the databases of the tests, and has no other privilege."""
@@ -61,15 +60,6 @@ def wait_until(condition: Callable[[], Any], what: str, seconds: float = 60) -> 
         assert time.monotonic() < deadline, f"timed out waiting until {what}"
         _PAUSE.wait(0.02)
     return result
-
-
-def free_port() -> int:
-    """Return a port below the ephemeral range, so that a restarted server finds it free."""
-    while True:
-        port = random.SystemRandom().randrange(12_000, 32_000)
-        with socket.socket() as probe, suppress(OSError):
-            probe.bind(("127.0.0.1", port))
-            return port
 
 
 def url_of(database: str, *ports: int, user: str = USER) -> str:

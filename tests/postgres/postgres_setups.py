@@ -12,12 +12,12 @@ from typing import Self
 import psycopg
 import pytest
 from authority import Authority
+from ports import free_port
 from postgres_server import (
     PASSWORD,
     USER,
     Daemon,
     PostgresServer,
-    free_port,
     server_directory,
     url_of,
     wait_until,

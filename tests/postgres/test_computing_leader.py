@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 import pytest
 from node_processes import NodeProcess
-from processes import free_ports
+from ports import free_port
 
 PROGRAM = """
 cell Desk {
@@ -33,7 +33,7 @@ def test_a_computing_leader_keeps_its_lease(tmp_path, backend, request):
         nodes = {}
         for name in "abc":
             join = ["--join", nodes["a"].address] if nodes and not url else []
-            node = NodeProcess(tmp_path, name, url, *join, "-p", str(free_ports()), program=program)
+            node = NodeProcess(tmp_path, name, url, *join, "-p", str(free_port()), program=program)
             nodes[name] = stack.enter_context(node).ready()
         nodes["c"].call("add", key="warm")
         before = nodes["a"].leader()

@@ -9,12 +9,12 @@ from dataclasses import dataclass
 import pytest
 from database_faults import MANIFEST, start_nodes
 from faulty_proxy import CUTS, Proxy, before_response, delay_request, truncate_request
+from ports import free_port
 from postgres_server import (
     PASSWORD,
     USER,
     PostgresServer,
     database_name,
-    free_port,
     url_of,
     wait_until,
 )

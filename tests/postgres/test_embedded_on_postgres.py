@@ -7,7 +7,8 @@ from functools import partial
 
 import pytest
 from node_processes import STOREFRONT
-from postgres_server import PASSWORD, free_port, url_of, wait_until
+from ports import free_port
+from postgres_server import PASSWORD, url_of, wait_until
 
 from somac.cli.compile_cache import load_compiled
 from somart import SomaError

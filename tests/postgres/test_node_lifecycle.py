@@ -9,7 +9,8 @@ from itertools import pairwise
 
 import pytest
 from node_processes import STOREFRONT, NodeProcess
-from postgres_server import PASSWORD, PostgresServer, free_port, url_of, wait_until
+from ports import free_port
+from postgres_server import PASSWORD, PostgresServer, url_of, wait_until
 
 from somac.cli import run_command, serve_reload
 

@@ -17,7 +17,8 @@ from pathlib import Path
 import psycopg
 import pytest
 from node_processes import NodeProcess
-from postgres_server import PASSWORD, database_name, free_port, url_of, wait_until
+from ports import free_port
+from postgres_server import PASSWORD, database_name, url_of, wait_until
 from processes import build
 from wsproto import ConnectionType, WSConnection
 from wsproto.events import AcceptConnection, Request, TextMessage

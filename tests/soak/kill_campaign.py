@@ -21,10 +21,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-sys.path += [str(Path(__file__).parents[1] / name) for name in ("cli", "cluster")]
+sys.path += [str(Path(__file__).parents[1] / name) for name in ("", "cli", "cluster")]
 
 from index_probe import SMALL_CACHE, fill_probes, probe_mismatches, restore_backup, with_probes
-from processes import free_ports
+from ports import free_port
 from servers import Server, python_module
 
 from somac.cli import run_command
@@ -226,7 +226,7 @@ def restore_with_probes(source: Path, folder: Path) -> list[str]:
     extended = folder / source.name
     extended.write_text(with_probes(source.read_text(encoding="utf-8")), encoding="utf-8")
     command = [*build(extended, folder), *SMALL_CACHE]
-    secret, port = folder / "secret", free_ports()
+    secret, port = folder / "secret", free_port()
     secret.touch(0o600)
     secret.write_text(secrets.token_hex(16), encoding="utf-8")
     address, with_bus = f"127.0.0.1:{port}", [*command, "--cluster-secret-file", str(secret)]

@@ -22,7 +22,9 @@ import time
 from contextlib import ExitStack, redirect_stdout, suppress
 from pathlib import Path
 
-sys.path += [str(Path(__file__).resolve().parents[1] / name) for name in ("cluster", "postgres")]
+sys.path += [
+    str(Path(__file__).resolve().parents[1] / name) for name in ("", "cluster", "postgres")
+]
 
 from postgres_server import PostgresServer
 from processes import Cluster, build, until

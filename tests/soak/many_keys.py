@@ -13,7 +13,6 @@ import http.client
 import json
 import random
 import shutil
-import socket
 import sqlite3
 import statistics
 import subprocess
@@ -26,6 +25,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
+
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+
+from ports import free_port
 
 CELL = """cell Big {
     memory { data: Map<String, String> [persistent] }
@@ -48,19 +51,6 @@ UNDER_WAY = 500
 """Keys that a node may hold for others while it is written to: they go within a few seconds."""
 PATIENCE_SECONDS = 60
 BUS_ABOVE_HTTP = 2
-
-
-def free_port() -> int:
-    """A port that has the one of the bus free as well."""
-    while True:
-        with socket.socket() as one, socket.socket() as two:
-            one.bind(("127.0.0.1", 0))
-            port: int = one.getsockname()[1]
-            try:
-                two.bind(("127.0.0.1", port + BUS_ABOVE_HTTP))
-            except (OSError, OverflowError):
-                continue
-            return port
 
 
 class Line:

@@ -29,11 +29,14 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-sys.path += [str(Path(__file__).resolve().parents[1] / name) for name in ("cluster", "postgres")]
+sys.path += [
+    str(Path(__file__).resolve().parents[1] / name) for name in ("", "cluster", "postgres")
+]
 
 from conduit_versions import versions
+from ports import free_port
 from postgres_server import PostgresServer
-from processes import PACKAGE, Node, free_ports, until
+from processes import PACKAGE, Node, until
 
 BACKENDS = ("single", "raft", "postgres")
 CLIENTS = 4
@@ -188,7 +191,7 @@ class Campaign:
         environment = ENVIRONMENT | ({"SOMA_DATABASE_URL": url} if url else {})
         self.folder, self.people, self.server, self.url = folder, people, server, url
         self.nodes = [
-            Node(folder, folder / f"n{n}", f"n{n}", free_ports(), environment=environment)
+            Node(folder, folder / f"n{n}", f"n{n}", free_port(), environment=environment)
             for n in range(count)
         ]
         self.clients = [Client(index, self.nodes, people) for index in range(CLIENTS)]

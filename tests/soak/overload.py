@@ -16,7 +16,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from time import monotonic
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "postgres"))
+sys.path += [str(Path(__file__).resolve().parents[1] / name) for name in ("", "postgres")]
 
 from node_processes import NodeProcess
 from postgres_server import PostgresServer

@@ -33,7 +33,7 @@ from pathlib import Path
 
 sys.path += [
     str(Path(__file__).parents[1] / name)
-    for name in ("cluster", "cluster_unit", "cli", "postgres", "simulation")
+    for name in ("", "cluster", "cluster_unit", "cli", "postgres", "simulation")
 ]
 
 from database_faults import mismatches_after_restore

@@ -22,7 +22,7 @@ from pathlib import Path
 
 sys.path += [
     str(Path(__file__).resolve().parents[1] / name)
-    for name in ("cluster", "cluster_unit", "postgres", "simulation")
+    for name in ("", "cluster", "cluster_unit", "postgres", "simulation")
 ]
 
 from database_faults import (

@@ -25,7 +25,7 @@ from dataclasses import dataclass, field
 from io import StringIO
 from pathlib import Path
 
-sys.path += [str(Path(__file__).parents[1] / name) for name in ("cluster", "simulation")]
+sys.path += [str(Path(__file__).parents[1] / name) for name in ("", "cluster", "simulation")]
 
 from history_load import Load
 from history_operations import keep

@@ -25,7 +25,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "cluster"))
+sys.path += [str(Path(__file__).resolve().parents[1] / name) for name in ("", "cluster")]
 
 from processes import Cluster, Node, build, until
 

@@ -4,10 +4,8 @@ import ctypes
 import glob
 import json
 import os
-import random
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -15,6 +13,10 @@ import threading
 import time
 import urllib.error
 import urllib.request
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[3]))
+from ports import free_port
 
 SOMA = os.path.abspath(shutil.which(os.environ.get("SOMA", "soma")) or "soma")
 PYTHON = os.path.join(os.path.dirname(SOMA), "python")
@@ -48,18 +50,6 @@ def soma(*words, timeout=120):
         stderr=subprocess.STDOUT,
     )
     return done.returncode, done.stdout.strip()
-
-
-def free_port():
-    while True:
-        first = random.randrange(20001, 32000)
-        try:
-            for port in range(first, first + 3):
-                with socket.socket() as probe:
-                    probe.bind(("127.0.0.1", port))
-            return first
-        except OSError:
-            pass
 
 
 def call(node, path, body=None, method=None, headers=None, timeout=60):
