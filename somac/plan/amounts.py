@@ -12,6 +12,7 @@ from typing import NamedTuple
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.limits import BOUND_TERMS
+from ..frontend.settings import setting_read
 from ..frontend.slot_operations import OPERATIONS
 from ..resolve.name_resolution import FoundSlot
 from ..resolve.scopes import Var
@@ -143,7 +144,9 @@ class Amounts:
         return Amount(None, *(Bound.of(Symbol(one, is_open)) for one in (text, f"len({text})")))
 
     def _is_given(self, node: n.Node) -> bool:
-        """Return whether the arguments of the request determine a value."""
+        """Return whether the arguments of the request, or a setting, determine a value."""
+        if setting_read(node):
+            return True
         if isinstance(node, n.Name) and (var := self._scopes.var(node)):
             return var.origin == "param" and var.writes == 1
         names = (x for x in walk(node) if isinstance(x, n.Name) and self._scopes.var(x))
@@ -152,11 +155,13 @@ class Amounts:
         )
 
     def _constrained(self, node: n.Node, found: Amount) -> Amount:
-        """Apply the constraints of a parameter or a field, as in `limit: Int [ge(1), le(100)]`."""
+        """Apply the constraints of a parameter, field or setting, as in `n: Int [ge(1), le(9)]`."""
         var, handler = self._scopes.var(node), self._body.handler
         ref = None
         if isinstance(node, n.Field) and self._code.types.of(node.target).kind == "Record":
             ref = self._code.types.of(node).ref
+        elif name := setting_read(node):
+            ref = self._code.program.settings[name].field.type
         elif var and handler and var.origin == "param" and var.writes == 1:
             ref = handler.params[self._scopes.function.variables.index(var)].type
         for one in ref.constraints if ref else ():

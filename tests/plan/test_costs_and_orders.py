@@ -235,3 +235,20 @@ def test_a_cursor_before_a_fixed_key_component_is_bounded(condition, holds, back
             app.call("A", "add", tuple(key))
         assert app.call("A", "f") == sorted(filter(holds, keys), reverse=backwards)[:5]
         assert app.call_metrics.handlers["A", "f"].rows_read <= 10
+
+
+@pytest.mark.parametrize(
+    ("declared", "body", "verdict"),
+    [
+        ("Int [ge(1), le(200)] = 50", "s.values |> take(MOST)", "at most 200 rows"),
+        ("Int [ge(1)] = 50", "s.values |> take(MOST)", "at most MOST rows"),
+        ("Int [ge(1), le(200)]", "s.values |> take(min(n, MOST))", "at most 200 rows"),
+        ("Int = 50", "s.values |> take(MOST)", "if MOST >= 0"),
+        ("List<String> [max_length(3)]", "for key in MOST { s.get(key) }", "at most 3 rows"),
+    ],
+)
+def test_a_setting_bounds_a_cost_as_a_parameter_does(declared, body, verdict):
+    text = f"""setting MOST: {declared}
+    cell A {{ memory {{ s: Map<String, Int> [persistent] }} on f(n: Int [ge(0)]) {{ {body} }} }}"""
+    [found] = cost_verdicts(load_text(text, "app.cell", edition="2028").program)
+    assert verdict in str(found.cost)
