@@ -18,7 +18,7 @@ from .lost_updates import LostUpdate
 from .properties import StateProperty
 from .results import CombinedResults, SearchBounds
 from .search import FailedCall, Violation
-from .trace_step import TraceEvent, with_names
+from .trace_step import TraceEvent, scalar_text, with_names
 
 _NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
 _STOPPED = ("", "up to its `each`", "up to the end of the first step of its `each`")
@@ -229,4 +229,6 @@ def count(number: int, noun: str) -> str:
 
 
 def _format_value(value: object) -> str:
-    return str(value) if isinstance(value, str | Decimal) else json.dumps(value, default=str)
+    if isinstance(value, str | Decimal | bytes):
+        return scalar_text(value)
+    return json.dumps(value, default=scalar_text)

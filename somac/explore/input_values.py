@@ -329,6 +329,8 @@ class ValueGenerator:
                 return [*self._raw(name, kind.inner, depth), None]
             case t.StringType():
                 return self.ids if self.is_id(name, kind) else self._string_values(name)
+            case t.BytesType():
+                return [one.encode() for one in (*TEXTS[:2], *self.sized_strings(name), "")]
             case t.IntType():
                 return self._whole(name)
             case t.FloatType():

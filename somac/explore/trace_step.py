@@ -9,6 +9,8 @@ from dataclasses import field
 from hashlib import sha256
 from typing import Any, NamedTuple
 
+from somart.values.byte_strings import base64_of
+
 from ..frontend.lazy_dataclass import Frozen
 
 RESTART = "the program is restarted"
@@ -56,7 +58,7 @@ class Draw(NamedTuple):
     @property
     def remark(self) -> str:
         """What must happen for this outcome, or "" if nothing remarkable."""
-        value = json.dumps(self.value, default=str)
+        value = json.dumps(self.value, default=scalar_text)
         if self.kind == RANDOM:
             return f"and `random` returns {value}"
         if self.kind == SETTINGS:
@@ -121,7 +123,8 @@ class TraceEvent(Frozen):
         """The short form of the step, such as `charge("a", 1)`."""
         if not self.handler:
             return self.description
-        return f"{self.handler}({', '.join(json.dumps(arg, default=str) for arg in self.sent)})"
+        arguments = (json.dumps(arg, default=scalar_text) for arg in self.sent)
+        return f"{self.handler}({', '.join(arguments)})"
 
     @property
     def title(self) -> str:
@@ -176,3 +179,8 @@ def with_names(text: str) -> str:
 def with_uuids(text: str) -> str:
     """Undo `with_names`."""
     return _NAME.sub(lambda found: nth_uuid(int(found[1])), text)
+
+
+def scalar_text(value: object) -> str:
+    """Return the string that a client sends for a value that is not a JSON scalar."""
+    return base64_of(value) if isinstance(value, bytes) else str(value)

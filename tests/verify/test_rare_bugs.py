@@ -4,11 +4,13 @@ The first line of each program in `elusive` is the start of an expected finding.
 bounded by state count, so a slow machine gets the same results.
 """
 
+import shlex
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from somac.cli import run_command
 from somac.explore import SearchBudget, explore
 from somac.explore.counterexample_report import TracedFinding
 from somac.explore.explorer import ProgramExplorer
@@ -133,3 +135,23 @@ def test_symmetry_permutes_ids_inside_keys_consistently(key: str, states: int) -
     place = ProgramExplorer(program, Manifest())
     budget = SearchBudget(600, depth=1, thorough=True)
     assert [place.walk(budget, alike=alike).states for alike in (False, True)] == [5, states]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("declared", "content"),
+    [("Bytes", "file"), ("Bytes [min_length(2)]", "file"), ("Upload", "file.content")],
+)
+def test_a_counterexample_with_bytes_can_be_run(tmp_path, monkeypatch, capsys, declared, content):
+    monkeypatch.chdir(tmp_path)
+    text = f"""cell type Upload {{ name: String, content: Bytes }}
+    cell Files {{
+        memory {{ sizes: Map<String, Int> [persistent] }}
+        rule "all files are empty" for size in sizes {{ size == 0 }}
+        on upload(file: {declared}) {{ sizes.set("last", len({content}))  sizes["last"] }}
+    }}"""
+    [found] = of_text(tmp_path, text)
+    [call] = found.calls
+    assert found.status == "fail"
+    assert run_command(shlex.split(call)[1:]) == 0
+    assert int(capsys.readouterr().out) > 0
