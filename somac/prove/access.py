@@ -155,10 +155,18 @@ class AccessProver:
                 break
         return found
 
+    def _suspects(self, name: str) -> str:
+        """Describe a handler that is not proved, with its jobs, whose attempts count as its own."""
+        jobs = {job: None for step, run in self._calls if step.name == name for job in run.jobs}
+        if not jobs:
+            return f"`{name}` may attempt a forbidden access"
+        names = " or ".join(f"`{job}`" for job in jobs)
+        return f"{names} may lack its own access check, or `{name}` may attempt a forbidden access"
+
     def _proof(self, claim: Property, outcome: Outcome) -> Proof:
         if (found := outcome.obstacle) is not None:
             if name := found.handler:
-                message, span = f"`{name}` may attempt a forbidden access", found.span
+                message, span = self._suspects(name), found.span
                 if gap := self._gaps.get(name):
                     message, span = f"the prover does not model {gap.what} in `{name}`", gap.span
                 found = Obstacle("unmodelled", message, span, handler=name)

@@ -231,7 +231,7 @@ class AccessInterpreter(Interpreter):
         state = BEFORE.arbitrary(self.context.tables.by_name, run.new_name())
         assumed = (*before.assumed, Checkpoint(TRUE, state, origin=state))
         run.now = replace(before, state=state, origin=state, assumed=assumed, pending=())
-        run.is_job = True
+        run.is_job, run.jobs = True, (*run.jobs, body.name)
         fits = len(args) == len(body.params)
         self.call(body, args if fits else [run.unknown() for _ in body.params], node)
         run.expose()

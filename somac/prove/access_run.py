@@ -52,6 +52,8 @@ class AccessRun(Execution):
 
     now: AccessProgress
     enforces = False
+    jobs: tuple[str, ...] = ()
+    """The jobs and callbacks of the call that have run under policies."""
 
     def defer(self, denials: Iterable[Denial]) -> Term:
         """Record pending denials, and return the condition that one takes effect in this run."""

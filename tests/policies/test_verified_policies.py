@@ -325,3 +325,11 @@ def test_a_policy_without_a_proof_fails_only_if_it_requires_one(verify):
         "fail",
     )
     assert "no call of `try_it` changed any" in json.dumps(own)
+
+
+def test_the_hint_names_a_job_that_does_not_check_again(tmp_path: Path) -> None:
+    head = 'on remove(req: Request, id: Int) [DELETE "/{id}", user]'
+    path = write(tmp_path, {}, head + " { later purge(owned(req.user, id).id) }")
+    assert obstacles(*loaded(path)) == {
+        0: "`purge` may lack its own access check, or `remove` may attempt a forbidden access"
+    }
