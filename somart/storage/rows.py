@@ -79,3 +79,8 @@ class Event(Protocol):
 def is_reserved_key(key: Key) -> bool:
     """Return whether a key is reserved, and so hidden from `keys`, `values` and `len`."""
     return key.__class__ is str and key[:2] == "__"
+
+
+def slot_of(table: str) -> str:
+    """Return the user-visible name of the slot that a table such as `Cell.slot#log` belongs to."""
+    return table.partition("#")[0].rstrip(".") or table

@@ -22,6 +22,7 @@ from ..context.call_context import CallContext
 from ..errors import DEPOSED, FINAL, REQUIRE_FAILED, TOO_LARGE, SomaError
 from ..model.error_location import callers, locate
 from ..model.program_spec import SourceMap
+from ..storage.rows import slot_of
 
 BOUNDS = (
     *(0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05),
@@ -196,7 +197,7 @@ class CallMetrics:
             name = HandlerName(cause.cell, cause.handler)
             self.reruns[name] += 1
             if table is not None:
-                self.conflicts[name, table] += 1
+                self.conflicts[name, "" if table.startswith("#") else slot_of(table)] += 1
 
     @contextmanager
     def steps(self, cause: CallContext) -> Iterator[None]:

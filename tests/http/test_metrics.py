@@ -75,3 +75,16 @@ def test_program_names_are_escaped_in_metrics() -> None:
     )
     (family,) = openmetrics.parser.text_string_to_metric_families(text)
     assert family.samples[0].labels == {"cell": odd}
+
+
+def test_conflicts_do_not_name_internal_tables() -> None:
+    async def test() -> None:
+        async with serving(SiteOptions(page_everywhere=True)) as server:
+            client = server.client()
+            await client.ask("GET", "/add/1/2")
+            for table in ("Shop.items", "Shop.items#log", "Shop.#id_floor", "#schema"):
+                server.site.app.call_metrics.count_rerun(CallContext("Shop", "add"), table)
+            (call,) = json.loads((await client.ask("GET", "/__soma/state"))[2])["calls"]
+            assert call["conflicts"] == {"Shop.items": 2, "Shop": 1, "": 1}
+
+    run(test)

@@ -7,6 +7,7 @@ from errno import EDQUOT, ENOSPC
 from pathlib import Path
 
 from ...errors import STORAGE, SomaError
+from ...storage.rows import slot_of
 
 REBUILD = "start this node with an empty data directory and --join"
 REMEDY = f"restore a backup into an empty directory (`soma restore`), or, in a cluster, {REBUILD}"
@@ -58,11 +59,6 @@ class StorageHealth:
 
     def _damaged_slots(self) -> dict[str, str]:
         return {slot_of(name): why for name, why in sorted(self.damaged.items())}
-
-
-def slot_of(table: str) -> str:
-    """Return the user-visible name of the slot that a table such as `Cell.slot#log` belongs to."""
-    return table.partition("#")[0].rstrip(".") or table
 
 
 def storage_error(message: str, kind: str = STORAGE) -> SomaError:
