@@ -40,9 +40,7 @@ class ClusterWorkload(ClientWorkload):
             ledger = cluster_invariants.WriteLedger([*self.operations, *self.carried])
             wrong = [
                 *cluster_invariants.divergent_replicas(members),
-                *cluster_invariants.lost_writes(
-                    members, ledger, any(map(_knows_of_expelled, members))
-                ),
+                *cluster_invariants.lost_writes(members, ledger, _expelled(members)),
                 *cluster_invariants.unexpected_values(members, ledger),
             ]
         return wrong or cluster_invariants.duplicate_ids(self.operations)
@@ -132,6 +130,7 @@ def _record_ids(cell: Cell) -> None:
     cell.next_id_async = next_id_async  # type: ignore[method-assign]
 
 
-def _knows_of_expelled(member: SimulatedMember) -> bool:
-    """Return whether `member` knows of any node, itself included, expelled from the ring."""
-    return any(record.state.expelled for record in member.core.membership.members.values())
+def _expelled(members: Sequence[SimulatedMember]) -> set[str]:
+    """Return the nodes that some member knows to have been expelled from the ring."""
+    known = (one for member in members for one in member.core.membership.members.items())
+    return {id for id, record in known if record.state.expelled}

@@ -6,12 +6,12 @@ each violation.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Protocol
 
 from ..backends.eventual.replica_state import Replica, covers, entry_of_write, from_wire, state_of
 from ..protocols.replica.hash_ring import HashRing
-from ..protocols.replica.key_versions import ABSENT, KeyState, Version, merge
+from ..protocols.replica.key_versions import ABSENT, KeyState, Version, is_same_write, merge
 from ..protocols.wire.messages import VersionWire
 from .client_operations import ERROR, OK, ClientOperation, RecordedWrite
 
@@ -59,6 +59,7 @@ class WriteLedger:
         self.promised: dict[RowId, KeyState] = {}
         self.possible: dict[RowId, KeyState] = {}
         self.by: dict[RowId, list[ClientOperation]] = {}
+        self._versions: dict[RowId, list[tuple[str, Version]]] = {}
         self.backwards: list[str] = []
         """Messages about writes whose version is missing or does not cover the previous one."""
         for operation in operations:
@@ -77,9 +78,14 @@ class WriteLedger:
         row_id = (written.table, written.key)
         state = KeyState(written.version, written.value)
         _join(self.possible, row_id, state)
+        self._versions.setdefault(row_id, []).append((operation.node, written.version))
         if operation.status == OK:
             _join(self.promised, row_id, state)
             self.by.setdefault(row_id, []).append(operation)
+
+    def writers(self, row_id: RowId, held: Version) -> set[str]:
+        """Return the nodes whose writes or increments make up the version `held`."""
+        return {node for node, one in self._versions[row_id] if is_same_write(one, held)}
 
     def culprits(self, row_id: RowId, held: Version | None) -> str:
         """Return the names of the calls whose writes to `row_id` are not covered by `held`."""
@@ -111,11 +117,11 @@ def held_state(process: ReplicaView, row_id: RowId) -> KeyState | None:
 
 
 def lost_writes(
-    processes: Sequence[ReplicaView], ledger: WriteLedger, outlived: bool = False
+    processes: Sequence[ReplicaView], ledger: WriteLedger, expelled: Collection[str] = ()
 ) -> list[str]:
     """Report acknowledged writes that are missing on an owner of their key.
 
-    `outlived` means that a node was out of the ring, so its own writes may survive a deletion
+    The `expelled` nodes were out of the ring, so their own writes may survive a deletion
     (design/replicas.md).
     """
     wrong = []
@@ -124,7 +130,8 @@ def lost_writes(
             held = held_state(process, row_id)
             if held is None and ledger.possible[row_id].value is ABSENT:
                 continue  # deleted, perhaps by an unacknowledged call, and the tombstone is gone
-            if outlived and promised.value is ABSENT:
+            may_survive = expelled and promised.value is ABSENT
+            if may_survive and (held is None or ledger.writers(row_id, held.version) & {*expelled}):
                 continue
             if held is None or not covers(held.version, promised.version):
                 calls = ledger.culprits(row_id, None if held is None else held.version)

@@ -295,7 +295,7 @@ class Ring(Sharded):
 class Deletions(Ring):
     """A variant whose tombstones are purged before an expelled node returns.
 
-    The standard check then allows any deleted key to return, because the node's own unreplicated
+    The standard check allows the keys that this node wrote to return, because its unreplicated
     writes may. This one allows none, so it suits only schedules without such writes.
     """
 
