@@ -81,8 +81,11 @@ def _send(call: Transport, request: ImportRequest) -> ImportResponse:
 
 def _call(node: NodeEndpoint, command: Command) -> Status:
     found: list[Done | Status] = []
-    if query_node(node, command, (Done, Status), found, _SECONDS) == INTERRUPTED:
+    code = query_node(node, command, (Done, Status), found, _SECONDS)
+    if code == INTERRUPTED:
         raise KeyboardInterrupt
+    if code:  # the cause is printed already
+        raise SomaError("the import is incomplete")
     response = found[0] if found else Done(f"no response from {node.address}")
     if isinstance(response, Done):
         raise SomaError(response.text)

@@ -43,12 +43,9 @@ def banner(
     """Log what is served and where, and warn about risky settings."""
     line, host = partial(log.record, INFO), display_host(options.host)
     line(f"soma serve v{VERSION}")
-    line(f"cell: {cell.soma_name}")
-    written = (name for name in cell.soma_handlers if not _GENERATED_HANDLER.match(name))
-    line(f"handlers: [{', '.join(written)}]")
-    if (scale := cell.soma_scale) is not None:
-        shard = ",".join(scale.shards) or "none"
-        line(f"scale: replicas={scale.replicas} shard={shard} consistency={scale.consistency}")
+    routed = (one for one in app.spec.live if any(x.route for x in one.soma_handlers.values()))
+    for one in dict.fromkeys((cell, *routed)):
+        _describe_cell(log, one)
     line(f"database: {database}")
     line(f"listening on http://{host}:{port}")
     line(f"dashboard: http://{host}:{port}{dashboard_path(app)}")
@@ -72,6 +69,16 @@ def banner(
     _warn_about_short_secrets(log, app)
     _describe_jobs(log, app)
     line("---")
+
+
+def _describe_cell(log: ServerLog, cell: type[Cell]) -> None:
+    line = partial(log.record, INFO)
+    line(f"cell: {cell.soma_name}")
+    written = (name for name in cell.soma_handlers if not _GENERATED_HANDLER.match(name))
+    line(f"handlers: [{', '.join(written)}]")
+    if (scale := cell.soma_scale) is not None:
+        shard = ",".join(scale.shards) or "none"
+        line(f"scale: replicas={scale.replicas} shard={shard} consistency={scale.consistency}")
 
 
 def _warn_about_short_secrets(log: ServerLog, app: App) -> None:

@@ -71,6 +71,14 @@ def test_examples_pass_check(hint: Hint, tmp_path: Path) -> None:
         assert messages(program(hint.example)) == []
 
 
+@pytest.mark.parametrize(
+    "params", ["tags: List<String> = []", "n: Int, m: Map = {}", "\n    tags: List<Int> = [1],\n"]
+)
+def test_a_list_or_map_as_a_default_gets_a_hint(params: str) -> None:
+    found = messages(program(section=f"on f({params}) {{ 1 }}"))
+    assert "make the parameter optional" in found[0].hint
+
+
 @pytest.mark.slow
 def test_line_patterns_do_not_match_valid_programs() -> None:
     patterns = [h.pattern for h in hints().values() if h.pattern and not (h.at_error or h.code)]

@@ -90,6 +90,18 @@ def test_the_banner_omits_generated_handlers(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+def test_the_banner_lists_every_cell_with_routes(tmp_path: Path) -> None:
+    (source := tmp_path / "app.cell").write_text("""cell A { on a() [GET "/a"] { H.help() }
+            on ws(message: String) { message } }
+        cell H { on help() { 1 } }
+        cell B { on b() [GET "/b"] { 2 } }""")
+    command = (sys.executable, "-m", "somac", "serve", str(source))
+    with node(tmp_path / "data", program=command) as running:
+        listed = [one for one in running.lines if one.startswith(("cell:", "handlers:"))]
+        assert listed == ["cell: A", "handlers: [a, ws]", "cell: B", "handlers: [b]"]
+
+
+@pytest.mark.slow
 def test_node_startup_and_shutdown(tmp_path: Path) -> None:
     with node(tmp_path / "data") as running:
         port = running.port

@@ -53,3 +53,7 @@ def test_rows_states_and_ids_reach_every_node(databases, request, tmp_path, caps
         if urls:
             unsigned = {"name": "import", "payload": '{"step": "begin"}'}
             assert nodes[0].request("POST", "/__soma/command", unsigned)[0] == 403
+            assert run_command(words[:3]) == 1
+            cause, outcome = capsys.readouterr().err.splitlines()
+            assert "--database URL" in cause
+            assert outcome == "error: the import is incomplete"

@@ -8,6 +8,7 @@ from verify_programs import about, lines, machine, report_on
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
+from somac.verify import verify
 from somart import App, SomaError
 from somart.backends.sqlite.engine import StandaloneEngine
 
@@ -234,6 +235,13 @@ def test_isolation_needs_literal_targets() -> None:
         "W NOT think-isolated: handler `g` uses a dynamic (computed) transition target"
         " — safety under adversarial LLM is not proven for this cell"
     ]
+
+
+@pytest.mark.parametrize(("edition", "count"), [("2027", 1), ("2028", 0)])
+def test_edition_2028_does_not_mention_models_without_tools(edition, count) -> None:
+    source = machine("a -> b", 'on f() { transition(1, "b") }')
+    report = verify([load_text(source, edition=edition).program], Manifest(), bool)
+    assert len(about(report, "LLM")) == count
 
 
 def test_tools_must_not_perform_transitions() -> None:
