@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from random import Random
 from tempfile import TemporaryDirectory
 from typing import Any
 
@@ -176,3 +177,47 @@ def test_random_pipelines_give_the_same_results_with_indexes(
             app.call("Shop", "put", (key, row))
         for turn in played:
             take_turn(app, len(asked), *turn)
+
+
+CHECKS_C = "filter(r => r.a == n && r.b > 0 && r.c <= t)"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "asked",
+    [
+        ["filter(r => r.a == n)", CHECKS_C],
+        ["count(r => r.a == n)", CHECKS_C],
+        ['filter(r => r.a == n && r.c != "y")', CHECKS_C],
+        ["filter(r => r.a == n)", "filter(r => r.a == n && r.a == n) |> take(1)"],
+    ],
+    ids=["filter", "count", "unequal", "repeated column"],
+)
+def test_replicas_see_a_phantom_despite_a_column_that_is_only_type_checked(asked):
+    pairs = (PAIR.format(number=n, pipeline=pipeline) for n, pipeline in enumerate(asked))
+    with App(compiled(PROGRAM.format(handlers="".join(pairs))), StandaloneEngine()) as app:
+        for key, row in SOME.items():
+            app.call("Shop", "put", (key, row))
+        take_turn(app, len(asked), (1, "x"), [], ("put", "k7", {"a": 1, "b": 2, "c": "x"}))
+
+
+def related_pipelines(rng):
+    """Return queries whose conditions begin alike, so that they share indexes."""
+    operands = {"a": ["n", "1"], "b": ["n", "1.5"], "c": ["t", '"y"']}
+    fields = rng.choices("abc", k=3)
+    shared = [f"r.{one}{rng.choice(OPS)}{rng.choice(operands[one])}" for one in fields]
+    forms = ["filter({})", "count({})", "find({})", 'filter({}) |> sort_by("b") |> take(2)']
+    return [rng.choice(forms).format("r => " + " && ".join(shared[:size])) for size in (1, 2, 3)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(15))
+def test_queries_that_share_indexes_miss_no_write(seed):
+    rng = Random(seed)
+    asked = related_pipelines(rng)
+    pairs = (PAIR.format(number=n, pipeline=pipeline) for n, pipeline in enumerate(asked))
+    with App(compiled(PROGRAM.format(handlers="".join(pairs))), StandaloneEngine()) as app:
+        for _ in range(30):
+            row = {"a": rng.randrange(3), "b": rng.randrange(3), "c": rng.choice("xyz")}
+            args = rng.randrange(3), rng.choice("xyz")
+            take_turn(app, len(asked), args, [], ("put", f"k{rng.randrange(8)}", row))

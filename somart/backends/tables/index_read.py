@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from decimal import Decimal
 
 from ...base import limits
@@ -111,10 +112,7 @@ class IndexRead:
         span = RangeRead(
             self.tables[0].name, keys, None, machine=index.machine, initial=index.initial
         )
-        bounds = [
-            (index.all_columns[n], _bound(index.all_columns[n], op, v))
-            for n, op, v in wanted.conditions
-        ]
+        bounds = list(_bounds(wanted))
         if not all(bound or column.declared for column, bound in bounds) or not all(
             column.declared or _name(column) for column in index.all_columns
         ):
@@ -160,6 +158,18 @@ def _name(column: IndexColumn) -> str:
         return f"{legacy.STATE_OF}{steps[0][1]}"
     is_comparable = column.spec.type not in ("Decimal", "Variant", "Bytes")
     return column.field if is_comparable and column.field != legacy.STATE else ""
+
+
+def _bounds(wanted: IndexRange) -> Iterator[tuple[IndexColumn, RangeBound | None]]:
+    """Yield the column and the bound of each condition."""
+    for number, op, value in wanted.conditions:
+        column = wanted.index.all_columns[number]
+        bound = _bound(column, op, value)
+        if bound and op == "==" and number >= len(wanted.index.columns):
+            # On a checked column, `==` also stands for `!=` and for no comparison at all. It tells
+            # which types would fail, but excludes no value.
+            bound = bound._replace(op=">=", sort_key=legacy.ABSENT)
+        yield column, bound
 
 
 def _bound(column: IndexColumn, op: str, value: Value) -> RangeBound | None:
