@@ -302,6 +302,7 @@ class Pool:
         self.guard = ""
         self._free = trio.Semaphore(size)
         self._idle: list[Connection] = []
+        self._is_closed = False
 
     @asynccontextmanager
     async def connection(self) -> AsyncIterator[Connection]:
@@ -315,7 +316,7 @@ class Pool:
             try:
                 yield connection
             finally:
-                if connection.in_transaction:
+                if connection.in_transaction or self._is_closed:
                     connection.close()
                 else:
                     self._idle.append(connection)
@@ -342,7 +343,7 @@ class Pool:
                 return await connection.run(*statements, seconds=seconds)
             except DatabaseError as error:
                 if not error.rejected:  # the idle ones lead to the same server
-                    self.close()
+                    self._close_idle()
                 raise
 
     async def execute(self, sql: str, *params: Any) -> Rows:
@@ -350,6 +351,10 @@ class Pool:
         return (await self.run(BEGIN, Statement(sql, params), COMMIT))[1]
 
     def close(self) -> None:
-        """Close the idle connections."""
+        """Close the idle connections now, and all others when they are returned."""
+        self._is_closed = True
+        self._close_idle()
+
+    def _close_idle(self) -> None:
         while self._idle:
             self._idle.pop().close()

@@ -62,6 +62,8 @@ class Databases:
         self._former: dict[str, Pool] = {}
         """Connections to joining and drained databases, which may have decided commits."""
         self._changing = trio.Lock()
+        self._recovering = trio.Lock()
+        """Overlapping rounds would both locate a missing database, and one pool would be lost."""
         self._nursery: trio.Nursery | None = None
         self._events: EventHub
 
@@ -233,6 +235,10 @@ class Databases:
 
     async def recover(self) -> None:
         """Finish what other processes have left in doubt, and note the locks of the rest."""
+        async with self._recovering:
+            await self._recover()
+
+    async def _recover(self) -> None:
         known, found = self.placement.addresses, await recover(self.placement.members, self._site)
         if any(one.decider not in known for stuck in found.values() for one in stuck):
             await self.refresh(found)  # a database is being added, and its address is stored
