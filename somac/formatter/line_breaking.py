@@ -120,6 +120,8 @@ class _LineBreaker:
         for comment in self.tokens.above[first]:
             self.out.above(comment.text)
         self.tokens.above[first] = ()
+        if end - first > 1 and self.open[end] != self.open[first]:
+            self.out.settled = False  # Once it is collapsed, the code around it may fit a line.
         if end - first > 1 and not (self.joined(first, end) and self.in_order(first, end)):
             for index in range(first, end):
                 self.plain(index, index + 1)
@@ -465,8 +467,8 @@ INDENT = "    "
 class LineWriter:
     """A line buffer that holds comments back until the line ends, so they cannot swallow code.
 
-    `settled` is False if a comment had to move, because the next formatting round may then treat it
-    differently.
+    `settled` is False if a comment had to move or an expanded bracket was collapsed, because the
+    next formatting round may then treat it differently.
     """
 
     def __init__(self) -> None:

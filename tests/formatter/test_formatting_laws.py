@@ -38,6 +38,11 @@ def test_a_long_signature_breaks_between_parameters_and_not_in_constraints() -> 
     assert f"\n        {last},\n" in (assert_formats(text) or "")
 
 
+def test_a_trailing_comma_in_the_annotations_of_a_policy_does_not_break_its_line() -> None:
+    text = 'cell A { policy "own" [read, write,] for row in rows { true } }'
+    assert '"own" [read, write] for row in rows { true }' in (assert_formats(text) or "")
+
+
 def test_pipe_in_a_lambda_after_a_prefix_operator_keeps_its_line() -> None:
     assert assert_formats("cell A { on f() { g(1 * !row => 2\n|> h) } }")
 
