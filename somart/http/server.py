@@ -12,6 +12,7 @@ import trio
 from ..base.url_credentials import without_secret_parameters
 from ..context.trace_context import ERROR_TYPE, TraceSpan, method_attributes
 from .application import Site
+from .batch_listener import BatchListener
 from .commit_waiter import CommitWaiter
 from .connection import HttpConnection
 from .limits import ServeLimits
@@ -26,19 +27,6 @@ _PROBES = frozenset({"/__soma/health", "/__soma/ready", "/__soma/metrics"})
 _TURN_AWAY_SECONDS = 1.0
 _LATE_SECONDS = 1.0
 _LAST_SECONDS = 0.1
-
-
-class _UnclosedListener(trio.abc.Listener[trio.abc.Stream]):
-    """A listener that `serve_listeners` cannot close, so that its backlog can be drained first."""
-
-    def __init__(self, listener: trio.abc.Listener[trio.abc.Stream]) -> None:
-        self._listener = listener
-
-    async def accept(self) -> trio.abc.Stream:
-        return await self._listener.accept()
-
-    async def aclose(self) -> None:
-        await trio.lowlevel.checkpoint()
 
 
 class HttpServer:
@@ -124,7 +112,7 @@ class HttpServer:
             if poller is not None:
                 nursery.start_soon(poller.run)
             with self._accepting:
-                retained = [_UnclosedListener(listener) for listener in listeners]
+                retained = [BatchListener(listener) for listener in listeners]
                 await trio.serve_listeners(self.handle, retained, handler_nursery=nursery)
             for listener in listeners:
                 await self._drain_backlog(listener, nursery)

@@ -7,6 +7,7 @@ stream stops the worker, so it also stops if the supervisor is killed.
 from __future__ import annotations
 
 import socket
+from contextlib import suppress
 
 import trio
 
@@ -52,15 +53,17 @@ def receive_socket(channel: socket.socket) -> Connection | None:
             return tag, sock
 
 
-async def next_stream(channel: socket.socket) -> tuple[bytes, trio.SocketStream] | None:
-    """Wait for the next socket. Return None at the end of the stream."""
-    while True:
+async def next_streams(channel: socket.socket, most: int) -> dict[bytes, list[trio.SocketStream]]:
+    """Wait for up to `most` sockets, and return them by tag, or {} at the end of the stream."""
+    streams: dict[bytes, list[trio.SocketStream]] = {}
+    while not streams:
         await trio.lowlevel.wait_readable(channel)
-        try:
-            received = receive_socket(channel)
-        except BlockingIOError:
-            continue
-        return received and (received[0], stream_of(received[1]))
+        with suppress(BlockingIOError):
+            for _ in range(most):
+                if (received := receive_socket(channel)) is None:
+                    return streams
+                streams.setdefault(received[0], []).append(stream_of(received[1]))
+    return streams
 
 
 def stream_of(sock: socket.socket) -> trio.SocketStream:

@@ -14,7 +14,7 @@ from contextlib import suppress
 import trio
 
 from ...http.prometheus import GAUGE, MetricFamily, MetricSample
-from .channel import HTTP, next_stream, send_socket, socket_pair, stream_of
+from .channel import HTTP, next_streams, send_socket, socket_pair, stream_of
 
 RESPONSE_SECONDS = 2.0
 """How long a scrape waits for a worker that is busy or being replaced."""
@@ -39,8 +39,8 @@ class MetricsExchange:
                     await stream.send_all(json.dumps(families).encode())
 
         async with trio.open_nursery() as nursery:
-            while request := await next_stream(self._inbox):
-                nursery.start_soon(respond, request[1])
+            while received := await next_streams(self._inbox, 1):
+                nursery.start_soon(respond, received[HTTP][0])
 
     async def combined(self) -> list[MetricFamily]:
         """Return the metrics of all workers that respond in time."""

@@ -4,26 +4,31 @@ from __future__ import annotations
 
 import math
 import socket
+from collections import deque
 from collections.abc import Mapping
 from contextlib import suppress
 
 import trio
 
+from ...http.batch_listener import BATCH
 from ..shutdown_signals import ShutdownController
-from .channel import ACCEPTING, FAILED, HTTP, RETIRING, WEBSOCKET, next_stream
+from .channel import ACCEPTING, FAILED, HTTP, RETIRING, WEBSOCKET, next_streams
 from .metrics import MetricsExchange, Source
 
 _REASON_BYTES = 4_096
 
 
 class _PassedConnections(trio.abc.Listener[trio.abc.Stream]):
-    """A listener whose connections the supervisor has accepted."""
+    """A listener whose connections the supervisor has accepted. They arrive in batches."""
 
     def __init__(self, buffered: float) -> None:
-        self.sender, self._receiver = trio.open_memory_channel[trio.abc.Stream](buffered)
+        self.sender, self._receiver = trio.open_memory_channel[list[trio.SocketStream]](buffered)
+        self._batch: deque[trio.SocketStream] = deque()
 
     async def accept(self) -> trio.abc.Stream:
-        return await self._receiver.receive()
+        if not self._batch:
+            self._batch.extend(await self._receiver.receive())
+        return self._batch.popleft()
 
     async def aclose(self) -> None:
         await trio.lowlevel.checkpoint()
@@ -70,6 +75,7 @@ class Worker(ShutdownController):
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self.metrics.serve, own_metrics)
             self._send_to_supervisor(ACCEPTING)
-            while received := await next_stream(self._channel):
-                await self._listeners[received[0]].sender.send(received[1])
+            while received := await next_streams(self._channel, BATCH):
+                for tag, streams in received.items():
+                    await self._listeners[tag].sender.send(streams)
             super().request()
