@@ -105,6 +105,7 @@ FEATURES = (
         markers=("ScaleSpec", "soma_shareable"),
         backends=("postgres",),
         boundary={
+            "http.dashboard.signed_commands": ("SignedCommands", "command_of"),
             "node.database_backend": ("DatabaseBackend",),
             "node.database_node": ("DatabaseNode", "DatabaseSettings"),
             "node.workers.supervisor": ("Supervisor",),
