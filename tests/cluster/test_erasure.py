@@ -10,6 +10,8 @@ pytestmark = pytest.mark.slow
 
 STRONG = "replicas: 3, consistency: strong, tolerance: 1"
 EVENTUAL = "replicas: 3, consistency: eventual, tolerance: 1"
+DEFAULT_HEARTBEAT = '[package]\nname = "nodes"\n[cluster]\nsync_interval_ms = 500\n'
+"""A large write can stall a node beyond the harness's short heartbeat, and get it suspected."""
 SETUPS = [
     pytest.param("", 1, id="standalone"),
     pytest.param(STRONG, 2, id="strong", marks=pytest.mark.soak),
@@ -24,7 +26,7 @@ def history(node, name):
 
 @pytest.mark.parametrize(("scale", "count"), SETUPS)
 def test_a_purge_erases_deleted_data_from_all_files(scale, count, tmp_path):
-    with Cluster(build(people(scale), tmp_path / "app"), tmp_path) as cluster:
+    with Cluster(build(people(scale), tmp_path / "app", DEFAULT_HEARTBEAT), tmp_path) as cluster:
         nodes = cluster.of(count, "--cache", "1MiB")
         node, folders = nodes[-1], [one.data for one in nodes]
         join(node, ERASED)
@@ -66,7 +68,7 @@ PLAIN = f"""cell A {{
 
 @pytest.mark.parametrize("count", [1, pytest.param(3, marks=pytest.mark.soak)])
 def test_an_orderly_stop_erases_deleted_rows_and_frees_their_space(count, tmp_path):
-    with Cluster(build(PLAIN, tmp_path / "app"), tmp_path) as cluster:
+    with Cluster(build(PLAIN, tmp_path / "app", DEFAULT_HEARTBEAT), tmp_path) as cluster:
         nodes = cluster.of(count)
         assert post(nodes[-1], "put", k=ERASED, v=ERASED * 200_000).status == 200
         assert post(nodes[-1], "put", k=KEPT, v="").status == 200
