@@ -22,6 +22,8 @@ from urllib.parse import quote, urlencode, urlsplit
 from uuid import UUID
 
 from .model.python_objects import PythonObjects
+from .model.stored_types import parse_type
+from .values.scalars import JSON_NATIVE
 
 Value = Any
 R = TypeVar("R")
@@ -30,7 +32,7 @@ Self = TypeVar("Self", bound="_Session")
 LOCAL = "http://127.0.0.1:8080"
 TIMEOUT_SECONDS = 30.0
 _REJECTED = 400
-_BARE = frozenset({"", "Int", "BigInt", "Float", "String", "Bool"})
+_BARE = frozenset({"", *JSON_NATIVE})
 """Types whose values a response wraps in a `result` field."""
 
 
@@ -99,7 +101,7 @@ class _Session:
             raise
         self._idle.append(connection)
         whole = "json" in response.headers.get_content_type()
-        if returns.rstrip("?") == "Bytes" and response.status < _REJECTED and not whole:
+        if parse_type(returns).name == "Bytes" and response.status < _REJECTED and not whole:
             return content
         text = content.decode("utf-8", "replace")
         if response.status >= _REJECTED:
@@ -107,9 +109,9 @@ class _Session:
         return self._result(text, returns) if whole else text
 
     def _result(self, text: str, returns: str) -> Value:
-        name = returns.partition("<")[0].rstrip("?")
-        value = value_of(text, "" if name in self._object_types else returns)
-        if value == {} and returns.endswith("?") and name != "Map":
+        declared = parse_type(returns)
+        value = value_of(text, "" if declared.name in self._object_types else returns)
+        if value == {} and declared.optional and declared.name != "Map":
             return None
         return PythonObjects(self._object_types, self._field_types)(value, returns)
 

@@ -31,7 +31,7 @@ from .values.arithmetic import (
     truncated_quotient,
     truncated_remainder,
 )
-from .values.compare import comparable, equal, incomparable, order
+from .values.compare import comparable, deciding_pair, equal, incomparable, order
 from .values.decimals import checked
 from .values.each_steps import Steps, resumable, within, within_async
 from .values.field_access import argument, entry, field, index, method, own_field
@@ -224,7 +224,7 @@ def _by_component(compare: Callable[[Value, Value], bool]) -> Callable[[Value, V
         if type(a) is not list or type(b) is not list:
             return compare(a, b)
         differing = ((x, y) for x, y in zip(a, b, strict=False) if ne(x, y))
-        return compare_tuples(*next(differing, (len(a), len(b))))
+        return compare_tuples(*deciding_pair(differing, a, b))
 
     return compare_tuples
 

@@ -6,6 +6,8 @@ import keyword
 import re
 from collections.abc import Iterable
 
+from somart.values.scalars import JSON_NATIVE, PRIMITIVES, SCALARS
+
 from ..frontend import nodes as n
 from ..frontend.program import sections
 from ..typecheck import infer
@@ -14,8 +16,7 @@ from .routines import Routine, Routines
 from .templates import render
 
 MODULE = "types"
-_SCALARS = {"Int": "int", "Float": "float", "String": "str", "Bool": "bool"}
-_OTHERS = {"Bytes": "bytes", "Decimal": "Decimal"}
+_SCALARS = {name: SCALARS[name].representation.__name__ for name in PRIMITIVES}
 
 
 def is_plain_type(cell: n.Cell) -> bool:
@@ -38,14 +39,14 @@ class PythonTypes:
 
     def of(self, kind: Type) -> str:
         """Return the annotation for a type, which is `Value` if Python has none."""
-        found = _SCALARS.get(kind.kind, "Value")
+        found = _SCALARS[kind.kind] if kind.kind in JSON_NATIVE else "Value"
         if kind.kind in ("List", "Map", "Shape"):
             item = self.of(kind.element) if self._routines.shows_types else "Value"
             found = f"list[{item}]" if kind.kind == "List" else f"dict[str, {item}]"
         elif self._routines.shows_types:
             is_named = kind.kind in ("Record", "Variant")
             found = (
-                self._classes.get(kind.name, found) if is_named else _OTHERS.get(kind.kind, found)
+                self._classes.get(kind.name, found) if is_named else _SCALARS.get(kind.kind, found)
             )
         if found == "Value" or found in self._hidden:
             return "Value"

@@ -7,7 +7,7 @@ from decimal import Decimal
 
 from somart.storage.value_codec import encode
 from somart.values import Value
-from somart.values.dates import PARSERS
+from somart.values.scalars import FORMATS
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
@@ -21,7 +21,7 @@ from ..resolve.runtime_types import runtime_type
 def canonical(value: Value, declared: n.TypeRef, program: Program) -> Value:
     """Return a default in the canonical form of its type, if that is `UUID` or a time."""
     if type(value) is str and declared.name in formatted_types(program):
-        return PARSERS[declared.name](value) or value
+        return FORMATS[declared.name].canonical(value) or value
     return value
 
 

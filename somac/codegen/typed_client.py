@@ -10,6 +10,7 @@ from typing import NamedTuple
 from somart.validation.handler_signature import CATCH_ALL
 from somart.values import Variant
 from somart.values.json_codec import to_json
+from somart.values.scalars import SPELLINGS
 
 from ..frontend import nodes as n
 from ..frontend.builtin_types import formatted_types
@@ -25,19 +26,10 @@ from .routines import Routines
 from .templates import render
 from .type_facts import param_default
 
-_PLAIN = {
-    "Int": "int",
-    "BigInt": "int",
-    "Float": "float",
-    "String": "str",
-    "Bool": "bool",
-    "Bytes": "bytes",
-}
+_CLASSES = {name: scalar.python_type for name, scalar in SPELLINGS.items()}
+_PLAIN = {name: cls.__name__ for name, cls in _CLASSES.items() if cls.__module__ == "builtins"}
 _OBJECTS = {
-    "UUID": ("uuid", "UUID"),
-    "Date": ("datetime", "date"),
-    "DateTime": ("datetime", "datetime"),
-    "Decimal": ("decimal", "Decimal"),
+    name: (cls.__module__, cls.__name__) for name, cls in _CLASSES.items() if name not in _PLAIN
 }
 """The module and class of the types whose JSON strings the client turns into objects."""
 _OWN_NAMES = (

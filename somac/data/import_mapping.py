@@ -19,6 +19,7 @@ from somart.values import Value
 from somart.values.json_codec import to_json
 from somart.values.string_format import excerpt
 
+from ..frontend.slot_operations import LIST_SLOT, slot_kind
 from .import_options import ImportOptions
 from .table_cells import EXACT, CellReader, load_json, sql_cell, text_cell
 
@@ -68,7 +69,7 @@ class RowMapping:
         if "value" in getattr(self._kind.base, "fields", ()) and own[-1:] == ["value"]:
             is_export = is_export and reader.is_export  # else the column is that field
         self._reader = replace(reader, is_export=is_export)
-        self.appends = first == "position" if is_export else declared.name in ("List", "Log")
+        self.appends = first == "position" if is_export else slot_kind(declared.name) is LIST_SLOT
         self._key_kinds = [codecs.of(one.text) for one in declared.key.args or [declared.key]]
         self._keys = [] if self.appends else self._key_columns(options.key)
         self._state = self._require(options.state.rpartition("=")[2]) if machine else ""

@@ -16,6 +16,8 @@ from decimal import Decimal
 from random import Random
 from typing import TYPE_CHECKING, Any
 
+from somart.values import scalars
+
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.builtins import Effect, builtins_with
@@ -23,7 +25,6 @@ from ..frontend.operators import COMPARISONS
 from ..frontend.program import Program, sections
 from ..resolve import resolve
 from ..resolve.call_syntax import calls
-from .trace_step import nth_uuid
 
 if TYPE_CHECKING:
     from somart.validation.constraints import ConstrainedType
@@ -31,9 +32,9 @@ if TYPE_CHECKING:
     from somart.validation.sum_types import SumType
 
 IDS = ("a", "b", "c", "d")
-TEXTS = ("x", "y")
-NUMBERS = (1, 2, 0, -1)
-FRACTIONS = (1.0, 0.5, 0.0, -1.0)
+TEXTS = scalars.STRING.samples
+NUMBERS = scalars.INT.samples
+FRACTIONS = scalars.FLOAT.samples
 ROUNDING = (0.1, 0.3, 0.03, 0.7, 0.01)
 """Fractions whose sums and products round."""
 LENGTH_MAX = 5_000
@@ -62,15 +63,6 @@ FORMATTED = (
 )
 """Strings in common formats, of which those are tried that match a regular expression."""
 
-_OF_FORMAT = {
-    "UUID": tuple(map(nth_uuid, (1, 2, 3))),  # the first results of `uuid()` in a search
-    "Date": ("2040-01-31", "2040-02-01", "2020-02-29"),
-    "DateTime": (
-        "2040-01-31T12:00:00.000Z",
-        "2040-02-01T12:00:00.000Z",
-        "2020-02-29T12:00:00.000Z",
-    ),
-}
 _DRAWS = 50
 """The random candidates for a type with constraints, enough to reach both of its bounds."""
 
@@ -322,7 +314,7 @@ class ValueGenerator:
                 plain = list(self._raw(name, kind.inner, depth))
                 return _accepted(kind, [*_at_bounds(kind, plain), *plain])
             case t.FormattedType():
-                return _OF_FORMAT[kind.name]
+                return scalars.SCALARS[kind.name].samples
             case SumType():
                 return self._variants(kind, depth)
             case t.OptionalType():

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from somart.values.scalars import FORMATS
+
 from . import nodes as n
 from .program import Program, slots_of
 
-FORMATTED = ("UUID", "Date", "DateTime")
+FORMATTED = tuple(FORMATS)
 """The types whose values are Strings in a canonical form (`somart/values/dates.py`)."""
 
 

@@ -12,6 +12,8 @@ import re
 from collections.abc import Sequence
 from dataclasses import replace
 
+from somart.values.scalars import PRIMITIVES
+
 from . import nodes as n
 from . import shorthands
 from .ast_walk import bound_names, rewrite, walk
@@ -27,12 +29,13 @@ from .program import Program, handlers_of, sections, slots_of
 from .route_paths import with_full_paths
 from .row_rules import with_row_rules
 from .settings import with_setting_calls, with_settings_cell
+from .slot_operations import LIST_SLOT, canonical_name, slot_kind
 from .source import Span
 from .variant_names import VariantNames
 
 _READS_TYPE = ("from_json", "from_csv", "read_csv")
 _READS_STATE = builtins_with(Effect.READ_STATE)
-_VALUE_TYPES = frozenset(("Int", "Float", "Decimal", "String", "Bool", "Bytes", "List", "Map"))
+_VALUE_TYPES = frozenset((*PRIMITIVES, "List", "Map"))
 _SUGAR = re.compile(
     r'\bconst\b|\btest\s*"|\S\[|\bregex_|\.\.\.|\bfail\b|\b(?:let|for)\s*[(\[{/]|\beach\b|>\??\s*[,)]'
     r"|\bprefix\s*:"
@@ -165,6 +168,8 @@ class _CellRewriter:
         return own or (others[0][1] if others else None)
 
     def _node(self, node: n.Node) -> n.Node:
+        if isinstance(node, n.Field | n.Method) and self._lists_items(node):
+            return replace(node, name="list")
         if isinstance(node, n.Method):
             if node.name == n.INDEX:
                 return self._index(node)
@@ -184,6 +189,23 @@ class _CellRewriter:
             quotient = n.Binary("/", n.Name(node.name, span=node.span), node.value, span=node.span)
             return n.Assign(node.name, "=", quotient, span=node.span)
         return self.constants.substitute(node)
+
+    def _lists_items(self, node: n.Field | n.Method) -> bool:
+        """Return whether a node is `values` of a List slot that is not used as a Map."""
+        slot = self._slot(node.target) if node.name == "values" else None
+        if (
+            slot is None
+            or self.program.edition is None
+            or slot_kind(slot.type.name) is not LIST_SLOT
+        ):
+            return False
+        return not any(
+            isinstance(use, n.Method)
+            and use.target == node.target
+            and canonical_name(use.name) == "set"
+            for cell in self.program.cells
+            for use in walk(cell)
+        )
 
     def _may_be_builtin(self, call: n.Call) -> bool:
         return not (self.native or call.name in self.program.handlers)

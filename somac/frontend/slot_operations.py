@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import NamedTuple
 
 
@@ -40,6 +41,43 @@ OPERATIONS: dict[str, SlotOperation] = {
     "backend": SlotOperation("backend", result="String"),
 }
 WRITES = frozenset(name for name, operation in OPERATIONS.items() if operation.writes)
+
+
+class SlotKind(NamedTuple):
+    """What a slot's declared type offers. Every slot stores both keyed rows and a log."""
+
+    name: str
+    adds: str
+    """The operation that fills it."""
+    misfits: Mapping[str, str]
+    """The operations that use the other of the two stores, each with what to write instead."""
+
+
+_AS_MAP = "declare `{slot}` as a Map, whose rows can be changed and deleted by key"
+MAP_SLOT = SlotKind("Map", "set", {"append": "write `{slot}.set(key, value)`, or declare a List"})
+LIST_SLOT = SlotKind(
+    "List",
+    "append",
+    {
+        "values": "write `{slot}.list`",
+        "keys": "write `range(0, {slot}.len)`",
+        "get": "write `{slot}[index]`",
+        "has": "write `contains({slot}.list, value)` or `index < {slot}.len`",
+        "set": _AS_MAP,
+        "delete": _AS_MAP,
+    },
+)
+
+
+def slot_kind(type_name: str) -> SlotKind:
+    """Return the kind of a slot whose declared type has this name."""
+    return LIST_SLOT if type_name in ("List", "Log") else MAP_SLOT
+
+
+def canonical_name(written: str) -> str:
+    """Return the operation that an alias such as `put` stands for, or else the name itself."""
+    return OPERATIONS[written].name if written in OPERATIONS else written
+
 
 HIDDEN_FIELDS = frozenset({"keys", "values", "length", "len", "size"})
 """Built-in properties of Maps, which shadow entries of the same name."""

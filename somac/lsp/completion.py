@@ -10,9 +10,10 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
+from somart.values.scalars import SCALARS
+
 from ..check.storage.slot_properties import ADDED, BUILT_IN
 from ..frontend import nodes as n
-from ..frontend.builtin_types import FORMATTED
 from ..frontend.builtins import BUILTINS
 from ..frontend.derived_records import PATCH
 from ..frontend.printer import type_text
@@ -24,20 +25,7 @@ from .symbol_index import Symbol, SymbolIndex, SymbolKind
 
 LOOK_BACK = 4000
 """The number of characters before the cursor that are examined to determine the context."""
-TYPES = (
-    "Int",
-    "Float",
-    "Decimal",
-    "String",
-    "Bool",
-    "Map",
-    "List",
-    "Any",
-    "Bytes",
-    "Request",
-    PATCH,
-    *FORMATTED,
-)
+TYPES = (*SCALARS, "Map", "List", "Any", "Request", PATCH)
 CONSTRAINTS = ("min_length", "max_length", "ge", "gt", "le", "lt", "pattern", "email")
 SECTIONS = {
     "on": "a handler: one transaction",

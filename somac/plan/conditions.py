@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from functools import reduce
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from somart.model import query as q
 
@@ -289,12 +289,29 @@ class ConditionReader:
             return None
         found: Condition = "=" in op
         for item, value in reversed(list(zip(items, values, strict=True))):
-            beyond, tied = (
-                self._comparison(left.at(item), sign, right.at(value), True)
-                for sign in (op[0], q.EQUAL)
-            )
+            beyond = self._component(left.at(item), op[0], right.at(value))
+            tied = self._comparison(left.at(item), q.EQUAL, right.at(value), True)
             found = junction("||", [beyond, junction("&&", [tied, found])])
         return found
+
+    def _component(self, left: Term, op: str, right: Term) -> Condition:
+        """Read `<` or `>` between components of tuples, where `()` precedes all other values."""
+        beyond, unit = self._comparison(left, op, right, True), right.at(n.Unit())
+        left = self._columns.expanded(left)
+        if isinstance(left.node, n.ListLit) and isinstance(right.node, n.ListLit):
+            return beyond
+        path = self._columns.path(left)
+        if path is None or beyond is None:
+            return None
+        is_optional = path.type.dynamic or self._may_be_unit(path.type)
+        if op == "<" and is_optional:
+            beyond = junction("||", [beyond, self.compare(path, q.EQUAL, unit)])
+        operand = self._code.types.of(right.node)
+        if not (operand.dynamic or operand.kind == "Unit" or self._may_be_unit(operand)):
+            return beyond
+        present = self.compare(path, q.UNEQUAL, unit) if is_optional else True
+        is_unit = n.Binary("==", cast("n.Expr", right.node), n.Unit())
+        return Split(right.at(is_unit), present if op == ">" else False, beyond)
 
     def _call(self, term: Term) -> Condition:
         columns = self._columns

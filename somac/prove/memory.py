@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from functools import partial
 
+from somart.model.stored_types import parse_type
+
 from ..frontend import nodes as n
 from ..frontend.foreign_keys import KEY, ForeignKey, cascades_from
 from ..frontend.printer import type_text
@@ -148,9 +150,9 @@ class Memory:
 
     def _get(self, slot: n.Slot, table: Table, key: Term) -> Value:
         row = self._run.row(table, key)
-        declared = "".join(type_text(slot.type).split()).rpartition(",")[2].rstrip(">?")
+        declared = parse_type(type_text(slot.type))
         is_any = (row_type(slot) or n.TypeRef("Any")).name == "Any"
-        is_exact = declared == STRING or (is_any and self._context.program.since("2028"))
+        is_exact = declared.holds_strings or (is_any and self._context.program.since("2028"))
         if row.may_be(STRING) and not is_exact:
             row = choice(t.and_(row.is_(STRING), is_json(row.atom)), self._parsed(slot, row), row)
         return choice(self._run.has(table, key), row, NULL)

@@ -14,7 +14,7 @@ from ..frontend import nodes as n
 from ..frontend.builtins import HIGHER_ORDER, Builtin, Effect
 from ..frontend.foreign_keys import cascades_from
 from ..frontend.program import Program
-from ..frontend.slot_operations import OPERATIONS, WRITES
+from ..frontend.slot_operations import WRITES, canonical_name
 from .bodies import Body, handler_body
 from .call_syntax import calls, literal_string
 from .callgraph import CallEdge, call_graph
@@ -150,7 +150,7 @@ class ProgramEffects:
                     return Operation(body, node, Effect.READ_SLOT, "values", (), slot)
             case n.Field() | n.Method() if slot := self.resolution.slot(body, node.target):
                 effects = Effect.WRITE_SLOT if node.name in WRITES else Effect.READ_SLOT
-                name = OPERATIONS[node.name].name if node.name in OPERATIONS else node.name
+                name = canonical_name(node.name)
                 args = node.args if isinstance(node, n.Method) else ()
                 return Operation(body, node, effects, name, args, slot)
             case n.Call() | n.Pipe():

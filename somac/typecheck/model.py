@@ -6,12 +6,14 @@ from collections.abc import Callable, Hashable, Iterable, Mapping
 from enum import IntEnum
 from typing import NamedTuple
 
+from somart.values import scalars
+
 from ..frontend.limits import TYPE_SIZE, UNION_MEMBERS
 from ..frontend.nodes import TypeRef
 from ..frontend.source import Span
 
-NUMBERS = ("Int", "Float", "Decimal")
-SCALARS = (*NUMBERS, "String", "Bool", "Bytes")
+NUMBERS = scalars.NUMBERS
+SCALARS = scalars.PRIMITIVES
 MAPS = ("Map", "Record", "Shape")
 LOOKUP = -1
 """The `cause` that a typing rule gives to a lookup. It is then replaced with the node's id."""

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from itertools import pairwise
 
+from somart.values.scalars import SCALARS
+
 from ..frontend import nodes as n
 from . import model as t
 from .context import BodyContext
@@ -13,7 +15,7 @@ from .model import Type
 from .unset_variables import check_formatted
 
 ORDERINGS = ("<", "<=", ">", ">=")
-_ORDERED = (*t.NUMBERS, "String", "Bytes", "List")
+_ORDERED = (*(name for name in t.SCALARS if SCALARS[name].is_ordered), "List")
 _CONCATENATED = ("String", "List", "Bytes")
 
 

@@ -2,22 +2,15 @@
 
 from __future__ import annotations
 
-from base64 import b64decode
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
-from datetime import date, datetime
-from decimal import Decimal
-from uuid import UUID
 
 from ..values import Value, Variant
+from ..values.scalars import SCALARS
 from .stored_types import TypeName, parse_type
 
-_MAKERS: Mapping[str, Callable[[str], object]] = {
-    "UUID": UUID,
-    "Date": date.fromisoformat,
-    "DateTime": datetime.fromisoformat,
-    "Decimal": Decimal,
-    "Bytes": b64decode,
+_MAKERS = {
+    name: scalar.from_json_string for name, scalar in SCALARS.items() if scalar.from_json_string
 }
 
 

@@ -8,6 +8,8 @@ from dataclasses import dataclass, field
 from functools import cache
 from typing import NamedTuple
 
+from ..values.scalars import JSON_NATIVE, SPELLINGS, Scalar
+
 _STRING = r'"(?:[^"\\]|\\.)*"'
 _WORD = re.compile(rf'[A-Za-z_][\w.]*|[<>(),?]|\[(?:{_STRING}|[^\]"])*\]')
 _CONSTRAINT = re.compile(rf"(\w+)(?:\(({_STRING}|[^)]*)\))?")
@@ -57,6 +59,11 @@ class TypeName(NamedTuple):
     def row(self) -> TypeName:
         """The type of the values in a slot of this type."""
         return self.item if self.args or self.name in ("List", "Map") else self
+
+    @property
+    def holds_strings(self) -> bool:
+        """Whether `get` on a slot of this type returns a String without parsing it as JSON."""
+        return self.item.holds_strings if self.args[1:] else self.name == "String"
 
 
 ANY = TypeName("Any")
@@ -171,6 +178,17 @@ class StoredTypes:
             f"{x.stored}.{one.stored}: {one.declared.text}" for x in parts for one in x.fields
         )
         return [declared.text, *sorted(fields)] if any(one.constraints for one in inside) else []
+
+    def scalar(self, declared: TypeName) -> Scalar | None:
+        """Return the scalar that a type names. A program may predate the newer names."""
+        name, scalar = declared.name, SPELLINGS.get(declared.name)
+        if scalar is None or name in JSON_NATIVE:
+            return scalar
+        if name in self.records or self.is_enum(name):
+            return None
+        if name == "Decimal":
+            return scalar if self.decimals or declared.constraints else None
+        return scalar if scalar.format is None or name in self.formats else None
 
     def is_enum(self, name: str) -> bool:
         """Return whether a name is a sum type whose values are validated."""

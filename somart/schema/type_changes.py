@@ -27,6 +27,7 @@ from ..validation.constraints import implies
 from ..validation.declared_types import STORED
 from ..validation.mismatch import TypeMismatch
 from ..values import Value, Variant, equal
+from ..values.scalars import PRIMITIVES
 
 EVERY_VALUE: Any = object()
 ORPHANS, MISREADS, MISNAMES = "orphans", "misreads", "misnames"
@@ -41,7 +42,7 @@ DEFAULTS = "defaults"
 CONSTRAINS = "constrains"
 """A value keeps its type, but may violate a new constraint. In a slot, validation finds those."""
 
-_SCALARS = frozenset({"String", "Int", "Float", "Decimal", "Bool", "Bytes"})
+_SCALARS = frozenset(PRIMITIVES)
 _COLLECTIONS = ("List", "Map")
 
 

@@ -17,11 +17,10 @@ from ..validation.declared_types import WITHIN
 from ..validation.mismatch import TypeMismatch
 from ..validation.request_type import HTTP, request_value
 from ..values import Value, Variant, text
-from ..values.dates import PARSERS
+from ..values.scalars import FORMATS, SCALARS
 from .constrained_values import constrained_scalar
 
 WORDS = ("ada", "bob", "cyd", "dov", "eva")
-_DAYS = ("2027-12-31", "2028-01-31", "2028-02-29", "2028-03-01")
 _NESTING = 3
 _DEEPEST = 12
 """Ends the recursion in a type that has no finite value."""
@@ -131,12 +130,12 @@ class ArgumentGenerator:
         return {key: self._draw(rng, item, window, depth + 1) for key in keys}
 
     def _formatted(self, rng: Random, name: str, window: int) -> Value:
-        known = [one for one in self._pool.values if PARSERS[name](str(one)) == one]
+        known = [one for one in self._pool.values if FORMATS[name].canonical(str(one)) == one]
         if known and rng.random() < _REUSE:
             return rng.choice(known)
         if name == "UUID":
             return str(UUID(int=window * len(WORDS) + rng.randrange(len(WORDS)), version=4))
-        return rng.choice(_DAYS) + f"T{rng.randrange(24):02}:30:00.000Z" * (name == "DateTime")
+        return rng.choice(SCALARS[name].samples)
 
     def _scalar(self, rng: Random, base: str, window: int) -> Value:
         known: Sequence[Value] = self._pool.values

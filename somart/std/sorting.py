@@ -18,8 +18,10 @@ from ..model.row_fields import FieldSort, cell
 from ..txn import batching
 from ..txn.preempt import paced
 from ..txn.transaction import drive
+from ..values.compare import deciding_pair
 from ..values.markup import plain
 from ..values.number_coercion import number_or_none
+from ..values.scalars import NUMBERS
 from ..values.string_format import excerpt, text
 from ..values.value_types import Value, Variant
 from .argument_checks import is_descending, is_function, list_argument
@@ -52,17 +54,20 @@ class Order(NamedTuple):
         raise invalid_value(f"cannot sort by {excerpt(value)}: it has no order")
 
     def holds(self, left: Value, op: str, right: Value) -> bool:
-        """Evaluate `<`, `<=`, `>` or `>=`, which are false if an operand is `()`."""
-        if type(left) is type(right) is list:
+        """Evaluate `<`, `<=`, `>` or `>=`, which are false if an operand is `()`.
+
+        Inside a tuple, `()` precedes all other values.
+        """
+        while type(left) is type(right) is list:
             differing = ((a, b) for a, b in zip(left, right, strict=False) if a != b)
-            left, right = next(differing, (len(left), len(right)))
+            left, right = deciding_pair(differing, left, right)
         a, b = self.rank(left), self.rank(right)
         return a[0] == b[0] not in (0, _NAN) and ("<" if a < b else ">" if a > b else "=") in op
 
     def cell(self, row: Value, field: str) -> Value:
         """Return a declared field. Dynamic code may have put a numeral into a numeric one."""
         value = cell(row, field)
-        if type(value) is str and self.fields.get(field) in ("Int", "Float", "Decimal"):
+        if type(value) is str and self.fields.get(field) in NUMBERS:
             return number_or_none(value)
         return value
 

@@ -27,6 +27,7 @@ from ..model.index_spec import (
     parse_index,
 )
 from ..values import Value, Variant, text
+from ..values.scalars import PRIMITIVES, SCALARS
 from ..values.slot_keys import ESCAPE, unescaped
 from ..values.tuple_keys import decode_key
 from . import index_keys as keys
@@ -48,12 +49,10 @@ _HASH_BYTES = 16
 _EXACT_FLOATS = 2**53
 """A larger Int in a Float field may be read as another number."""
 _TYPES = {
-    "String": TEXT,
-    "Int": keys.INT,
-    "Float": keys.INT | keys.FLOAT,
-    "Decimal": keys.INT | keys.DECIMAL,
-    "Bool": keys.BOOL,
-    "Bytes": keys.BYTES,
+    **{
+        name: encode_value(SCALARS[name].samples[0])[1] | keys.INT * SCALARS[name].is_number
+        for name in PRIMITIVES
+    },
     "Variant": keys.VARIANT | TEXT,
     UNCHECKED: keys.ANY_VALUE,
 }

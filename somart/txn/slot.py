@@ -105,7 +105,7 @@ class Slot(ReleasedMethods):
         self._key_columns = key_columns(decl.tuple_key) if decl.tuple_key else (whole_key,)
         self._is_sharded = cell.soma_scale is not None and decl.name in cell.soma_scale.shards
         is_exact = self._spec.types.strict and parse_type(self._type).row.name == "Any"
-        self._parses = not (is_exact or _holds_strings(decl.type_text))
+        self._parses = not (is_exact or decl.declared.holds_strings)
         self._timed, self._fully_listed = self.rules.timed, decl.fully_listed
         self._hides_keys = not decl.any_key
         self._evicts = self.rules.evict is not None
@@ -608,8 +608,3 @@ def _uses_slot_length(invariant: Callable[..., Any]) -> bool:
     name = code.co_varnames[1]
     operands = (one.argval for one in get_instructions(code))
     return any(one == name or (type(one) is tuple and name in one) for one in operands)
-
-
-def _holds_strings(type_text: str) -> bool:
-    """Return whether a slot's declared value type is String."""
-    return "".join(type_text.split()).rpartition(",")[2].rstrip(">?") == "String"

@@ -25,12 +25,9 @@ from .mismatch import TypeMismatch
 from .results import checked_result, is_response, with_body
 from .sum_types import SumType
 
-_SCALARS: Mapping[str, type[Type]] = {
-    "String": t.StringType,
-    "Int": t.IntType,
-    "BigInt": t.IntType,
-    "Float": t.FloatType,
-    "Bool": t.BoolType,
+_BY_REPRESENTATION: Mapping[type, type[Type]] = {
+    codec.exact: codec
+    for codec in (t.StringType, t.IntType, t.FloatType, t.DecimalType, t.BoolType, t.BytesType)
 }
 
 
@@ -89,15 +86,10 @@ class Codecs:
         if name == "Map":
             key = self._build(declared.key) if types.checks_keys(declared.key) else None
             return t.MapType(str(declared), self._build(declared.item), key)
-        if name in _SCALARS:
-            return _SCALARS[name](name, types.strict)
-        if name in self.declared:  # programs may predate the remaining built-in names
-            return self.declared[name]
-        if name in types.formats:
-            return t.FormattedType(name)
-        if name == "Decimal" and (types.decimals or declared.constraints):
-            return t.DecimalType(name)
-        return t.BytesType(name, types.strict) if name == "Bytes" else Type(str(declared))
+        if scalar := types.scalar(declared):
+            codec = t.FormattedType if scalar.format else _BY_REPRESENTATION[scalar.representation]
+            return codec(name, types.strict)
+        return self.declared.get(name) or Type(str(declared))
 
     @cached_property
     def with_decimals(self) -> Codecs:

@@ -17,11 +17,11 @@ from typing import Any, Literal
 from ..model.stored_types import RECORD_MARK
 from ..values import Value, text
 from ..values.byte_strings import bytes_of
-from ..values.dates import PARSERS
 from ..values.decimals import PATTERN, parse_decimal
 from ..values.json_codec import InvalidJSON, parse_json, written_digits
 from ..values.markup import is_markup
 from ..values.numbers import int_to_float
+from ..values.scalars import FORMATS
 from .mismatch import (
     LONGEST_NAME,
     MAX_PROBLEMS,
@@ -57,12 +57,6 @@ _EXACT = 2.0**53
 """Above this, several Ints round to the same Float, so the intended one is unknown."""
 _INT_KEY = re.compile(r"0|-?[1-9][0-9]{0,3999}")
 _LONGEST_FORMATTED = 40
-_FORMATS = {
-    "UUID": ("uuid", "UUID"),
-    "Date": ("date", "Date (such as 2028-02-29)"),
-    "DateTime": ("date-time", "DateTime (such as 2028-02-29T09:30:00Z)"),
-}
-"""The JSON Schema format of each type, and how errors describe it."""
 
 
 class Type:
@@ -147,20 +141,21 @@ class FormattedType(Type):
     optional = False
 
     def schema(self) -> Schema:
-        return {"type": "string", "format": _FORMATS[self.name][0]}
+        return {"type": "string", "format": FORMATS[self.name].json_schema}
 
     def convert(self, value: Value, direction: Direction) -> Value:
         is_short = type(value) is str and len(value) <= _LONGEST_FORMATTED
         found = _canonical(self.name, value) if is_short else None
         if found is None or (direction == STORED and found != value):
-            raise mismatch(_FORMATS[self.name][1], value)
+            example = FORMATS[self.name].example
+            raise mismatch(f"{self.name} (such as {example})" if example else self.name, value)
         return found
 
 
 @lru_cache(maxsize=256)  # a request's value is checked again when it is stored and returned
 def _canonical(type_name: str, value: str) -> str | None:
     spend(3)
-    return PARSERS[type_name](value)
+    return FORMATS[type_name].canonical(value)
 
 
 class IntType(Type):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from decimal import Decimal
 
 from ..errors import SomaError, type_error
@@ -104,6 +105,17 @@ def order(a: Value, b: Value) -> int | None:
     if ka is Variant and kb is Variant:
         raise type_error("cannot order variants")
     raise incomparable(a, b)
+
+
+def deciding_pair(
+    differing: Iterator[tuple[Value, Value]], a: list[Value], b: list[Value]
+) -> tuple[Value, Value]:
+    """Return two values that are ordered like the tuples `a` and `b`, given their unequal pairs.
+
+    A `()` comes first, as in a sort, so that a cursor with one continues where its page ended.
+    """
+    x, y = next(differing, (len(a), len(b)))
+    return (0, 1) if x is None else (1, 0) if y is None else (x, y)
 
 
 def incomparable(a: Value, b: Value) -> SomaError:

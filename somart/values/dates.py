@@ -41,6 +41,3 @@ def parse_datetime(text: str) -> str | None:
 def datetime_text(moment: datetime) -> str:
     """Return the DateTime for a time with a zone. Raises OverflowError outside the years 1-9999."""
     return moment.astimezone(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
-
-
-PARSERS = {"UUID": parse_uuid, "Date": parse_date, "DateTime": parse_datetime}

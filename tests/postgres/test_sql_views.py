@@ -14,10 +14,12 @@ from postgres_server import PASSWORD, USER, database_name, url_of, wait_until
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
+from somart.backends.postgres import view_definitions, views
 from somart.backends.postgres.store import PostgresStore
 from somart.backends.postgres.url import DatabaseUrl
 from somart.executor.app import App
 from somart.values import Variant
+from somart.values.scalars import SCALARS
 from somart.values.slot_keys import ESCAPE
 
 SOURCE = """
@@ -55,8 +57,8 @@ cell Shop {
 ORDER = {"id": "o1", "total": 2**70, "rate": 0.1, "paid": None, "key": b"\0\xff", "lines": [1, 2]}
 
 
-def compiled(source):
-    loaded = load_text(source, "shop.cell")
+def compiled(source, edition=None):
+    loaded = load_text(source, "shop.cell", edition=edition)
     assert loaded.program is not None, loaded.diagnostics
     return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
 
@@ -280,3 +282,51 @@ def test_many_nodes_start_at_once(start, sql):
     with ThreadPoolExecutor(6) as pool:
         assert list(pool.map(lambda _: start(spec=spec), range(6))) == [[]] * 6
     assert sql("select count(*) from pg_views where schemaname = 'soma_views'") == [(18,)]
+
+
+def typed_shop(declared):
+    source = """cell type Status { variants { Open, InProgress = "in_progress" } }
+    cell type Row { item: TYPE? }
+    cell Shop {
+        memory { rows: Map<Int, Row> [persistent]  items: List<TYPE> [persistent] }
+        on put(item: TYPE) { rows.set(next_id(), { item })  items.append(item) }
+    }"""
+    return compiled(source.replace("TYPE", declared), "2028")
+
+
+@pytest.mark.parametrize("name", SCALARS)
+def test_each_scalar_has_its_sql_type_and_order(start, sql, name):
+    scalar = SCALARS[name]
+    start(*(("put", sample) for sample in scalar.samples), spec=typed_shop(name))
+    ascending = sorted(scalar.samples)
+    if scalar.format and scalar.sql_type != "text":
+        ascending = list(map(scalar.from_json_string, ascending))
+    for column, view in (("item", "shop_rows"), ("value", "shop_items_log")):
+        rows = sql(f"select {column}, pg_typeof({column})::text from {view} order by 1")
+        assert rows == [(value, scalar.sql_type) for value in ascending]
+
+
+def test_an_enum_has_the_text_of_responses(start, sql):
+    start(("put", Variant("Status", "InProgress")), spec=typed_shop("Status"))
+    assert sql("select item || ' ' || value from shop_rows, shop_items_log") == [
+        ("in_progress in_progress",)
+    ]
+
+
+def test_a_string_that_is_no_number_or_time_is_null(start, sql):
+    start()
+    for word in ("now", "NaN", "2027-02-30", "2027-02-30T00:00:00Z", "1e999999", ""):
+        casts = f"select _decimal(x), _date(x), _datetime(x) from to_jsonb('{word}'::text) x"
+        assert sql(casts) == [(None, None, None)]
+
+
+def test_views_on_the_jsonb_columns_of_earlier_versions_survive(start, sql, analyst, monkeypatch):
+    with monkeypatch.context() as released:
+        released.setattr(views, "_TYPED", "")
+        released.setattr(view_definitions, "_typed", lambda *_: None)
+        start(("put", 2), spec=typed_shop("Decimal"))
+    sql("create view public.report as select sum((item #>> '{}')::numeric) from shop_rows")
+    sql(f"grant usage on schema soma_views to {analyst.role}")
+    sql(f"grant select on shop_rows to {analyst.role}")
+    assert start(("put", 3), spec=typed_shop("Decimal")) == []
+    assert sql("table public.report") == analyst("select sum(item) from shop_rows") == [(5,)]

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from somart.values.scalars import PRIMITIVES
+
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import slots_of
@@ -13,7 +15,7 @@ from ...resolve.unique_fields import can_enforce_unique, field_path, fields_of, 
 from ..context import CheckContext, warning
 from .slot_properties import implied_properties
 
-_SCALARS = frozenset({"Int", "Float", "Bool", "Bytes", "Decimal"})
+_SCALARS = frozenset(PRIMITIVES) - {"String"}
 
 
 def check_unique(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:

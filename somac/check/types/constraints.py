@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 
+from somart.values.scalars import SPELLINGS
+
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.builtin_types import formatted_types
@@ -14,7 +16,7 @@ from ...frontend.spelling import nearest
 from ..context import CheckContext, error
 
 _SIZED = ("String", "Bytes", "List", "Map")
-_NUMBERS = ("Int", "BigInt", "Float", "Decimal")
+_NUMBERS = tuple(name for name, scalar in SPELLINGS.items() if scalar.is_number)
 _CONSTRAINTS: dict[str, tuple[tuple[str, ...], tuple[type[n.Node], ...], str]] = {
     **dict.fromkeys(("min_length", "max_length"), (_SIZED, (n.Int,), "(80)")),
     **dict.fromkeys(("ge", "gt", "le", "lt"), (_NUMBERS, (n.Int, n.Float, n.Duration), "(0)")),

@@ -9,6 +9,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
+from somart.values.scalars import PRIMITIVES
+
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.builtin_types import FORMATTED, formatted_types
@@ -30,7 +32,7 @@ _ELSEWHERE = {
     **dict.fromkeys(("dict", "map"), "Map"),
 }
 """Type names from other languages and their Soma equivalents."""
-_OTHER_TYPES = ("Any", "Bytes", "Decimal", "Lambda", "Request", "Unit", n.TUPLE)
+_OTHER_TYPES = (*PRIMITIVES, "Any", "Lambda", "Request", "Unit", n.TUPLE)
 _SHORTEST = 3  # short names such as `Id` may be intentional
 
 

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from somart.values.scalars import JSON_NATIVE
+
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.program import Program
@@ -17,7 +19,7 @@ from ...typecheck.declarations import Declarations, Misfit
 from ...typecheck.model import Type
 from ..context import CheckContext
 
-BUILT_IN = frozenset({"String", "Int", "BigInt", "Float", "Bool", "List", "Map"})
+BUILT_IN = frozenset({*JSON_NATIVE, "List", "Map"})
 _LITERALS: dict[type[n.Node], str] = {**n.SCALAR_LITERAL_TYPES, n.ListLit: "List", n.Unit: "Unit"}
 
 

@@ -6,16 +6,16 @@ does not fit its column is null there.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Container, Iterator, Mapping
 from hashlib import sha256
 from typing import TYPE_CHECKING, NamedTuple
 
 from psycopg.sql import Identifier, Literal
 
-from ...model.stored_types import StoredRecord
+from ...model.stored_types import StoredTypes, TypeName
 from ...storage.value_codec import decode
 from ...values.json_codec import to_json
+from ...values.scalars import SCALARS
 from ...values.slot_keys import ESCAPE
 from ..history.history_rows import HISTORY
 from .schema import VISIBLE
@@ -146,15 +146,24 @@ return case when jsonb_typeof(item) = 'string' and length(item #>> '{{}}') % 4 =
     and item #>> '{{}}' ~ '^[A-Za-z0-9+/]*={{0,2}}$' then decode(item #>> '{{}}', 'base64') end;
 """
 
-_CASTS = {
-    "String": "_string",
-    "Int": "_int",
-    "BigInt": "_int",
-    "Float": "_float",
-    "Bool": "_bool",
-    "Bytes": "_bytes",
+_PARSED = {
+    "Decimal": r"-?[0-9]+([.][0-9]+)?([eE][+-]?[0-9]+)?",
+    "Date": r"[0-9]{4}-[0-9]{2}-[0-9]{2}",
+    "DateTime": r"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+(Z|[+-][0-9]{2}:[0-9]{2})",
 }
-_VALUE_TYPE = re.compile(r"(?:\w+<(?:(?:\w+|\([\w,]+\)),)?)?([\w.]+)\??>?\??")
+"""The strings that PostgreSQL may cast. It would also accept words such as `now`."""
+
+FUNCTIONS += "".join(f"""
+create or replace function {SCHEMA}._{name.lower()}(item jsonb) returns {SCALARS[name].sql_type}
+language plpgsql immutable as $$
+begin
+    return case when item #>> '{{}}' ~ '^{pattern}$'
+        then (item #>> '{{}}')::{SCALARS[name].sql_type} end;
+exception when data_exception then
+    return null;
+end $$;
+""" for name, pattern in _PARSED.items())
+
 _UNEXPIRED = "(expires = 0 or expires > extract(epoch from statement_timestamp()) * 1000)"
 _ESCAPE = ESCAPE.encode()
 _KEY = (
@@ -162,8 +171,6 @@ _KEY = (
     f" then substr(key, {len(_ESCAPE) + 1}) else key end)"
 )
 _POSITION = "('x' || encode(key, 'hex'))::bit(64)::bigint"
-
-Records = Mapping[str, StoredRecord]
 
 
 class View(NamedTuple):
@@ -183,10 +190,8 @@ def views_of(spec: ProgramSpec, tables: Mapping[str, PostgresTable]) -> list[Vie
             name, base = f"{prefix}_{slot.name}".lower(), slot.table
             if (table := tables.get(base)) is not None:
                 log = tables[f"{base}#log"]
-                main.append(
-                    View(base, name, _slot_query(table, slot.type_text, spec.types.records))
-                )
-                query = _slot_query(log, slot.type_text, spec.types.records)
+                main.append(View(base, name, _slot_query(table, slot.declared.row, spec.types)))
+                query = _slot_query(log, slot.declared.row, spec.types)
                 derived.append(View(log.name, f"{name}_log", query))
         for machine in cell.soma_machines.values():
             name, base = f"{prefix}_{machine.name}".lower(), machine.table
@@ -215,46 +220,50 @@ def _select(table: PostgresTable, columns: Mapping[str, str], lateral: str, wher
     )
 
 
-def _slot_query(table: PostgresTable, declared: str, records: Records) -> str:
+def _slot_query(table: PostgresTable, row: TypeName, types: StoredTypes) -> str:
     columns = {"position": _POSITION} if table.log else {"key": _KEY}
     if table.rules.timed:
         columns["written_at"] = f"{SCHEMA}._time(written)"
     if table.rules.ttl is not None:
         columns["expires_at"] = f"{SCHEMA}._time(expires)"
-    found = _VALUE_TYPE.fullmatch("".join(declared.split()))
-    kind = found[1] if found else ""
     if not table.rules.encrypted:
-        for name, sql in _value_columns(kind, records):
+        for name, sql in _value_columns(row, types):
             wanted = f"field_{name}" if name in columns else name
             columns[free_name(wanted, name, columns)] = sql
     # `offset` keeps the planner from parsing the value once for each column.
-    parsed = f"(select {SCHEMA}._json(kind, value, {kind != 'String'}) offset 0) parsed(item)"
+    parsed = f"(select {SCHEMA}._json(kind, value, {row.name != 'String'}) offset 0) parsed(item)"
     return _select(table, columns, parsed, VISIBLE)
 
 
-def _value_columns(kind: str, records: Records) -> Iterator[tuple[str, str]]:
+def _value_columns(row: TypeName, types: StoredTypes) -> Iterator[tuple[str, str]]:
     """Yield the columns of a value. Fields come last, so that a new one keeps dependent views."""
-    if kind not in records and kind not in _CASTS:
-        yield "value", "item"
+    if row.name not in types.records:
+        if typed := _typed("item", row, types):
+            yield "json", "item"
+        yield "value", typed or "item"
         return
     yield "json", "item"
-    if kind not in records:
-        yield "value", _typed("item", kind, records)
-        return
-    for field in records[kind].fields:
+    for field in types.records[row.name].fields:
         item = f"item -> {Literal(field.stored).as_string()}"
         if field.default is not None:
             default = Literal(to_json(decode(*field.default))).as_string()
-            stored = item if field.type.endswith("?") else f"nullif({item}, 'null')"
+            stored = item if field.declared.optional else f"nullif({item}, 'null')"
             item = f"coalesce({stored}, {default}::jsonb)"
-        yield field.name, _typed(item, field.type, records)
+        yield field.name, _typed(item, field.declared, types) or f"nullif({item}, 'null')"
 
 
-def _typed(item: str, declared: str, records: Records) -> str:
-    kind = declared.rstrip("? ")
-    if kind in _CASTS and kind not in records:
-        return f"{SCHEMA}.{_CASTS[kind]}({item})"
-    return f"nullif({item}, 'null')"
+def _typed(item: str, declared: TypeName, types: StoredTypes) -> str | None:
+    """Return an expression of the SQL type for a scalar or an enum, and None for other types."""
+    string = f"{SCHEMA}._string({item})"
+    if scalar := types.scalar(declared):
+        return string if scalar.sql_type == "text" else f"{SCHEMA}._{scalar.name.lower()}({item})"
+    if not types.is_enum(declared.name) or any(part.fields for part in types.parts(declared.name)):
+        return None
+    cases = "".join(
+        f" when {Literal(stored).as_string()} then {Literal(variant.wire_name).as_string()}"
+        for stored, variant in types.sums[declared.name].by_string.items()
+    )
+    return f"case {string}{cases} end" if cases else None
 
 
 def _current_state(stored: str, renamed: Mapping[str, str]) -> str:

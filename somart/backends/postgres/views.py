@@ -27,6 +27,9 @@ _OTHER_NODE_WAIT = "5s"
 _READER_WAIT = "200ms"
 """A replacement waits this long for the queries of a view. New queries queue up behind it."""
 
+_TYPED = "2:"
+"""Starts the digest of a view in which Decimals, times, UUIDs and enums are not `jsonb`."""
+
 _LOCK = "select pg_advisory_xact_lock(hashtext('soma'), hashtext('views'))"
 _RELATIONS = f"select relname from pg_class where relnamespace = to_regnamespace('{SCHEMA}')"
 _GRANTS = """
@@ -75,7 +78,7 @@ def _reason(error: psycopg.Error) -> str:
 
 
 def _digest(view: View) -> str:
-    return sha256((FUNCTIONS + view.query).encode()).hexdigest()[:16]
+    return _TYPED + sha256((FUNCTIONS + view.query).encode()).hexdigest()[:16]
 
 
 class _Catalog:
@@ -109,7 +112,7 @@ class _Catalog:
             name = self._name_of(view)
             try:
                 with self._connection.transaction():
-                    self._replace(Identifier(SCHEMA, name).as_string(), view.query)
+                    self._replace(Identifier(SCHEMA, name).as_string(), view)
                 self._known[view.table] = [name, _digest(view)]
             except psycopg.Error as error:
                 yield f"the SQL view {SCHEMA}.{name} was not updated: {_reason(error)}"
@@ -121,19 +124,34 @@ class _Catalog:
         taken = self._existing | {name for name, _ in self._known.values()}
         return free_name(view.name, view.table, taken)
 
-    def _replace(self, name: str, query: str) -> None:
+    def _replace(self, name: str, view: View) -> None:
         """Replace a view in place if its columns allow that, and otherwise copy its grants."""
         run = self._connection.execute
         # The barrier keeps a reader's own functions from seeing the rows of other slots.
-        create = f"create or replace view {name} with (security_barrier) as {query}"
+        create = f"create or replace view {name} with (security_barrier) as {view.query}"
         try:
             with self._connection.transaction():
                 run(create)
         except psycopg.errors.InvalidTableDefinition:
             grants = run(_GRANTS, {"view": name}).fetchall()
-            run(f"drop view {name}")
+            self._retire(name, view)
             run(create)
             columns = {one.name for one in run(f"select * from {name} limit 0").description or ()}
             for grant, column in grants:
                 if column is None or column in columns:
                     run(grant)
+
+    def _retire(self, name: str, view: View) -> None:
+        """Drop a view, or rename it if users' views depend on the `jsonb` columns of Soma 0.3.
+
+        Dependent views follow a renamed view, so they keep their columns and their rows.
+        """
+        try:
+            with self._connection.transaction():
+                self._connection.execute(f"drop view {name}")
+        except psycopg.errors.DependentObjectsStillExist:
+            plain_name, digest = self._known[view.table]
+            if digest.startswith(_TYPED):
+                raise
+            former = Identifier(free_name(f"{plain_name}_jsonb", digest, self._existing))
+            self._connection.execute(f"alter view {name} rename to {former.as_string()}")
