@@ -133,6 +133,8 @@ class ReplicatedStore:
         self.placements: Mapping[str, Placement] = placements_of(spec)
         self.has_sharded_tables = any(one.copies is not None for one in self.placements.values())
         self._counters: dict[Table, bool] = {}
+        self._early_floors: dict[Table, int] | None = {}
+        """The floors that tables report while they open. None once the counters are restored."""
         self._counter_names = frozenset(counters_of(spec))
         self.replica = Replica(self.placements, clock, self)
         for slot in (slot for cell in spec.all_cells for slot in cell.soma_slots.values()):
@@ -234,6 +236,8 @@ class ReplicatedStore:
         """See `Store.skip_ids`."""
         if table not in self._counters:
             self._local.skip_ids(table, floor)
+        elif self._early_floors is not None:
+            self._early_floors[table] = floor
         elif self._id_source is not None:
             self._id_source.used(table.name, floor)
         else:
@@ -314,6 +318,9 @@ class ReplicatedStore:
         if self._id_source is not None:
             for name, last in used.items():
                 self._id_source.watch(name, last or 0)
+        floors, self._early_floors = self._early_floors or {}, None
+        for table, floor in floors.items():
+            self.skip_ids(table, floor)
 
     def _versioned_tables(self) -> list[VersionedTable]:
         return [
