@@ -47,12 +47,12 @@ def routed_handlers(program: Program) -> list[tuple[n.Cell, n.Handler]]:
 
 def unrouted_handlers(program: Program) -> Iterator[n.Handler]:
     """Yield the error handler, and the helpers: those without a route in a program with routes,
-    and since edition 2028 those of imported cells.
+    and since edition 2028 those that an imported cell does not publish.
     """
     has_routes = bool(routed_handlers(program))
     for cell, handler in _top_level(program):
         is_helper = has_routes and not handler.routes and handler.name not in _ENTRY_POINTS
-        if is_helper or _is_library(program, cell) or ERROR_HANDLER in handler.annotations:
+        if is_helper or _is_library(program, cell, handler) or ERROR_HANDLER in handler.annotations:
             yield handler
 
 
@@ -61,8 +61,9 @@ def is_imported(program: Program, cell: n.Cell) -> bool:
     return cell.span.source.path != program.source.path
 
 
-def _is_library(program: Program, cell: n.Cell) -> bool:
-    return program.since("2028") and is_imported(program, cell)
+def _is_library(program: Program, cell: n.Cell, handler: n.Handler) -> bool:
+    """Return whether a handler is closed to external callers because its cell is imported."""
+    return program.since("2028") and is_imported(program, cell) and not is_published(handler)
 
 
 def is_published(handler: n.Handler) -> bool:
@@ -76,8 +77,7 @@ def served_cell(program: Program) -> n.Cell | None:
     with_request = (
         cell
         for cell in cells
-        if (handler := handlers_of(cell).get("request"))
-        and (is_published(handler) or not _is_library(program, cell))
+        if (handler := handlers_of(cell).get("request")) and not _is_library(program, cell, handler)
     )
     routed = (cell for cell in cells if any(one.routes for one in handlers_of(cell).values()))
     return next(iter((*with_request, *routed, *cells)), None)
