@@ -1,9 +1,10 @@
 """somac: the compiler for the cell language Soma (frontend → check/verify → codegen)."""
 
+from somart.base.version import VERSION
 from somart.compat import AliasImporter
 
 from .compat import MOVED_MODULES
 
-__version__ = "0.3.0"
+__version__ = VERSION
 
 AliasImporter(__name__, MOVED_MODULES).install()

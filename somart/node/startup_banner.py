@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ..base.dashboard_token import dashboard_token
+from ..base.version import VERSION
 from ..executor.job_switch import ALL, WEB
 from ..http.log_format import INFO, WARNING
 from ..txn.entity_state_machine import volatile_machines
@@ -18,7 +19,6 @@ if TYPE_CHECKING:
     from ..txn.cell import Cell
     from .options import ServeOptions
 
-VERSION = "0.3.0"
 SHORTEST_SECRET = 16
 _GENERATED_HANDLER = re.compile(r"_(policy|migrate)_[0-9]+_")
 

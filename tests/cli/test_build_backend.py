@@ -97,13 +97,11 @@ def test_cluster_replicates_but_rejects_postgres(build, tmp_path):
 
 
 @pytest.mark.parametrize(("edition", "replicas"), [("2027", 2), ("2028", 0)])
-def test_postgres_is_small_and_requires_a_database(
+def test_postgres_serves_and_requires_a_database(
     build, soma, cell, tmp_path, database_url, edition, replicas
 ):
     cell(f'[package]\nname = "app"\nedition = "{edition}"\n', "soma.toml")
     assert build("postgres", replicas).code == 0
-    files = [path for path in (tmp_path / "dist/app/_somart").rglob("*") if path.is_file()]
-    assert sum(len(path.read_bytes().splitlines()) for path in files) <= 51_500
     for workers in (1, 2):
         server = start(tmp_path, "--database", database_url, "--workers", str(workers))
         try:

@@ -1,4 +1,4 @@
-"""A package vendors only the runtime that its program can use, and that part is complete."""
+"""A package vendors the whole runtime, except for unusable backends and unused libraries."""
 
 from __future__ import annotations
 
@@ -8,15 +8,18 @@ import subprocess
 import sys
 import tomllib
 import urllib.request
+from contextlib import ExitStack
 from functools import cache
 from importlib import import_module
 from importlib.util import resolve_name
 from pathlib import PurePosixPath
 
+import httpx
 import pytest
-from servers import Server, python_module, share_bytecode
+from postgres_server import wait_until
+from servers import RUNTIME, Server, python_module, share_bytecode
 
-from somac.codegen.runtime_vendoring import FEATURES, REQUIREMENTS, vendor_runtime
+from somac.codegen.runtime_vendoring import BACKENDS, OPTIONAL_PARTS, REQUIREMENTS, vendor_runtime
 from somart import std
 
 pytestmark = pytest.mark.slow
@@ -32,7 +35,8 @@ COUNTER = """cell Counter {
 }
 """
 ALL_BUILTINS = "\n".join(f"std.{name}" for name in vars(std) if name[0] != "_")
-ALL_MARKERS = "\n".join(marker for feature in FEATURES for marker in feature.markers)
+ALL_MARKERS = "\n".join(marker for part in OPTIONAL_PARTS for marker in part.markers)
+EVAL_ONLY = {"_somart.executor.evaluation", "_somart.executor.row_import"}
 VARIANTS = {
     "nothing": "",
     **{marker: marker for marker in ALL_MARKERS.split()},
@@ -95,30 +99,82 @@ def test_every_import_of_a_vendored_runtime_resolves(variant):
 
 def test_every_declared_boundary_holds():
     """A module falls back to being vendored when the runtime imports a new name from it."""
-    declared = {f"_somart.{module}" for feature in FEATURES for module in feature.boundary}
-    outer = ["ScaleSpec", "native", "std.sse", "constraint"], [
-        "soma_migrations",
-        "soma_rules",
-        "std.hash_password",
-    ]
-    outer += (["edition"], ["soma_migrations"], ["has_external_calls"])
-    nested = {name for markers in outer for name in placeholders(vendor_runtime(markers).files)}
-    assert declared <= placeholders(vendor_runtime([""]).files) | nested
+    declared = {f"_somart.{module}" for part in OPTIONAL_PARTS for module in part.boundary}
+    assert declared == placeholders(vendor_runtime([""]).files)
 
 
 def test_a_program_that_uses_everything_lacks_only_the_toolchain():
     files = vendor_runtime([VARIANTS["everything"]]).files
-    # Two come with `--eval`, and one serves the code of earlier compilers.
-    omitted = "executor.evaluation", "executor.row_import", "txn.released_queries"
-    assert placeholders(files) == {f"_somart.{name}" for name in omitted}
+    assert placeholders(files) == EVAL_ONLY
     assert not placeholders(vendor_runtime([""], whole=True).files)
     assert {"_somart/protocols/raft/core.py", "_somart/backends/etcd/client.py"} <= files.keys()
     assert not [path for path in files if "/sim/" in path or "cell_test_runner" in path]
 
 
-def test_builtin_alias_vendors_its_module():
-    assert "_somart.std.numeric" in placeholders(vendor_runtime([""]).files)
-    assert "_somart.std.numeric" not in placeholders(vendor_runtime(["std.ln(2)"]).files)
+@pytest.mark.parametrize("backend", [None, *BACKENDS])
+def test_no_language_feature_is_omitted(backend):
+    files = vendor_runtime(["ScaleSpec"], backend=backend).files
+    packages = (
+        "executor",
+        "jobs",
+        "migrations",
+        "model",
+        "policies",
+        "rules",
+        "schema",
+        "txn",
+        "validation",
+    )
+    assert {name for name in placeholders(files) if name.split(".")[1] in packages} == EVAL_ONLY
+    for module in ("validation/patterns.py", "validation/sum_types.py", "std/numeric.py"):
+        assert files[f"_somart/{module}"] == (RUNTIME / module).read_text("utf-8")
+
+
+@pytest.mark.parametrize(
+    "part", [part for part in OPTIONAL_PARTS if part.markers and part.backends == BACKENDS]
+)
+def test_a_builtin_is_optional_only_if_that_saves_a_dependency(part):
+    assert set(vendor_runtime(part.markers).requirements) > set(vendor_runtime([""]).requirements)
+
+
+def test_trio_has_an_upper_bound_because_its_private_state_is_used():
+    assert ",<" in REQUIREMENTS["trio"]
+
+
+NOTES = """cell type Note { FIELD }
+cell Notes {
+    memory { notes: Map<String, Note> [persistent] }
+    on put(id: String, note: Note) [POST "/notes/{id}", public] { notes.set(id, note) }
+}
+"""
+
+
+@pytest.mark.parametrize(
+    ("field", "constraint", "allowed", "forbidden"),
+    [
+        ("code: String", '[pattern("^[a-z]+$")]', "abc", "A B"),
+        ("code: Int", "[ge(1)]", 1, 0),
+    ],
+)
+def test_a_package_obeys_constraints_that_only_a_newer_version_has(
+    soma, cell, tmp_path, database_url, field, constraint, allowed, forbidden
+):
+    cell('[package]\nname = "app"\nedition = "2028"\n', "soma.toml")
+    with ExitStack() as stack:
+
+        def start(version, declaration):
+            source = cell(NOTES.replace("FIELD", declaration))
+            assert soma("build", source, "-o", version, "--backend", "postgres").code == 0
+            command = [*python_module("app"), "--database", database_url]
+            server = Server(command, tmp_path / version, tmp_path / f"{version}-data")
+            stack.callback(server.stop)
+            wait_until(lambda: httpx.get(f"{server.url}/__soma/ready").is_success, "readiness")
+            return server
+
+        old = start("old", field)
+        start("new", f"{field} {constraint}")
+        assert httpx.post(f"{old.url}/notes/a", json={"code": allowed}).status_code == 200
+        assert httpx.post(f"{old.url}/notes/b", json={"code": forbidden}).status_code == 503
 
 
 @pytest.fixture
@@ -131,11 +187,6 @@ def run_package(dist, *args):
     share_bytecode(dist)
     command = [*python_module("app"), "-p", "0", *args]
     return subprocess.run(command, cwd=dist, capture_output=True, text=True, timeout=60)
-
-
-def test_a_small_cell_vendors_at_most_39_000_lines(dist):
-    files = [path for path in (dist / "app" / "_somart").rglob("*") if path.is_file()]
-    assert sum(len(path.read_bytes().splitlines()) for path in files) <= 39_000
 
 
 def test_pip_installs_every_vendored_file(dist):
@@ -156,6 +207,7 @@ def test_minimal_runtime_supports_admin_commands(dist, soma, tmp_path):
                 assert response.status == 200
         bus = "127.0.0.1:" + re.search(r"bus: listening on :(\d+)", "".join(server.log))[1]
         assert soma("calls", "list", bus).code == 0
+        assert "soma build --eval" in soma("eval", bus, "1").err
         assert soma("backup", bus, "-o", "backup.json").code == 0
     finally:
         assert server.stop() == 0

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from somac import __version__
 from somac.cli import run_command
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -42,7 +43,10 @@ def own_files(dist: Path) -> dict[str, str]:
 def test_the_package_matches_its_snapshot(name: str, tmp_path: Path) -> None:
     source = source_of(name)
     assert run_command(["build", str(source), "-o", str(tmp_path / "dist")]) == 0
-    files = own_files(tmp_path / "dist")
+    files = {
+        path: text.replace(f"somac {__version__}", "somac VERSION")
+        for path, text in own_files(tmp_path / "dist").items()
+    }
     folder = GOLDEN / name
     if "UPDATE_GOLDEN" in os.environ:
         for path, text in files.items():

@@ -16,6 +16,7 @@ from pathlib import Path
 import pytest
 
 from somart import ProgramSpec
+from somart.base.version import VERSION
 from somart.http.application import served_cell
 from somart.node.options import make_parser, options_of
 from somart.node.process import main
@@ -106,7 +107,7 @@ def test_node_startup_and_shutdown(tmp_path: Path) -> None:
     with node(tmp_path / "data") as running:
         port = running.port
         assert running.lines[:7] == [
-            "soma serve v0.3.0",
+            f"soma serve v{VERSION}",
             "cell: Shop",
             "handlers: [add, echo, boom, put, all_stock, shout, nap, hold, headers, feed, "
             "_secret, ws]",

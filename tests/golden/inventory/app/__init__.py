@@ -1,4 +1,4 @@
-"""inventory, compiled by somac 0.3.0 from app.cell.
+"""inventory, compiled by somac VERSION from app.cell.
 
 `open_app` calls its handlers from Python, `asgi` serves it under uvicorn, Hypercorn or FastAPI,
 and `app.testing` has a fixture for pytest.
