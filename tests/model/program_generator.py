@@ -20,6 +20,8 @@ CELL = "Generated"
 FAILED = "failed"
 """The recorded result of an operation that raised an error."""
 PARAMETERS = "n: Int, k: String, v: Int"
+OLDER_EDITIONS = {11: None, 15: "2027"}
+"""The programs that are not in edition 2028, by their seed modulo 16."""
 
 
 class Step(NamedTuple):
@@ -58,9 +60,10 @@ class Program:
 
     def __init__(self, seed, backend):
         self._rng, self._backend = Random(f"program/{seed}"), backend
-        self.edition = "2028" if seed % 4 == 1 and backend.serializable else None
-        kinds = list(filter(backend.supports, TYPED_FEATURES if self.edition else FEATURES))
-        kinds = self._rng.sample(kinds, min(len(kinds), self._rng.randint(2, 4)))
+        self.edition = OLDER_EDITIONS.get(seed % 16, "2028")
+        kinds = self._draw(FEATURES, self._rng.randint(2, 4))
+        if seed % 4 == 1:
+            kinds = (self._draw(TYPED_FEATURES, 2) + kinds)[:4]
         named = ((f"{kind.__name__.lower()}{n}", kind) for n, kind in enumerate(kinds))
         self.features = {name: kind(name, self._rng, backend) for name, kind in named}
         self._steps = [
@@ -76,6 +79,10 @@ class Program:
             self._add_feature(feature)
         self._add_handlers()
         self.contents = Transaction("contents", self._named("contents"))
+
+    def _draw(self, features, count):
+        kinds = list(filter(self._backend.supports, features))
+        return self._rng.sample(kinds, min(len(kinds), count))
 
     def _named(self, name):
         return tuple(step for step in self._steps if step.name == name)
@@ -135,7 +142,7 @@ class Program:
         lines += sections + self._timer_blocks[:: -1 if upgraded else 1]
         lines += map(self._handler_source, self.transactions.values())
         lines.append(self._handler_source(self.contents, "[journal.list, local_journal.list, %s]"))
-        return _indented("\n".join([*lines, "}", *self._other_cells]))
+        return indented("\n".join([*lines, "}", *self._other_cells]))
 
     def _sharded(self):
         """Return the sections and the `shard` entry. A second plain Map is a reference slot."""
@@ -169,7 +176,8 @@ class Program:
         return "\n".join([*lines, result % "record", "}"])
 
 
-def _indented(source):
+def indented(source):
+    """Return `source` without empty lines, and indented by its braces."""
     lines, depth = [], 0
     for line in filter(None, map(str.strip, source.splitlines())):
         lines.append("    " * (depth - line.startswith("}")) + line)

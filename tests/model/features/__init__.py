@@ -32,5 +32,5 @@ FEATURES = (
     UnscaledCell,
 )
 
-TYPED_FEATURES = (Amounts, Seats, Members, Jobs, Timers)
-"""The features of the programs in edition 2028."""
+TYPED_FEATURES = (Amounts, Seats, Members)
+"""The features that need edition 2028."""

@@ -17,7 +17,7 @@ class Accounts(Feature):
             $: Map<String, Int> [persistent]
             invariant ($.get(_key) ?? 0) >= 0
             }}
-            on _$_other(v: Int) {{ nth({json.dumps(KEYS)}, v % {len(KEYS)}) }}
+            on _$_other(v: Int) {{ {json.dumps(KEYS)}[v % {len(KEYS)}] }}
             on _$_of(k: String) {{ $.get(k) ?? {OPENING_BALANCE} }}"""
 
     def balance(self, key):

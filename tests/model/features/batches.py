@@ -28,7 +28,7 @@ class Backfill(Feature):
         return f"""{event("begin", n="n", v=int(scheduled), own_operations=False)}
             each {self.size} row in $.values {{
             {f"sleep({self.sleep})" if self.sleep else ""}
-            $.set(row.id, row |> with("count", row.count + 1))
+            $.set(row.id, {{ ...row, count: row.count + 1 }})
             {event("item", n="n", k="row.id", v="row.count", operations=False)}
             }}
             {event("end", n="n", operations=False)}"""
@@ -42,7 +42,7 @@ class Backfill(Feature):
             return []
         return [f"every 1900ms {{\nlet n = now_ms()\n{self.steps(event, True)}\n}}"]
 
-    @operation('$.set(k, map("id", k, "count", 100 * v))', writes=True)
+    @operation("$.set(k, { id: k, count: 100 * v })", writes=True)
     def put(self, call):
         self.rows[call.k] = 100 * call.v
 

@@ -21,7 +21,7 @@ class Queue(Feature):
         rows = [row for row in self.rows.values() if row["queue"] == queue]
         return sorted(rows, key=lambda row: (row["rank"], row["id"]))
 
-    @operation('$.set("{n}", map("id", "{n}", "queue", k, "rank", v))', writes=True)
+    @operation('$.set("{n}", { id: "{n}", queue: k, rank: v })', writes=True)
     def push(self, call):
         self.rows[str(call.n)] = {"id": str(call.n), "queue": call.k, "rank": call.v}
 
@@ -38,7 +38,7 @@ class Queue(Feature):
 
     @operation(
         """if ($.values |> count(r => r.queue == k)) >= 3 { return false }
-        $.set("{n}", map("id", "{n}", "queue", k, "rank", v))
+        $.set("{n}", { id: "{n}", queue: k, rank: v })
         true""",
         writes=True,
     )
@@ -51,7 +51,7 @@ class Queue(Feature):
     @operation(
         """let row = $.values |> find(r => r.rank == v)
         if row == () { return () }
-        $.set(row.id, row |> with("queue", k, "rank", v + 1))
+        $.set(row.id, { ...row, queue: k, rank: v + 1 })
         row.id""",
         writes=True,
     )

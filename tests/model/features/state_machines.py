@@ -31,7 +31,7 @@ class StateMachine(Feature):
         )
         return f"""memory {{ $: Map<String, Map> [persistent] }}
             state $_life {{\ninitial: idle\n{edges}\n}}
-            on _$_state(i: Int) {{ nth(["idle", "busy", "done"], i % 3) }}{timeouts}"""
+            on _$_state(i: Int) {{ ["idle", "busy", "done"][i % 3] }}{timeouts}"""
 
     def state(self, key):
         return self.states.get(key, "idle")
@@ -56,7 +56,7 @@ class StateMachine(Feature):
     def move(self, call):
         return self.transition(call, STATES[call.v % 3])
 
-    @operation('$.set(k, map("id", k, "weight", v))', writes=True)
+    @operation("$.set(k, { id: k, weight: v })", writes=True)
     def register(self, call):
         self.rows[call.k] = call.v
 
