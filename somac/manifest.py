@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Annotated, Any, NamedTuple, TypeVar, get_args, get_origin, get_type_hints
 
 from somart.base.byte_sizes import EXAMPLE, bytes_of
+from somart.base.editions import EDITIONS, LATEST
 from somart.base.limits import CACHE_LEAST, HISTORY_KEEP
 from somart.base.text_decoding import TextDecodingError, decode_text
 
@@ -471,11 +472,11 @@ def _manifest(root: _Table, path: Path, stem: str) -> Manifest:
 def _check_edition(root: _Table) -> None:
     """Report an unknown edition. The loader reads a valid one, into `Program.edition`."""
     edition = editions.declared_edition(root.data)
-    if edition is None or edition in editions.EDITIONS:
+    if edition is None or edition in EDITIONS:
         return
-    known = " or ".join(f'"{name}"' for name in editions.EDITIONS)
+    known = " or ".join(f'"{name}"' for name in EDITIONS)
     message = f"soma.toml: unknown edition {edition!r}; this version of Soma supports {known}"
-    fix = f'write `edition = "{editions.LATEST}"`, or upgrade Soma'
+    fix = f'write `edition = "{LATEST}"`, or upgrade Soma'
     span = span_of_key(root.source, "package" if "edition" not in root.data else "", "edition")
     root.found.append(Diagnostic("E271", Severity.ERROR, message, span, fix=fix))
 

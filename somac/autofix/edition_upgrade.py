@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from somart.base.editions import LATEST
+
 from ..check.context import CheckContext
 from ..check.names.ambiguous_names import ambiguous_calls
 from ..check.names.interpolations import literal_interpolations
@@ -12,7 +14,7 @@ from ..codegen.effect_analysis import EffectAnalysis
 from ..codegen.routines import Routine, Routines
 from ..codegen.type_inference import FLOAT, INT, INTS, SpecializedTypes, TypeInference
 from ..frontend import nodes as n
-from ..frontend.editions import LATEST, negates_all
+from ..frontend.editions import negates_all
 from ..frontend.program import Program
 from ..frontend.source import Span
 from ..frontend.text_edits import Edit

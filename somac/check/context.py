@@ -85,7 +85,7 @@ def warning(code: str, message: str, node: n.Node, fix: str) -> Diagnostic:
 def error_or_warning(code: str, is_error: bool, message: str, node: n.Node, fix: str) -> Diagnostic:
     """Return the error `code`, or the warning with its number for a case that 0.2 accepted.
 
-    `frontend.editions.ERRORS` makes such a warning an error in newer editions.
+    `frontend.editions.under_edition` makes such a warning an error in newer editions.
     """
     if is_error:
         return error(code, "other", message, node, fix)

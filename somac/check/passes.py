@@ -158,7 +158,7 @@ def check(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:
 
 def trap_errors(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:
     """Return the errors that keep a program with an edition from running. From 2028, all do."""
-    if program.since("2028"):
+    if program.has.checked_before_run:
         return tuple(one for one in check(program, manifest) if one.severity is Severity.ERROR)
     context = CheckContext(program, manifest)
     found = (*check_interpolations(context), *check_ambiguous_names(context))

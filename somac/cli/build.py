@@ -139,11 +139,11 @@ def _reject_unproved(program: Program, verified: dict[str, Any]) -> bool:
     unproved = [one["demand"] for one in verified.get("rules", ()) if "proof" in one]
     for name in unproved:
         message = f'"{name}" requires a proof and has none; run `soma verify` for the reason'
-        if program.since("2028"):
+        if program.has.required_proofs:
             print_error(message)
         else:
             print_stderr(f"warning: {message} (an error in edition 2028)")
-    return bool(unproved) and program.since("2028")
+    return bool(unproved) and program.has.required_proofs
 
 
 def source_names(program: Program) -> dict[str, str]:

@@ -67,12 +67,12 @@ def check_outcome(path: str, as_json: bool) -> tuple[CheckOutput, list[str] | No
         for d in findings
         if d.severity is Severity.ERROR or not (is_advice(d) or d in about_manifest)
     ]
-    has_edition, merged = loaded.program.edition is not None, _streams_are_merged()
-    if as_json and has_edition:
+    reports_all, merged = loaded.program.has.full_reports, _streams_are_merged()
+    if as_json and reports_all:
         parts = [[json_report(findings), ""]]
     elif as_json:
         parts = [["", _rendered([d for d in findings if d not in short])], [json_report(short), ""]]
-    elif has_edition or merged:
+    elif reports_all or merged:
         parts = [[full_report(findings, _explain_hint(findings), merged and use_colour()), ""]]
     else:  # scripts that predate editions read the short report from stdout (design/tooling.md)
         details = [

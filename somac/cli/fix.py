@@ -75,8 +75,8 @@ def json_report(fixes: tuple[Fix, ...], path: str) -> str:
 
     program = load(path).program
     left = check(program, load_manifest(path)[0]) if program is not None else ()
-    has_edition = program is not None and program.edition is not None
-    remaining = json.loads(check_report([d for d in left if has_edition or not is_advice(d)]))
+    reports_all = program is not None and program.has.full_reports
+    remaining = json.loads(check_report([d for d in left if reports_all or not is_advice(d)]))
     report = {
         "applied": len(fixes),
         "fixes": [{"kind": f.kind, "line": f.line, "message": f.message} for f in fixes],

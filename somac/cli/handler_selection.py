@@ -186,7 +186,7 @@ def needs_codecs(spec: ProgramSpec, info: HandlerInfo) -> bool:
     types = spec.types
     parts = (one for declared in info.types for one in types.reachable(parse_type(declared)))
     return (
-        types.strict
+        types.has.enforced_types
         or types.decimals
         or any(one.constraints or types.is_enum(one.name) for one in parts)
     )

@@ -6,6 +6,8 @@ from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
 
+from somart.base.editions import EDITIONS, LATEST, behaviours_of
+
 from ..autofix import Fix
 from ..autofix.diagnostic_fixes import apply_fixes, fix_of, outermost
 from ..autofix.edition_upgrade import upgrade_fixes, with_edition
@@ -18,7 +20,7 @@ from ..check.traps.synonyms import check_synonyms
 from ..formatter import format_text
 from ..frontend import limits
 from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.editions import CHANGED, EDITIONS, ERRORS, LATEST, MANIFEST, edition_of
+from ..frontend.editions import CHANGED, MANIFEST, edition_of, rejected_since
 from ..frontend.load import LoadResult, load, load_text, read_source
 from ..frontend.program import Program
 from ..manifest import load_manifest
@@ -51,7 +53,7 @@ def upgrade(path: str, accept_changes: bool = False) -> tuple[Fix, ...]:
         fixes, reached = fixes + applied, edition
     if reached != original:
         fixes.append(Fix("edition", f'set edition = "{reached}" in {MANIFEST}', 1, ()))
-    if original < "2028" <= reached:
+    if original != reached == LATEST:
         print_stderr(_UNLOCATED)
     return (*fixes, *(_replace_synonyms(mains) if reached == LATEST else ()))
 
@@ -82,11 +84,11 @@ def _upgrade_to(edition: str, mains: list[Path], accept_changes: bool) -> list[F
         if (program := load(main).program) is not None:
             context = CheckContext(program, load_manifest(main)[0])
             before += dict.fromkeys((*check(program, context.manifest), *find_traps(context)))
-            if program.edition is None:
+            if edition == EDITIONS[0]:
                 located += upgrade_fixes(program)
             else:
                 before += silent_changes(context)
-    affected = [d for d in before if edition in (CHANGED.get(d.code), ERRORS.get(d.code))]
+    affected = [d for d in before if edition in (CHANGED.get(d.code), rejected_since(d.code))]
     changes = [d for d in affected if d.code in CHANGED and not d.edits]
     undecided = {one.span for one in changes}
     located += (fix_of(one) for one in affected if one.edits and one.span not in undecided)
@@ -97,7 +99,7 @@ def _upgrade_to(edition: str, mains: list[Path], accept_changes: bool) -> list[F
         print_stderr("the edition was not set: two rewrites overlap; resolve the warnings first")
         return None
     # Before 2028, a program runs despite most errors, so those that it already has do not matter.
-    known = {replace(d, span=None) for d in before if edition < "2028"}
+    known = {replace(d, span=None) for d in before if not behaviours_of(edition).checked_before_run}
     errors = [d for d in _errors(mains, texts, edition) if replace(d, span=None) not in known]
     report_diagnostics([*(replace(d, severity=Severity.WARNING) for d in changes), *errors])
     if errors or (changes and not accept_changes):

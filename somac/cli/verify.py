@@ -14,6 +14,8 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from somart.base.editions import behaviours_of
+
 from .process_setup import INTERRUPTED, with_deep_stack
 from .result_cache import (
     load_cached,
@@ -61,7 +63,7 @@ def _reports_as_on_terminal(path: str) -> bool:
         return False
     from ..frontend.editions import edition_of
 
-    return (edition_of(path) or "") >= "2028"
+    return behaviours_of(edition_of(path)).verify_summary
 
 
 class VerifyOutput(NamedTuple):

@@ -13,7 +13,7 @@ from ..resolve.routes import unrouted_handlers
 def api_comments(program: Program) -> dict[str, str]:
     """Return the comments by `Cell`, `Cell.handler`, `Type` and `Type.field`."""
     # Older programs were written when no client could read their `//` comments.
-    marker = "//" if program.since("2028") else "///"
+    marker = "//" if program.has.published_comments else "///"
     found = {}
     for name, node in _declarations(program):
         source, start = node.span.source, node.span.start

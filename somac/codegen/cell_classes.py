@@ -353,7 +353,7 @@ class CellLowering:
                     shared=is_shared(self._routines.program, self._cell),
                     table=self._former(machine),
                     renamed={one.name: stored_name(one) for one in machine.renamed},
-                    any_id=self._routines.program.since("2028"),
+                    any_id=self._routines.program.has.ordinary_keys,
                 )
 
     # --- methods ---
@@ -479,7 +479,7 @@ class CellLowering:
             for expr in memory.invariants if slots else ():  # else no write can violate it
                 routine = self._routines.of(expr)
                 method = self._method(f"_invariant_{next(numbers)}", params, routine, expr.span)
-                if self._routines.program.edition is not None:
+                if self._routines.program.has.failing_invariants:
                     method = self._false_on_error(method, expr.span)
                 yield Invariant(expr.span, slots, expr_text(expr), method)
 

@@ -157,8 +157,8 @@ def _exposure(program: Program, manifest: Manifest) -> dict[str, object]:
         "claims": claims_record(program),
         "offers": tuple(map(tuple, restricting_offers(program))),
         "socket_events": socket_events(program),
-        "no_broadcast": program.since("2028") or bool(socket_events(program)),
-        "dashboard_token": program.since("2028"),
+        "no_broadcast": program.has.closed_by_default or bool(socket_events(program)),
+        "dashboard_token": program.has.closed_by_default,
         "warnings": tuple(
             f"{_file_name(one.span.source)}:{one.span.line}: {one.message}; {one.fix}"
             for one in exposure_diagnostics(program, manifest)
@@ -190,10 +190,10 @@ def _program_module(
         storage=storage_facts(program),
         exposure=_exposure(program, manifest),
         has_external_calls=has_external_calls(program),
-        isolates_tests=program.since("2028"),
-        strict_job_status=program.since("2028"),
-        unique_per_handler=program.since("2028"),
-        needs_start_hook=program.since("2028"),
+        isolates_tests=program.has.isolated_tests,
+        strict_job_status=program.has.job_statuses,
+        unique_per_handler=program.has.unique_per_handler,
+        needs_start_hook=program.has.required_init,
         settings=[setting_facts(one, program) for one in program.settings.values()],
         manifest=manifest,
         auth=_settings(manifest.auth),
@@ -206,7 +206,7 @@ def _program_module(
 
 def _bearer_tokens(program: Program, manifest: Manifest) -> dict[str, dict[str, object]]:
     found = {} if manifest.jwt is None else {"jwt": _settings(manifest.jwt)}
-    defaults = {"allow_anonymous": False} if program.since("2028") else {}
+    defaults = {"allow_anonymous": False} if program.has.closed_by_default else {}
     for number, provider in enumerate(manifest.oidc):
         found[f"oidc{number or ''}"] = {**defaults, **_settings(provider)}
     return found

@@ -749,7 +749,7 @@ class RoutineLowering:
             parts = [self._constraint(item).at(level + 1) for item in node.items]
             return PyExpr(word.join(parts), k.BOOL, level)
         var = self.routine.scopes.var(node) if isinstance(node, n.Name) else None
-        if var is not None and not self.types.declarations.strict:
+        if var is not None and not self.types.declarations.has.bool_conditions:
             if self.kinds.variable(var) == k.BOOL:
                 return PyExpr(self.py(var), k.BOOL)
             return self.negated(PyExpr(f"{self.use('ops')}.not_({self.py(var)})", k.BOOL))
@@ -873,7 +873,9 @@ class RoutineLowering:
             return self._compared(op, left, right)
         helper = _NAMES[op]
         tuples = (isinstance(s, n.ListLit) and s.is_tuple for s in (node.left, node.right))
-        orders_lists = self.routines.has_tuple_keys or self.types.declarations.strict or any(tuples)
+        orders_lists = (
+            self.routines.has_tuple_keys or self.types.declarations.has.typed_order or any(tuples)
+        )
         has_scalar = kinds & SCALARS or (
             self.trusted and self.types.of(node.left).kind == "Decimal"
         )
@@ -1217,8 +1219,10 @@ class RoutineLowering:
         declarations = self.types.declarations
         wanted = declarations.type(slot.type).element
         proved = k.INT if value.kind in INTS else value.kind
-        is_proved = wanted.kind == proved and wanted.element.dynamic and not declarations.strict
-        is_free = declarations.program.edition is None or is_proved
+        is_proved = (
+            wanted.kind == proved and wanted.element.dynamic and not declarations.has.enforced_types
+        )
+        is_free = not declarations.has.checked_writes or is_proved
         if wanted.ref is None or (is_free and not declarations.is_constrained(wanted.ref)):
             return value.text
         declared = string(runtime_type(wanted.ref))
@@ -1400,7 +1404,11 @@ class RoutineLowering:
         names = [name for name, _ in node.fields]
         items = [f"{string(f)}: {v.text}" for f, v in zip(names, values, strict=True)]
         if info is None or info.decl.shape != "struct":
-            mark = [] if self.types.declarations.strict else [f'"_type": {string(node.name)}']
+            mark = (
+                []
+                if self.types.declarations.has.plain_records
+                else [f'"_type": {string(node.name)}']
+            )
             return PyExpr("{" + ", ".join([*mark, *items]) + "}", k.ANY)
         for name, _ in info.decl.fields:
             if name not in names:
@@ -1819,14 +1827,14 @@ class RoutineLowering:
         failure, program = n.Unit(span=node.span), self.routines.program
         self._synthetic.append(failure)
         ex = self.fail(f"ops.no_arm({subject.text})")
-        if not program.since("2028"):
+        if not program.has.total_matches:
             names = (
                 p.name for arm in node.arms for p in arm.patterns if isinstance(p, n.VariantPattern)
             )
             owner = next(
                 (program.variants[x].type_name for x in names if x in program.variants), ""
             )
-            only = "" if program.edition else f", {string(owner)}"
+            only = "" if program.has.checked_sums else f", {string(owner)}"
             ex = PyExpr(f"ops.unmatched({subject.text}{only})", k.UNIT)
         self.substitutes[id(failure)] = ex
         return n.Arm((n.Wildcard(),), None, failure, span=node.span)

@@ -38,7 +38,7 @@ class Migration(NamedTuple):
 def migrations_of(routines: Routines, cell: n.Cell) -> list[Migration] | None:
     """Return a cell's migrations, or None if no version of it can have any."""
     declared = sections(cell, n.Migration)
-    if routines.program.edition is None or cell.kind not in LIVE_KINDS:
+    if not routines.program.has.migrations or cell.kind not in LIVE_KINDS:
         return None
     if consistency_of(cell) not in (None, "strong"):
         return None

@@ -33,7 +33,9 @@ class ParameterWriter:
         self.types = PythonTypes(kinds.routines)
         self._declarations = kinds.types.declarations
         self._assigned = kinds.variables
-        self._free = set() if kinds.routines.program.edition else set(_mistyped_parameters(kinds))
+        self._free = (
+            set() if kinds.routines.program.has.type_errors else set(_mistyped_parameters(kinds))
+        )
 
     def annotations(self, routine: Routine) -> dict[Var, str]:
         """Return the annotation of each parameter of a handler."""

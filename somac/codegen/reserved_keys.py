@@ -28,7 +28,7 @@ def slots_without_reserved_keys(program: Program, manifest: Manifest) -> frozens
         program = with_rules(program, manifest)[0]
     nodes = _nodes(program)
     slots = [node for node in nodes if isinstance(node, n.Slot)]
-    if program.since("2028"):
+    if program.has.ordinary_keys:
         return frozenset(slot.name for slot in slots)
     found = {slot.name for slot in slots if unique_fields(program, slot)}
     if manifest.verify.keys() & _DATA_PROPERTIES or any(map(_is_rule, nodes)):
@@ -38,11 +38,11 @@ def slots_without_reserved_keys(program: Program, manifest: Manifest) -> frozens
 
 def slots_with_any_key(program: Program, fully_listed: frozenset[str]) -> frozenset[str]:
     """Return the names of the slots in which a key that begins with `__` is an ordinary key."""
-    if program.since("2028"):
+    if program.has.ordinary_keys:
         return fully_listed
     nodes = _nodes(program)
     slots = (node for node in nodes if isinstance(node, n.Slot))
-    found = {slot.name for slot in slots if program.edition or _has_capacity(slot)}
+    found = {slot.name for slot in slots if program.has.visible_keys or _has_capacity(slot)}
     return _unless_hiding(found - fully_listed, nodes)
 
 

@@ -46,7 +46,7 @@ class ResponseAnalysis:
         """
         proven = _NAMED.get(routine.result, "")
         declared = _declared(routine)
-        if declared is not None and self._routines.program.since("2028"):
+        if declared is not None and self._routines.program.has.enforced_types:
             return declared
         if declared is None and self._routines.shows_types:
             inferred = inferred_type(self._routines.program, routine.source)

@@ -72,7 +72,9 @@ class RuleLowering:
                 if routine := self._routine(expr):
                     parts = tuple(self._invariant_parts(routine, f"_invariant_{number}", tables))
                     spec = RuleSpec(INVARIANT, expr_text(expr), self._digest(routine), parts)
-                    yield spec._replace(slots=tables, lenient=self._program.edition is None)
+                    yield spec._replace(
+                        slots=tables, lenient=not self._program.has.failing_invariants
+                    )
 
     def _invariant_parts(
         self, routine: Routine, method: str, tables: Sequence[str]

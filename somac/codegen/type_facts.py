@@ -32,7 +32,9 @@ def param_default(param: n.Param, program: Program) -> Value:
         return None
     if name == "Decimal" and isinstance(default, n.Int | n.Float) and has_decimals(program):
         return Decimal(getattr(default, "digits", "") or str(default.value))
-    if isinstance(default, n.Str) or (isinstance(default, n.Int) and not program.since("2028")):
+    if isinstance(default, n.Str) or (
+        isinstance(default, n.Int) and not program.has.enforced_types
+    ):
         return canonical(default.value, param.type, program)
     try:
         return default_of(param, program)
@@ -79,7 +81,7 @@ def type_facts(program: Program) -> dict[str, object]:
         },
         "patches": [name for name, record in program.records.items() if record.partial],
         "formats": sorted(formatted_types(program)),
-        "strict_types": program.since("2028"),
+        "strict_types": program.has.enforced_types,
         "unchecked_sums": _unchecked_sums(program),
     }
 
@@ -89,7 +91,7 @@ def _unchecked_sums(program: Program) -> list[str]:
 
     They were documentation, so code such as `plan == "Paid"` has worked on their parameters.
     """
-    if program.edition is not None or not program.sums:
+    if program.has.checked_sums or not program.sums:
         return []
     strings = {
         child.value.casefold()

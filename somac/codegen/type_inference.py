@@ -164,7 +164,7 @@ class TypeInference:
         jobs = job_calls(self.routines.program)
         deferred = (body for job in jobs for body in (job.callee, job.done, job.failed) if body)
         callers = self.routines.graph.callers(routine.source)
-        is_well_typed = self.routines.program.edition is not None and not self.types.mismatches
+        is_well_typed = self.routines.program.has.type_errors and not self.types.mismatches
         return (
             is_well_typed
             and all(edge.caller.is_test for edge in callers)

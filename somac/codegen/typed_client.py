@@ -193,7 +193,7 @@ class _ClientTypes:
         self.modules: set[str] = set()
         self._program = program
         self.objects = sorted(formatted_types(program))
-        if program.since("2028"):
+        if program.has.exact_formats:
             self.objects += ["Decimal"] * has_decimals(program) + ["Bytes"]
 
     def of(self, ref: n.TypeRef) -> str:

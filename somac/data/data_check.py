@@ -96,7 +96,11 @@ class DataCheck:
         for one in (*verdict.fatal, *verdict.tolerated):
             old = next(old for old in record.schemas if one.difference.table in old.tables)
             found = finding_of(old, self._schema, *one)
-            if self._schema.edition and one in verdict.tolerated and one.difference.harm == ORPHANS:
+            if (
+                self._schema.has.enforced_schema
+                and one in verdict.tolerated
+                and one.difference.harm == ORPHANS
+            ):
                 found = replace(found, weight="adds", hint="a rollback leaves this data unused")
             yield found
 
@@ -155,7 +159,7 @@ class DataCheck:
         app = self._app
         rules = app.rules or Rules(app)
         for decl in (one for cell in app.cells.values() for one in cell.soma_slots.values()):
-            if app.spec.edition and not app.spec.types.constraints_in(decl.declared.row):
+            if app.spec.has.checked_writes and not app.spec.types.constraints_in(decl.declared.row):
                 rules.add_type(decl.table, decl.declared.row)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(app.engine.maintain)  # it builds the indexes of new constraints

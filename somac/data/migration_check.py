@@ -123,7 +123,7 @@ def _compare_migrations(old: ProgramSpec, new: ProgramSpec) -> Iterator[Migratio
         yield from hold_findings(cell.soma_name, held)
         for migration in (one for one in after if one.number > done):
             title = f"migration {migration.number} of '{cell.soma_name}'"
-            if old.edition is None and cell.soma_scale is not None:
+            if not old.has.migrations and cell.soma_scale is not None:
                 advice = "stop all nodes, or first deploy the edition without the migration"
                 yield MigrationFinding(
                     "stop", f"{title} cannot fence nodes without an edition", advice

@@ -147,7 +147,7 @@ class ConstantScope:
         return self._values[name]
 
     def _expand(self, node: n.Node) -> n.Node:
-        if isinstance(node, n.Str) and not self.program.since("2028"):
+        if isinstance(node, n.Str) and not self.program.has.modern_syntax:
             # An unknown name must not refer to a variable at the use.
             parts = (f"{{{p.text}}}" if self._is_text(p) else p for p in node.parts)  # type: ignore[union-attr]
             return replace(node, parts=tuple(parts))

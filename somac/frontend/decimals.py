@@ -17,7 +17,7 @@ def has_decimals(program: Program) -> bool:
     """Return whether the program names the type, and has an edition or calls `decimal`."""
     if not names_decimal(program):
         return False
-    if program.edition is not None:
+    if program.has.decimals:
         return True
     return BUILTIN not in program.handlers and any(
         isinstance(node, n.Call) and node.name == BUILTIN

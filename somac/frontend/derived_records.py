@@ -64,7 +64,7 @@ class _Expander:
             case n.Record(name) if name in self._generic:
                 message = f"a literal cannot name the generic record '{name}'"
                 raise _InvalidRecord(message, node, f"remove `{name}` before the `{{`")
-            case n.Handler(routes=routes) if self._program.since("2028") and self._has_patch:
+            case n.Handler(routes=routes) if self._program.has.patch_routes and self._has_patch:
                 if {route.method for route in routes} == {"PATCH"}:
                     return replace(node, params=tuple(map(self._as_patch, node.params)))
         return node

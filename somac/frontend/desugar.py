@@ -61,7 +61,8 @@ def desugar(program: Program, modules: Sequence[n.Module]) -> tuple[Program, lis
     qualified = re.compile(rf"\b(?:{cells})\s*[./]")
     sugared = any(_SUGAR.search(s.text) or qualified.search(s.text) for s in program.sources)
     errors: list[Diagnostic] = []
-    if sugared or program.edition is not None:
+    has = program.has
+    if sugared or has.tight_negation or has.exact_division or has.handler_values:
         program, errors = _with_names_resolved(program, modules)
     program, invalid = with_derived_records(program)
     if any("references" in source.text for source in program.sources):
@@ -182,9 +183,9 @@ class _CellRewriter:
             return replace(node, right=self._qualified(node.right, ()))
         if isinstance(node, n.Field) and self._is_cell(node.target):
             return self.constants.qualified(node)
-        if self.program.edition is not None and isinstance(node, n.Not):
+        if self.program.has.tight_negation and isinstance(node, n.Not):
             return bind_tightly(node)
-        exact = self.program.edition is not None and not self.native
+        exact = self.program.has.exact_division and not self.native
         if exact and isinstance(node, n.Assign) and node.op == "/=":
             quotient = n.Binary("/", n.Name(node.name, span=node.span), node.value, span=node.span)
             return n.Assign(node.name, "=", quotient, span=node.span)
@@ -195,7 +196,7 @@ class _CellRewriter:
         slot = self._slot(node.target) if node.name == "values" else None
         if (
             slot is None
-            or self.program.edition is None
+            or not self.program.has.list_values
             or slot_kind(slot.type.name) is not LIST_SLOT
         ):
             return False
@@ -214,14 +215,14 @@ class _CellRewriter:
         match node:
             case n.Block(statements) if any(getattr(one, "pattern", None) for one in statements):
                 node = replace(node, statements=tuple(shorthands.without_patterns(statements)))
-            case n.Field() | n.Method() if self.program.since("2028"):
+            case n.Field() | n.Method() if self.program.has.optional_chaining:
                 return shorthands.optional_chain(node)
             case n.Record(name, fields) if n.SHARED in dict(fields):
                 if name not in self.program.records:
                     message = f"cannot spread into '{name}', which is not a record type"
                     self.report("E052", message, node, "list the fields, or remove the name")
                 return shorthands.record_with_spread(node)
-            case n.Let(value=n.Name() | n.Field() as value) if self.program.edition:
+            case n.Let(value=n.Name() | n.Field() as value) if self.program.has.handler_values:
                 return replace(node, value=self._function(value))
             case n.Call() if not self.native:
                 node = self._call(node)
@@ -238,7 +239,7 @@ class _CellRewriter:
         elif handler is not None:
             for at, param in enumerate(handler.params[piped:][: len(args)]):
                 is_data = param.type.name in _VALUE_TYPES or param.type.name in self.program.records
-                if self.program.edition and not is_data:
+                if self.program.has.handler_values and not is_data:
                     args[at] = self._function(args[at])
         elif name in _READS_TYPE and len(args) >= second:
             args[second : second + 1] = self._type_argument(call, args[second : second + 1])
@@ -273,7 +274,7 @@ class _CellRewriter:
         """Return the second argument of a builtin that can read typed values, if it has one."""
         is_json = call.name == "from_json"
         match given:
-            case [] if is_json and self.program.since("2028"):
+            case [] if is_json and self.program.has.json_errors:
                 end = Span(call.span.source, call.span.end, call.span.end)
                 return [shorthands.type_value(n.TypeRef("Any", span=end))]
             case [option] if is_json and _is_text(option, LENIENT):
@@ -289,7 +290,7 @@ class _CellRewriter:
 
     def _is_type(self, name: str) -> bool:
         is_known = name in (*_VALUE_TYPES, "Any") or name in self.program.sums
-        return is_known or (self.program.since("2028") and name[0].isupper())
+        return is_known or (self.program.has.sound_inference and name[0].isupper())
 
     def _is_variable(self, node: n.Name) -> bool:
         return self.variables.get(node.name, node.span.end) <= node.span.start

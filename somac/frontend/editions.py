@@ -1,4 +1,4 @@
-"""Editions: which ones exist, how a program selects one, and what they change in the front end."""
+"""Editions: how a program selects one, and what they change in the front end."""
 
 from __future__ import annotations
 
@@ -7,35 +7,33 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from somart.base.editions import EDITIONS, LATEST, behaviours_of
+
 from . import nodes as n
 from .diagnostics import Diagnostic, Severity
-
-EDITIONS = ("2027", "2028")
-LATEST = EDITIONS[-1]
 
 MANIFEST = "soma.toml"
 MANIFEST_BYTES = 1024 * 1024  # a manifest is written by hand
 
-ERRORS: Mapping[str, str] = {
-    # one line for each group of codes
-    "A349": "2027",  # ambiguous names
-    **dict.fromkeys(("W108", "W109"), "2027"),  # `unique` without effect
-    "A394": "2028",  # `[hold]` without a way back
-    "W167": "2027",  # `reference` without effect
-    **dict.fromkeys(("A341", "A370", "A371", "A372"), "2027"),  # types
-    **dict.fromkeys(("A440", "A442", "A443", "A444", "A445", "A447", "A449"), "2028"),  # types
-    **dict.fromkeys(("A450", "W294"), "2028"),  # units of time
-    "A455": "2028",  # unset variables
-    **dict.fromkeys(("W168", "W190", "W232", "W254"), "2028"),  # effects
-    **dict.fromkeys(("A107", "A410", "W101"), "2028"),  # unknown and contradictory annotations
-    **dict.fromkeys(("A302", "A307", "A308", "A309", "A310", "A313", "A340"), "2028"),  # traps
-    **dict.fromkeys(("A344", "A346", "A420", "A422", "A423", "A425"), "2028"),
-    **{f"A{number}": "2028" for number in range(427, 438) if number != 435},
+_AMBIGUOUS_NAME = "A349"
+_TYPE_ERRORS = {
+    *("A341", "A370", "A371", "A372"),
+    *("W108", "W109", "W167"),  # `unique` or `reference` without effect
 }
-"""The codes that are warnings in older editions, and the edition that makes each an error."""
+_TRAP_ERRORS = {
+    "A394",  # `[hold]` without a way back
+    *("A440", "A442", "A443", "A444", "A445", "A447", "A449"),  # types
+    *("A450", "W294"),  # units of time
+    "A455",  # unset variables
+    *("W168", "W190", "W232", "W254"),  # effects
+    *("A107", "A410", "W101"),  # unknown and contradictory annotations
+    *("A302", "A307", "A308", "A309", "A310", "A313", "A340"),
+    *("A344", "A346", "A420", "A422", "A423", "A425"),
+    *(f"A{number}" for number in range(427, 438) if number != 435),
+}
 
 CHANGED: Mapping[str, str] = dict.fromkeys(
-    ("A411", "A412", "A413", "A414", "A421", "A424", "A426", "A435", "A439", "A441"), "2028"
+    ("A411", "A412", "A413", "A414", "A421", "A424", "A426", "A435", "A439", "A441"), LATEST
 )
 """The warnings about code whose meaning an edition changes. `soma fix` applies their edits."""
 
@@ -69,9 +67,23 @@ def edition_of(main: str | Path) -> str | None:
 
 def under_edition(found: Diagnostic, edition: str | None) -> Diagnostic:
     """Return a diagnostic with the severity that it has in `edition`."""
-    if edition is None or found.code not in ERRORS or edition < ERRORS[found.code]:
+    if not _rejects(edition, found.code):
         return found
     return replace(found, severity=Severity.ERROR, counted=True)
+
+
+def rejected_since(code: str) -> str | None:
+    """Return the first edition that makes a warning an error, if any does."""
+    return next((edition for edition in EDITIONS if _rejects(edition, code)), None)
+
+
+def _rejects(edition: str | None, code: str) -> bool:
+    has = behaviours_of(edition)
+    return (
+        (has.resolved_names and code == _AMBIGUOUS_NAME)
+        or (has.type_errors and code in _TYPE_ERRORS)
+        or (has.trap_errors and code in _TRAP_ERRORS)
+    )
 
 
 def negates_all(negation: n.Not) -> bool:

@@ -116,7 +116,7 @@ def _checked_type(program: Program, key: ForeignKey) -> n.TypeRef:
         fix = f"write an `[enforced]` rule with `{parent.name}.has((row.a, row.b))`"
         raise _Invalid(f"'{parent.name}' has tuple keys", fix)
     given, expected = (type_text(one).removesuffix("?") for one in (found, wanted))
-    loose = {"Any"} if program.since("2028") else {"Any", *_PLAIN_KEYS}
+    loose = {"Any"} if program.has.typed_keys else {"Any", *_PLAIN_KEYS}
     if given != expected and not (given in loose and expected in _PLAIN_KEYS):
         problem = f"`{key.path}` is {given}, but the keys of '{parent.name}' are {expected}"
         raise _Invalid(problem, "give both the same type")

@@ -86,7 +86,7 @@ def _handler(
     start = Span(policy.span.source, policy.span.start, policy.span.start)
     untyped = n.TypeRef("Any")
     key, row = (untyped, untyped, *slots_of(cell)[policy.slot].type.args)[-2:]
-    if key.name != n.TUPLE and not program.since("2028"):
+    if key.name != n.TUPLE and not program.has.typed_keys:
         key = n.TypeRef("String")
 
     def param(name: n.Name, declared: n.TypeRef, optional: bool = False) -> n.Param:

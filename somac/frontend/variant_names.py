@@ -78,7 +78,7 @@ class VariantNames:
         if variants and name not in variants and is_only_a_type and name[0].isupper():
             near = nearest(name, variants)
             fix = f"write `{owner}.{near}`" if near else f"use one of {', '.join(variants)}"
-            if program.edition is not None:
+            if program.has.scoped_variants:
                 self._report(f"'{owner}' has no variant '{name}'", node, fix)
         return self._keys.get((owner, name))
 

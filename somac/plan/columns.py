@@ -80,7 +80,7 @@ class ColumnFinder:
             self.row = self._key()
         elif source.part == "list" and declared.name != "Map":
             self.row = None
-        self.exact_errors = code.program.edition is None and value.kind != "Record"
+        self.exact_errors = not code.program.has.lazy_queries and value.kind != "Record"
         self._inlinings = 0 if self.exact_errors else QUERY_INLININGS
 
     def _key(self) -> Path | None:
@@ -248,7 +248,7 @@ class ColumnFinder:
         if self.is_tuple_key(path):
             return TUPLE_KEY
         kind = path.type.kind
-        is_typed = kind in t.SCALARS or (kind == "Variant" and self.code.program.edition)
+        is_typed = kind in t.SCALARS or (kind == "Variant" and self.code.program.has.checked_sums)
         return str(Column(path.steps, kind if is_typed else UNTYPED))
 
     def enum(self, path: Path) -> list[str]:

@@ -256,7 +256,7 @@ class ConditionReader:
 
     def _may_be_unit(self, declared: t.Type) -> bool:
         """Without an edition, nothing keeps `()` out of a declared type."""
-        return bool(declared.absence) or self._code.program.edition is None
+        return bool(declared.absence) or not self._code.program.has.checked_writes
 
     def _constant_of(self, term: Term) -> n.Node:
         inner = self._columns.inlined(term) if isinstance(term.node, n.Name) else None
@@ -268,7 +268,7 @@ class ConditionReader:
         names = [name for name, one in program.variants.items() if one.type_name == path.type.name]
         if not (self._columns.enum(path) and isinstance(value, n.Name) and value.name in names):
             return None
-        if op != q.UNEQUAL and not program.since("2028"):
+        if op != q.UNEQUAL and not program.has.typed_order:
             return None
         at, signs = names.index(value.name), "<>" if op == q.UNEQUAL else op
         groups = {"<": names[:at], "=": [value.name], ">": names[at + 1 :]}

@@ -75,7 +75,11 @@ class ProgramCosts:
         """Return the cost of calling a body from outside."""
         cost = self.of_call(self.plans.pipelines.of(body), ())[0]
         # With an edition, a node first needs the migration fence, which is usually cached.
-        return cost + Cost(ZERO, ONE) if cost.round_trips and self.plans.program.edition else cost
+        return (
+            cost + Cost(ZERO, ONE)
+            if cost.round_trips and self.plans.program.has.migrations
+            else cost
+        )
 
     def of_call(self, instance: Instance, args: Sequence[Amount]) -> tuple[Cost, Amount | None]:
         """Return the cost of a call, and bounds on its result."""

@@ -43,7 +43,7 @@ def _is_comparable(code: Code, read: Read, component: int, path: Path) -> bool:
     if read.field is not None:  # with other types, `==` would fail for unrelated rows
         finder = ColumnFinder(code, Source((read.cell, read.member), "values"))
         own = finder.field(finder.row, read.field) if read.field else finder.row
-        is_typed = code.program.edition is not None and path.type.kind in ("String", "Int")
+        is_typed = code.program.has.checked_writes and path.type.kind in ("String", "Int")
         return is_typed and own is not None and own.type.kind == path.type.kind
     keys = read.member.type.args[:-1]
     name = (keys[0].args[component] if tuple_key(read.member) else keys[0]).name if keys else ""

@@ -140,7 +140,7 @@ def _compares_as_typed(code: Code, row: t.Type, args: Args) -> bool:
 
 def _is_sorted_by_type(code: Code, body: Body, items: n.Expr) -> bool:
     item, source = code.types.of(items).element, code.source(body, items)
-    is_declared = code.program.edition is not None and item.ref is not None
+    is_declared = code.program.has.checked_writes and item.ref is not None
     is_certain = is_declared or (source is not None and source.part == "keys")
     return is_certain and item.kind in t.SCALARS and not item.absence
 

@@ -37,7 +37,7 @@ def converted(run: Execution, program: Program, node: n.Node, value: Value) -> V
             unmarked = v.of_map({"_type": NULL}, run.unknown((MAP,)).size, value)
             return choice(value.is_(MAP), replace(unmarked, names=None), value)
         case Action.CHECK | Action.ADAPT if (declared := conversion.wanted.ref) is not None:
-            may_differ = program.since("2028") and not _is_static(types.of(node))
+            may_differ = program.has.enforced_types and not _is_static(types.of(node))
             run.may_fail(t.boolean(may_differ or types.declarations.is_constrained(declared)))
             return as_declared(run, program, declared, value, node)
     return run.unknown()
@@ -77,8 +77,8 @@ class _Codec:
     """Converts lazily, as types may be recursive. `other` is an arbitrary value at each path."""
 
     def __init__(self, program: Program, is_static: bool) -> None:
-        self._program, self._strict = program, program.since("2028")
-        self._numbers = (DECIMAL,) * has_decimals(program) + (FLOAT,) * self._strict
+        self._program, self._is_enforced = program, program.has.enforced_types
+        self._numbers = (DECIMAL,) * has_decimals(program) + (FLOAT,) * self._is_enforced
         # Only a dynamic String can be a UUID or a time in another spelling.
         self._respelled = frozenset() if is_static else formatted_types(program)
 
@@ -86,7 +86,10 @@ class _Codec:
         records = self._program.records
         return any(
             name in (*self._numbers, *self._respelled, *self._program.sums)
-            or (name in records and (self._strict or any(f.default for f in records[name].fields)))
+            or (
+                name in records
+                and (self._is_enforced or any(f.default for f in records[name].fields))
+            )
             for name in reachable_types(self._program, declared)
         )
 
@@ -131,11 +134,11 @@ class _Codec:
         def field(name: str) -> Value:
             found, free = value.field(name), other.field(name)
             if name not in fields:  # it may be omitted
-                return choice(free.truth, NULL, found) if self._strict else found
+                return choice(free.truth, NULL, found) if self._is_enforced else found
             declared = fields[name]
             if declared.default is not None:
                 default = _literal(declared.default) or free
-                is_certain = t.boolean(self._strict and not declared.type.optional)
+                is_certain = t.boolean(self._is_enforced and not declared.type.optional)
                 filled = choice(t.or_(is_certain, free.nan), default, NULL)
                 found = choice(found.is_(UNIT), filled, found.only(*v.PRESENT))
             return self.convert(declared.type, found, free)

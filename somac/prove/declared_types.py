@@ -71,7 +71,7 @@ def _type_name(program: Program, declared: n.TypeRef) -> str | None:
         return declared.name
     if declared.name in formatted_types(program):
         return STRING
-    if declared.name in program.sums and program.since("2028"):
+    if declared.name in program.sums and program.has.enforced_types:
         return v.VARIANT
     return MAP if declared.name in program.records else None
 

@@ -158,7 +158,7 @@ class Interpreter:
         return NOTHING if self.run.now.path is FALSE else last
 
     def _match(self, subject: Value, arms: Sequence[n.Arm], is_total: bool) -> Value:
-        if not arms and is_total and self.context.program.since("2028"):
+        if not arms and is_total and self.context.program.has.total_matches:
             self.run.fail()
             return NOTHING
         if not arms:
@@ -292,7 +292,7 @@ class Interpreter:
         fields = {name: self.value(value) for name, value in node.fields}
         info = self.context.program.variants.get(node.name)
         if info is None or info.decl.shape != "struct":
-            if not self.context.program.since("2028"):
+            if not self.context.program.has.plain_records:
                 fields = {"_type": v.of_string(node.name), **fields}
             return v.of_map(fields, t.number(len(fields)))
         if fields.keys() != dict(info.decl.fields).keys():

@@ -67,7 +67,7 @@ def mistaken_guards(program: Program, handler: n.Handler) -> tuple[str, ...]:
     is_decided = PUBLIC in handler.annotations or any(one.word in NAMED for one in handler.named)
     if not words or is_decided or handler.name.startswith("_"):
         return ()
-    if not (program.edition or handler.routes or uses_authentication(program)):
+    if not (program.has.guard_annotations or handler.routes or uses_authentication(program)):
         return ()
     handlers = (one for cell in program.live for one in handlers_of(cell).values())
     roles = {role for one in handlers for role in names_of(one, ROLE)} - _OTHER_ANNOTATIONS

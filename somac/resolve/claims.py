@@ -20,4 +20,4 @@ def claims_record(program: Program) -> str:
     callers = {one.name for one in nodes if isinstance(one, n.Param) and one.type.name == REQUEST}
     owners = (one.target for one in nodes if isinstance(one, n.Field) and one.name == "claims")
     is_read = any(isinstance(one, n.Name) and one.name in (*callers, "caller") for one in owners)
-    return CLAIMS if is_read or program.since("2028") else ""
+    return CLAIMS if is_read or program.has.typed_claims else ""

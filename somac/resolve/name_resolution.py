@@ -247,7 +247,7 @@ class Resolution:
         The name is left to handlers if there are too few arguments, or if the builtin needs a
         lambda and gets none. Unsupported and late builtins do not shadow handlers.
         """
-        if name == "round" and len(args) > 1 and self.program.edition is not None:
+        if name == "round" and len(args) > 1 and self.program.has.decimals:
             return ROUND_PLACES
         if name == SETTING.name:
             ref = args[1].type if len(args) == 2 and isinstance(args[1], n.Str) else None
@@ -360,7 +360,7 @@ class _BodyEnvironment(Frozen):
 
     def resolves_call(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> bool:
         target = self.resolution.function(self.body, node, name, args)
-        literal = _is_late(target) and self.resolution.program.edition is None
+        literal = _is_late(target) and not self.resolution.program.has.resolved_names
         return not (isinstance(target, UnresolvedCall) or literal)
 
     def calls_variable(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> bool:

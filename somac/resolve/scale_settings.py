@@ -72,7 +72,7 @@ def is_shared(program: Program, cell: n.Cell) -> bool:
     """
     if scale_of(cell) is not None:
         return True
-    if not program.since("2028") or cell.kind not in LIVE_KINDS:
+    if not program.has.shared_cells or cell.kind not in LIVE_KINDS:
         return False
     slots = [slot for memory in sections(cell, n.Memory) for slot in memory.slots]
     declared = [{prop.name for prop in slot.properties} for slot in slots]

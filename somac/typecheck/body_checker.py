@@ -51,7 +51,7 @@ class BodyChecker:
     def __init__(self, context: BodyContext) -> None:
         self.context, self.flow, self.narrowing = context, context.flow, context.narrowing
         context.infer, context.apply, context.call_lambda = self.infer, self.apply, self.call_lambda
-        self._strict = context.strict
+        self._has = context.has
         self._depth = 0
         self._loops: list[_Loop] = []
         self._returned: list[n.Node] | None = None  # the early results of the enclosing lambda
@@ -79,7 +79,9 @@ class BodyChecker:
         self._check_result(body.root)
         if context.declarations.result_ref(body) is None:
             return t.detached(t.join_all(self._results))
-        return t.detached(t.join_all([self._result, *(self._results if self._strict else ())]))
+        return t.detached(
+            t.join_all([self._result, *(self._results if self._has.sound_inference else ())])
+        )
 
     def _parameters(self, handler: n.Handler) -> dict[str, Type]:
         """Return the types of the parameters, and convert those that no call site converts."""
@@ -111,7 +113,7 @@ class BodyChecker:
             rule = _RULES.get(type(node))
             found = rule(self.context, node) if rule else _FLOW.get(type(node), _other)(self, node)
             self._depth -= 1
-        if self._strict and not found.dynamic and found.kind != "Unit":
+        if self._has.sound_inference and not found.dynamic and found.kind != "Unit":
             is_checked = found.absence and not self.context.body.is_test
             found = (found.optional() if is_checked else found)._replace(declared=True)
         if (found.cause or found.absence is Absence.CHECKED) and isinstance(node, _PATHS):
@@ -197,7 +199,9 @@ class BodyChecker:
         divisor = found if node.op == "/=" else None
         if node.op != "=":
             context.untested.add(before.cause)
-            if before.absence is Absence.CHECKED or (self._strict and before.kind == "Unit"):
+            if before.absence is Absence.CHECKED or (
+                self._has.sound_inference and before.kind == "Unit"
+            ):
                 message = f"`{node.op}`: `{node.name}` may be `()`, as its type is {before}"
                 context.reject(node, message, "give it a default with `??`")
             right = context.present(value, f"`{node.op}`")
@@ -205,7 +209,7 @@ class BodyChecker:
             found = operators.arithmetic(context, node, node.op[0], before.present, right)
         elif isinstance(value, n.Binary) and (value.op, value.left) == ("/", n.Name(node.name)):
             divisor = context.type(value.right)
-        truncates = divisor is not None and context.resolution.program.edition is None
+        truncates = divisor is not None and not context.has.exact_division
         if truncates and divisor is not None and before.kind == divisor.kind == "Int":
             found = before.present
         if (wanted := self._annotated.get(context.scopes.var(node))) is not None:
@@ -282,14 +286,16 @@ class BodyChecker:
                 f"this `match` has no arm for some values of type {subject}, and its result is used"
             )
             context.trap(INEXHAUSTIVE, node, subject, message, "add the missing arms, or `_ -> …`")
-        if self._strict:
+        if self._has.total_matches:
             must_match = is_total or is_used
         else:
             is_sum = any(isinstance(pattern, n.VariantPattern) for pattern in covered)
             must_match = is_sum and Coverage(context.declarations).covers(rows, [subject.present])
         if must_match:
             context.facts.total.add(id(node))
-        return not (must_match if self._strict else patterns.is_exhaustive(subject, covered))
+        return not (
+            must_match if self._has.total_matches else patterns.is_exhaustive(subject, covered)
+        )
 
     def _require(self, node: n.Require) -> Type:
         if isinstance(node.constraint, n.Binary) and node.constraint.op in operators.ORDERINGS:
@@ -309,7 +315,11 @@ class BodyChecker:
         """Type the condition of a `require`, which is compared with `true`."""
         found = self.infer(node)
         self.context.condition(node, by_truthiness=found.kind == "Bool")
-        if not self._strict and found.declared and all(one.kind != "Bool" for one in found.options):
+        if (
+            not self._has.bool_conditions
+            and found.declared
+            and all(one.kind != "Bool" for one in found.options)
+        ):
             fix = "compare the value, as in `x != ()`"
             self.context.reject(node, f"`require` takes a Bool, got {found}", fix)
 
@@ -342,15 +352,21 @@ class BodyChecker:
                 context.error_result(node, self._result)
         found = (
             found.only(lambda one: not always_fails(one))
-            if self._strict and found.members
+            if self._has.sound_inference and found.members
             else found
         )
         fields = context.declarations.fields(found)
         if fields is not None and "value" in fields:
             value = fields["value"]
-            return value if self._strict and value.absence is Absence.CHECKED else value.present
+            return (
+                value
+                if self._has.sound_inference and value.absence is Absence.CHECKED
+                else value.present
+            )
         unknown = (
-            found.members or found.kind == "Map" or (found.kind == "Shape" and not self._strict)
+            found.members
+            or found.kind == "Map"
+            or (found.kind == "Shape" and not self._has.sound_inference)
         )
         return t.ANY if unknown else found
 
@@ -384,7 +400,7 @@ class BodyChecker:
         if found.kind in t.MAPS:
             key = members.listed_key(self.context, iterable, found)
             return t.shape({"key": key, "value": found.element}, name=found.name and "entry")
-        scalars = (*t.NUMBERS, "Bool", *(("Variant", "Bytes") if self._strict else ()))
+        scalars = (*t.NUMBERS, "Bool", *(("Variant", "Bytes") if self._has.sound_inference else ()))
         if found.declared and found.kind in scalars:
             message = f"`for` takes a List, a Map or a String, got {found}"
             return self.context.reject(iterable, message, "to count, write `range(0, n)`")
@@ -416,7 +432,7 @@ class BodyChecker:
                 var = self.context.scopes.var(inner)
                 if not left:
                     self._write(inner, self._annotated.get(var, t.ANY))
-                elif self._strict and var is not None:
+                elif self._has.sound_inference and var is not None:
                     self.narrowing.invalidate(var)
             loop = _Loop(self.flow.mark())
             self._loops.append(loop)
@@ -424,7 +440,7 @@ class BodyChecker:
             self._loops.pop()
             changed = self.flow.merge([{}, *loop.exits, self.flow.undo(loop.mark)])
             if not any(
-                id(node) not in var.loops if isinstance(var, Var) else self._strict
+                id(node) not in var.loops if isinstance(var, Var) else self._has.sound_inference
                 for var in changed
             ):
                 break
@@ -469,7 +485,7 @@ class BodyChecker:
             self.narrowing.assume(node.body, True)
             passed = self._with_present_fields(var, self.flow.get(var) or argument)
         for fact, known in (self.flow.undo(mark) or {}).items():
-            if known is None and self._strict and not isinstance(fact, Var):
+            if known is None and self._has.sound_inference and not isinstance(fact, Var):
                 self.flow.set(fact, None)  # the lambda may have deleted that key
         self._returned = outer
         self.context.facts.types[id(node)] = t.LAMBDA
@@ -487,7 +503,7 @@ class BodyChecker:
     def _lambda(self, node: n.Lambda) -> Type:
         """Type a lambda that is not applied on the spot. Its code must work for any argument."""
         self.apply(node, t.ANY)
-        if not self._strict:
+        if not self._has.sound_inference:
             return t.LAMBDA
         function, name = self.context.scopes.functions[id(node)], str(id(node))
         captured = {var: self.flow.get(var) for var in (*function.captures, *function.copies)}
@@ -537,7 +553,9 @@ class BodyChecker:
     def _list(self, node: n.ListLit) -> Type:
         items = [self.infer(item) for item in node.items]
         found = list_literal(items)
-        is_mixed = self._strict and found.element.dynamic and bool(t.join_all(items).members)
+        is_mixed = (
+            self._has.sound_inference and found.element.dynamic and bool(t.join_all(items).members)
+        )
         is_tuple = is_mixed or (node.is_tuple and self.context.signatures.infers)
         found = t.tuple_of(items) if is_tuple else found
         if is_mixed and found.parts and any(one.kind == "Record" for one in items):

@@ -163,7 +163,12 @@ def builtin_call(
     if builtin.name == "map" and applies and literal_string(args[0]) is not None:
         applies = False
         context.infer(args[1])
-    if context.strict and builtin.name in HIGHER_ORDER and len(args) > 1 and not applies:
+    if (
+        context.has.sound_inference
+        and builtin.name in HIGHER_ORDER
+        and len(args) > 1
+        and not applies
+    ):
         applies = call.type(-1).kind == "Lambda" and literal_string(args[0]) is None
     fits = _check_arguments(call, "l" if applies else _parameters(call, builtin))
     if applies:
@@ -192,7 +197,7 @@ def _parameters(call: Call, builtin: Builtin) -> str:
         and (call.type(0).is_time or _is_date_call(call.args[0]))
     ):
         return "tSS"
-    strict = _STRICT_PARAMETERS if call.context.strict else {}
+    strict = _STRICT_PARAMETERS if call.context.has.sound_inference else {}
     return strict.get(call.name) or _PARAMETERS.get(call.name, "")
 
 
@@ -209,7 +214,7 @@ def _check_arguments(call: Call, letters: str) -> bool:
         found = context.present(argument, label) if letter.islower() else call.type(at - 1)
         wanted, kinds = _ACCEPTED[letter.lower()]
         if declared and not found.dynamic and any(m.kind not in kinds for m in found.options):
-            if found.kind == "Int" and context.resolution.program.edition is None:
+            if found.kind == "Int" and not context.has.type_errors:
                 return False  # many builtins convert an Int, and released programs rely on that
             fix = conversion(found, _RESULTS.get(kinds[0], t.ANY))
             context.reject(argument, f"{label}: expected {wanted}, got {found}", fix)
@@ -252,7 +257,7 @@ def _reduce(call: Call) -> Type:
     found = context.type(call.args[1])
     is_nested = any(name == "reduce" for name, *_ in calls(walk(call.args[-1])))
     passes = 1 if is_nested else LOOP_PASSES  # the passes of nested calls would multiply
-    for _ in range(passes if context.strict or found.kind in t.SCALARS else 0):
+    for _ in range(passes if context.has.sound_inference or found.kind in t.SCALARS else 0):
         result, _passed = _applied(call, t.shape({"acc": found, "val": call.item}))
         before, found = found, t.join(found, result)
         if found == before or not context.signatures.infers:
@@ -336,7 +341,7 @@ def _drop_stale_mark(call: Call, found: Type) -> None:
     """Remove the `_type` of a record that is spread into one with other fields."""
     declarations = call.context.declarations
     fields = declarations.fields(found)
-    if call.context.strict or fields is None or not getattr(call.node, "sugar", False):
+    if call.context.has.plain_records or fields is None or not getattr(call.node, "sugar", False):
         return
     spread = (call.type(0), call.type(1)) if call.name == "merge" else (call.type(0),)
     for name in {one.name for one in spread} & call.context.signatures.marked:
@@ -360,7 +365,7 @@ def _merge(call: Call) -> Type:
     _check_erasure(call)
     if any(context.type(side).absence for side in call.args):
         return t.MAP
-    if context.strict and base.kind == update.kind == "Map":
+    if context.has.sound_inference and base.kind == update.kind == "Map":
         return t.join(base, update)
     added = context.declarations.fields(update)
     if added is None or (base.members and not context.signatures.infers):
@@ -416,7 +421,7 @@ def _push(call: Call) -> Type:
 
 
 def _flatten(call: Call) -> Type:
-    if call.item.kind != "List" or (call.context.strict and call.item.absence):
+    if call.item.kind != "List" or (call.context.has.sound_inference and call.item.absence):
         return t.LIST
     return call.item.present._replace(filled=False, parts=())
 
@@ -428,7 +433,7 @@ def _sort_by(call: Call) -> Type:
     ):
         if (name := literal_string(by)) is not None:
             _check_order(call, call.named_column(name, by), by)
-        word = literal_string(direction) if direction and context.strict else None
+        word = literal_string(direction) if direction and context.has.sound_inference else None
         if direction and word is not None and word.lower() not in DIRECTIONS:
             message = f"'{word}' is neither a direction nor a known field"
             context.reject(direction, message, 'write "asc" or "desc" after each key')
@@ -441,12 +446,16 @@ def _extreme(call: Call) -> Type:
     for by in call.args[1:2]:
         _check_order(call, key, by)
         key = call.context.type(by.body) if isinstance(by, n.Lambda) else key
-    return call.item.optional() if call.context.strict and key.absence else _end_item(call)
+    return (
+        call.item.optional()
+        if call.context.has.sound_inference and key.absence
+        else _end_item(call)
+    )
 
 
 def _group_by(call: Call) -> Type:
     key = call.column()
-    is_int = call.context.strict and key.kind == "Int" and not key.absence
+    is_int = call.context.has.typed_keys and key.kind == "Int" and not key.absence
     return t.map_of(call.items._replace(filled=True))._replace(key=t.INT if is_int else None)
 
 
@@ -463,7 +472,7 @@ def _total(call: Call) -> Type:
         if call.name == "sum_by":  # of no rows, it is the Int 0
             return column._replace(inexact=column.kind != "Int", key_of=None)
         mean = column if column.kind == "Decimal" else t.FLOAT._replace(inexact=True, quotient=True)
-        return mean.optional() if call.context.strict else t.ANY
+        return mean.optional() if call.context.has.sound_inference else t.ANY
     if column.declared and column.kind != "String":  # numeric Strings are read as numbers
         message = f"`{call.name}` takes a numeric field, got {column}"
         call.context.reject(call.args[1], message, "use a numeric field")
@@ -554,7 +563,7 @@ def _sum(call: Call) -> Type:
 def _distinct(call: Call) -> Type:
     if not call.args[1:]:
         return call.items
-    return t.list_of(call.column() if call.context.strict else call.column().present)
+    return t.list_of(call.column() if call.context.has.sound_inference else call.column().present)
 
 
 def _end_item(call: Call) -> Type:
@@ -582,7 +591,7 @@ def _converted(call: Call) -> Type:
 
 def _widest(call: Call) -> Type:
     found = t.join_all(call.type(at) for at in range(len(call.args)))
-    if found.members and call.context.strict:
+    if found.members and call.context.has.sound_inference:
         message = f"`{call.name}` cannot mix Decimal and Float"
         return call.context.reject(call.node, message, conversion(t.FLOAT, t.DECIMAL))
     return found._replace(key_of=None) if found.kind in t.NUMBERS else t.ANY

@@ -34,7 +34,9 @@ def call(context: BodyContext, node: n.Call | n.Pipe) -> Type:
     if isinstance(target, LocalCall) and args:
         given = context.type(args[0]) if len(args) == 1 else t.tuple_of(map(context.type, args))
         function = context.flow.get(target.var) or t.ANY
-        if context.strict and any(one.kind not in ("Lambda", "Any") for one in function.options):
+        if context.has.sound_inference and any(
+            one.kind not in ("Lambda", "Any") for one in function.options
+        ):
             return context.reject(callee, f"cannot call a value of type {function}", "use a lambda")
         return context.call_lambda(function, given, False)
     if isinstance(target, VariantCall):

@@ -35,7 +35,7 @@ class BodyContext:
     def __init__(self, signatures: Signatures, body: Body, facts: NodeFacts) -> None:
         self.signatures, self.body, self.facts = signatures, body, facts
         self.resolution, self.declarations = signatures.graph.resolution, signatures.declarations
-        self.strict = self.declarations.strict
+        self.has = self.declarations.has
         self.scopes = self.resolution.scopes(body)
         self.flow = Flow()
         self.narrowing = Narrowing(self.scopes, self.flow, self.declarations, self.type)
@@ -67,7 +67,7 @@ class BodyContext:
         for leaf, found in self.results(node):
             if found.kind == "Bool" and not found.absence:
                 continue
-            if self.strict:
+            if self.has.bool_conditions:
                 self.convert(leaf, Action.CONDITION)
             if found.dynamic:
                 self.trap(CONDITION, leaf, found)
@@ -79,7 +79,7 @@ class BodyContext:
     def note_deletion(self, slot: str) -> None:
         """Forget which keys a slot has, here and after every call of this body."""
         self.signatures.deleted.setdefault(id(self.body.root), set()).add(slot)
-        if self.strict:
+        if self.has.sound_inference:
             self.narrowing.forget_keys(slot)
 
     def report(self, kind: str, node: n.Node, message: str, fix: str, cause: int = 0) -> None:
@@ -97,7 +97,7 @@ class BodyContext:
         found = self.type(node)
         if self.flow.reachable:
             self.untested.add(found.cause)
-        if found.absence is Absence.CHECKED or (self.strict and found.kind == "Unit"):
+        if found.absence is Absence.CHECKED or (self.has.sound_inference and found.kind == "Unit"):
             text = quoted(node)
             message = f"{use}: `{text}` may be `()`, as its type is {found}"
             fix = f"test `{text} != ()` with `if` or `require` first, or give a default with `??`"
@@ -145,7 +145,12 @@ class BodyContext:
     def _may_be_reply(self, found: Type) -> bool:
         """Return whether this may be the result of a request, which a job returns to fail."""
         sends = effects_of(self.resolution.program).summary(self.body) & Effect.NETWORK
-        return self.strict and bool(sends) and found.kind == "Map" and found.element.dynamic
+        return (
+            self.has.sound_inference
+            and bool(sends)
+            and found.kind == "Map"
+            and found.element.dynamic
+        )
 
     def _is_failure(self, found: Type, wanted: Type) -> bool:
         if found.is_error:
@@ -155,7 +160,7 @@ class BodyContext:
     def _check_failure(self, node: n.Node, found: Type, how: Conversion) -> None:
         if not found.is_response:
             self.error_result(node, how.wanted)
-        elif self.strict and how.omit and found.parts and t.is_specific(how.wanted):
+        elif self.has.enforced_types and how.omit and found.parts and t.is_specific(how.wanted):
             self.fits(node, found.parts[0], how)
 
     def error_result(self, node: n.Node, wanted: Type) -> None:
@@ -171,7 +176,9 @@ class BodyContext:
     def coerce(self, node: n.Node, found: Type, how: Conversion) -> None:
         """Record the conversion, if any, that makes the value of `node` a `how.wanted`."""
         if self.declarations.misfit(found, how.wanted, how.omit) is not None:
-            action = Action.CHECK if self.strict and how.wanted.ref else None  # it may still be run
+            action = (
+                Action.CHECK if self.has.enforced_types and how.wanted.ref else None
+            )  # it may still be run
         else:
             action = action_for(self.declarations, found, how.wanted)
             if action and (parts := self._literal_parts(node, found, how)):
@@ -235,9 +242,9 @@ class BodyContext:
         elif isinstance(node, n.Match):
             for arm in node.arms:
                 yield from self.results(arm.body)
-            if found.absence is Absence.CHECKED and not self.strict:
+            if found.absence is Absence.CHECKED and not self.has.total_matches:
                 yield node, found
-        elif self.strict and isinstance(node, n.For):
+        elif self.has.sound_inference and isinstance(node, n.For):
             yield node, t.UNIT  # the value of a loop without iterations
         else:
             yield node, found
@@ -257,7 +264,7 @@ class BodyContext:
                 return self._common_field(owner, name)
             else:
                 known |= fields
-        is_closed = self.strict and subject is not None and bool(known)
+        is_closed = self.has.sound_inference and subject is not None and bool(known)
         strict = not found and (is_closed or any(member.name for member in owner.options))
         near = nearest(name, known) if strict else misspelt(name, known)
         if (strict or (near and owner.declared)) and not name.startswith("_"):
@@ -268,7 +275,7 @@ class BodyContext:
         found = []
         for one in owner.options:
             fields = self.declarations.fields(one)
-            is_known = self.strict and (fields is not None or one.is_response)
+            is_known = self.has.sound_inference and (fields is not None or one.is_response)
             found.append((fields or {}).get(name, t.UNIT if is_known else t.ANY).when_read)
         return t.join_all(found)._replace(origin=None)
 

@@ -56,9 +56,9 @@ def member(context: BodyContext, node: n.Field | n.Method) -> Type:
         if one.kind not in t.MAPS:
             if isinstance(node, n.Field):
                 _other_field(context, node, one)
-            elif context.strict:
+            elif context.has.sound_inference:
                 _method(context, node, one)
-            if not context.strict:
+            if not context.has.sound_inference:
                 return t.ANY
     if any(one.kind not in t.MAPS for one in owner.members):
         return t.ANY
@@ -76,7 +76,7 @@ def _own_field(context: BodyContext, node: n.Field, owner: Type) -> Type | None:
         record_test(context, node, owner)
     if node.name not in HIDDEN_FIELDS or not (has_field or may_have_any_field(owner)):
         return None
-    if context.strict:
+    if context.has.own_fields:
         return context.field(owner, node.name, node) if has_field else t.ANY
     gives = node.name if node.name in ("keys", "values") else "number of fields"
     message = f"`{quoted(node)}` gives the {gives} of the record, not its field '{node.name}'"
@@ -95,7 +95,7 @@ def may_have_any_field(owner: Type) -> bool:
 
 def record_test(context: BodyContext, node: n.Node, found: Type) -> None:
     """Report code that reads the name of a record's type."""
-    if found.kind in t.NUMBERS and not context.declarations.strict:
+    if found.kind in t.NUMBERS and not context.has.plain_records:
         return  # no edition gives a number a `_type`
     message = f"`{quoted(node)}` reads `_type`, which records do not have since edition 2028"
     context.trap(RECORD_TEST, node, found, message, "tell values apart with variants and `match`")
@@ -113,11 +113,13 @@ def _lambda_argument(context: BodyContext, node: n.Method, whole: Type) -> Type:
     at, count = (argument.value for argument in node.args if isinstance(argument, n.Int))
     if whole.fields is not None and tuple(whole.fields) in _PAIRS and count == 2:
         return list(whole.fields.values())[at]
-    if context.strict:
+    if context.has.sound_inference:
         context.present(node.target, f"{count} names")
     if whole.kind == "List" and len(whole.parts) == count:
         return whole.parts[at]
-    if context.strict and (whole.parts or whole.kind not in ("List", "Map", "Any", "Never")):
+    if context.has.sound_inference and (
+        whole.parts or whole.kind not in ("List", "Map", "Any", "Never")
+    ):
         return context.reject(node, f"cannot unpack {whole} into {count} names", "use one name")
     return whole.element if whole.kind == "List" else t.ANY
 
@@ -137,7 +139,7 @@ def _other_field(context: BodyContext, node: n.Field, owner: Type) -> Type:
         if node.name in ("first", "last"):
             return end_item(context, node.target, owner)
         return t.STRING if node.name in ("text", "base64") else t.INT
-    if owner.declared and (context.strict or owner.name != t.JSON_STRING.name):
+    if owner.declared and (context.has.sound_inference or owner.name != t.JSON_STRING.name):
         fix = f"use a record here, or one of: {', '.join(known)}" if known else "use a record here"
         if owner.kind == "Variant":
             fix = "read the fields of a variant with `match`"
@@ -160,7 +162,7 @@ def _method(context: BodyContext, node: n.Method, owner: Type) -> Type:
         return found.optional(Absence.UNCHECKED) if owner.kind == "List" else found
     if node.name in ("keys", "values"):
         return _map_field(context, node, owner)
-    if node.name == "split" and node.args and context.strict:
+    if node.name == "split" and node.args and context.has.sound_inference:
         context.expect(node.args[0], t.STRING, "separator")
     return {"has": t.BOOL, "split": t.list_of(t.STRING), "get": t.ANY}.get(node.name, t.INT)
 
@@ -176,10 +178,10 @@ def _index(context: BodyContext, target: n.Expr, key: n.Expr, owner: Type) -> Ty
         return owner.element if owner.kind == "List" else t.STRING
     if owner.kind == "Map":
         return _entry(context, target, key, owner.element)
-    if owner.kind == "Bytes" and context.strict:
+    if owner.kind == "Bytes" and context.has.sound_inference:
         context.expect(key, t.INT, "index")
         return t.INT
-    options = owner.options if context.strict else (owner,)
+    options = owner.options if context.has.sound_inference else (owner,)
     if owner.declared and any(one.kind in (*t.NUMBERS, "Bool", "Variant") for one in options):
         return context.reject(
             target, f"cannot index a value of type {owner}", "use a List, a Map or a String"
@@ -223,19 +225,19 @@ def _slot_operation(
     stored = context.declarations.type(slot.type).element
     item = (
         t.JSON_STRING.optional(stored.absence)
-        if stored.kind == "String" and not context.strict
+        if stored.kind == "String" and not context.has.sound_inference
         else stored
     )
-    if context.strict:
+    if context.has.sound_inference:
         context.facts.types[id(node.target)] = t.map_of(item)
     keyed = operation.name in ("get", "has", "delete", "set")
     fits = not keyed or _check_key(context, slot, args[0], operation.name == "set")
     if operation.name in ("set", "append"):
         if fits:
-            is_unchecked = context.resolution.program.edition is None
+            is_unchecked = not context.has.checked_writes
             value = args[operation.arguments - 1]
             context.expect(value, stored, f"slot '{slot.name}'", converts=is_unchecked)
-        if operation.name == "set" and not (context.strict and stored.absence):
+        if operation.name == "set" and not (context.has.sound_inference and stored.absence):
             context.narrowing.establish(context.narrowing.entry(node.target, args[0]))
         return t.UNIT
     if operation.name == "get":
@@ -246,7 +248,7 @@ def _slot_operation(
             context.note_deletion(one.name)
     if operation.name == "keys":
         key = context.declarations.slot_key(slot)
-        key = t.LIST if tuple_key(slot) and not context.strict else key
+        key = t.LIST if tuple_key(slot) and not context.has.typed_keys else key
         if is_about_changes(context.body):  # the row of a changed key may be new or deleted
             return t.list_of(key)
         return t.list_of(key._replace(key_of=context.narrowing.container(node.target)))
@@ -263,7 +265,7 @@ def _check_tuple_key(context: BodyContext, wanted: n.TypeRef, key: n.Expr, label
             for pair in zip(key.items, parts, strict=True)
         )
     found = context.type(key)
-    if context.strict and not isinstance(key, n.ListLit):
+    if context.has.typed_keys and not isinstance(key, n.ListLit):
         return context.expect(key, context.declarations.type(wanted), label, converts=False)
     if not isinstance(key, n.ListLit) and (found.dynamic or found.kind in ("List", "Union")):
         return True

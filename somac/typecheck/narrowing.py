@@ -38,7 +38,7 @@ class Narrowing:
         type_of: Callable[[n.Node], t.Type],
     ) -> None:
         self._flow, self._scopes, self._type = flow, scopes, type_of
-        self._declarations, self._strict = declarations, declarations.strict
+        self._declarations, self._has = declarations, declarations.has
         self._versions: Counter[Hashable] = Counter()
         self._conditions: dict[Var, tuple[n.Expr, Hashable]] = {}
         self._entries: defaultdict[Hashable, set[Hashable]] = defaultdict(set)  # by container
@@ -168,7 +168,7 @@ class Narrowing:
         var = self.variable(condition)
         if var in self._conditions:  # with little depth left, as such names can form a chain
             value, path = self._conditions[var]
-            if not self._strict or path == self.path(value):
+            if not self._has.sound_inference or path == self.path(value):
                 self.assume(value, truth, TYPED_DEPTH - 2)
         elif truth:
             self.set_present(condition)
@@ -178,9 +178,9 @@ class Narrowing:
         owner = self._type(container)
         fields = self._declarations.fields(owner) or {}
         value = fields.get(literal_string(key) or "", owner.element)
-        if truth and not (value.absence and (self._strict or value.omissible)):
+        if truth and not (value.absence and (self._has.sound_inference or value.omissible)):
             self.establish(self.entry(container, key))
-            if not self._strict or self.variable(container):
+            if not self._has.sound_inference or self.variable(container):
                 self._set_key_of(key, self.container(container))
 
     def _set_key_of(self, key: n.Node, container: Hashable) -> None:
@@ -194,13 +194,15 @@ class Narrowing:
         name, args = _call_parts(value)
         if name in _TYPE_TESTS and args:
             self.forget(args[0])
-            if not self._strict or (holds == "==") != (literal_string(other) == "Unit"):
+            if not self._has.sound_inference or (holds == "==") != (
+                literal_string(other) == "Unit"
+            ):
                 self.set_present(args[0])
         elif name in ("len", "length") and args:
-            if not (self._strict and _may_be_zero(op, other, truth)):
+            if not (self._has.sound_inference and _may_be_zero(op, other, truth)):
                 self.establish(("filled", self.path(args[0])))
         elif isinstance(other, n.ListLit) and not other.items:
-            if not self._strict or holds == "!=":
+            if not self._has.sound_inference or holds == "!=":
                 self.establish(("filled", self.path(value)))
         elif isinstance(other, n.Unit):
             if holds == "!=":
@@ -216,7 +218,7 @@ class Narrowing:
     def _succeeded(self, outcome: n.Expr) -> None:
         """Record that a result has no `error`, so that it has its other fields."""
         var = self.variable(outcome)
-        known = self._flow.get(var) if self._strict else None
+        known = self._flow.get(var) if self._has.sound_inference else None
         if known is None:
             return
         value = (known.fields or {}).get("value")
@@ -229,7 +231,9 @@ class Narrowing:
         known = self._flow.get(self.variable(node))
         if known is not None:
             return (
-                not known.absence and known.kind != "Unit" and not (self._strict and known.dynamic)
+                not known.absence
+                and known.kind != "Unit"
+                and not (self._has.sound_inference and known.dynamic)
             )
         return type(node) in n.SCALAR_LITERAL_TYPES
 

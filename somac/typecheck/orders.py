@@ -36,7 +36,7 @@ def typed_fields(declarations: Declarations, row: Type) -> dict[str, Type]:
         name: field.when_read
         for name, field in fields.items()
         if not field.dynamic and is_ordered(field)
-        if declarations.strict or field.kind == "Variant" or id(field.ref) in declared
+        if declarations.has.typed_order or field.kind == "Variant" or id(field.ref) in declared
     }
 
 

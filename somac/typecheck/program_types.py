@@ -93,7 +93,7 @@ class ProgramTypes:
     @cached_property
     def mismatches(self) -> list[Mismatch]:
         """The type errors. Those that edition 2027 did not find are INFERRED before 2028."""
-        if self.declarations.strict or not self._found:
+        if self.declarations.has.sound_inference or not self._found:
             return self._found
         known = ProgramTypes(self.declarations.program, infers=False)._found
         spans = {one.span for one in known}
@@ -108,7 +108,7 @@ class ProgramTypes:
     @property
     def are_enforced(self) -> bool:
         """Whether values have these types at run time, once the conversions are made."""
-        return self.declarations.strict and self.facts.is_complete and not self._found
+        return self.declarations.has.enforced_types and self.facts.is_complete and not self._found
 
     def of(self, node: n.Node) -> Type:
         """Return the type of an expression."""
@@ -139,7 +139,7 @@ class ProgramTypes:
     def compared_enums(self, node: n.Binary) -> list[str]:
         """Return the sum types whose variants an operator orders, which it can since 2028."""
         pending, found = [self.of(node.left), self.of(node.right)], []
-        for one in pending if node.op in ORDERINGS and self.declarations.strict else ():
+        for one in pending if node.op in ORDERINGS and self.declarations.has.typed_order else ():
             pending += (one.parts or [one.element]) if one.kind == "List" else ()
             found += [one.name] if one.kind == "Variant" else []
         return found
@@ -149,7 +149,7 @@ class ProgramTypes:
         owner = self.of(node.target)
         if node.name not in HIDDEN_FIELDS:
             return "entry"
-        if not self.declarations.strict:
+        if not self.declarations.has.own_fields:
             return "property"
         if any(node.name in (self.declarations.fields(one) or ()) for one in owner.options):
             return "entry"

@@ -47,7 +47,7 @@ class Signatures:
 
         Before edition 2028 only the response drops it, so the route must have no other callers.
         """
-        if self.declarations.strict:
+        if self.declarations.has.enforced_types:
             return not self._is_helper(body)
         is_called = any(not edge.caller.is_test for edge in self.graph.callers(body))
         return bool(body.handler and body.handler.routes) and not is_called
@@ -61,7 +61,7 @@ class Signatures:
 
     def is_authenticated(self, body: Body) -> bool:
         """Return whether every request that reaches a handler has a user."""
-        return self.declarations.strict and id(body.root) not in self._anonymous
+        return self.declarations.has.sound_inference and id(body.root) not in self._anonymous
 
     @cached_property
     def marked(self) -> set[str]:

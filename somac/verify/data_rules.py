@@ -44,7 +44,7 @@ def with_rules(program: Program, manifest: Manifest) -> tuple[Program, list[Diag
         if isinstance(rule, Diagnostic):
             wrong.append(rule)
             continue
-        rule = rewrite(rule, optional_chain) if program.since("2028") else rule
+        rule = rewrite(rule, optional_chain) if program.has.optional_chaining else rule
         cell = _owner(program, rule)
         if cell is not None and isinstance(rule := expanded(program, cell, rule), Diagnostic):
             wrong.append(rule)

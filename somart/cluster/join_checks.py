@@ -46,7 +46,7 @@ def _validate_scale(spec: ProgramSpec, data: DataPreflight, log: Callable[[str],
     with suppress(SomaError):  # the engine reports a locked or damaged directory
         for change in data.breaking_changes(spec):
             message = f"the stored data is incompatible with this program: {change}"
-            if spec.edition is not None:
+            if spec.has.enforced_schema:
                 raise BootError(message)
             log(f"warning: {message}")
 

@@ -336,7 +336,10 @@ def _form(fields: Mapping[str, Type], needed: list[str], declared: bool) -> Json
 
 def _responses(info: HandlerInfo, contracts: ContractRegistry, reading: bool) -> Json:
     kind = _shaped(info.shape or info.returns, contracts.codecs)
-    covers_responses = contracts.codecs.types.strict and kind.base.name not in ("Map", "Any")
+    covers_responses = contracts.codecs.types.has.enforced_types and kind.base.name not in (
+        "Map",
+        "Any",
+    )
     binary = isinstance(kind, BytesType)
     success = "200" if info.route is None else str(info.route.status)
     usual = (

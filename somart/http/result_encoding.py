@@ -23,7 +23,7 @@ _NO_CONTENT = 204
 def wraps_strings(info: HandlerInfo, codecs: Codecs) -> bool:
     """Return whether a String result is sent under `result` even if it contains JSON."""
     is_declared = not info.inferred and parse_type(info.returns).name == "String"
-    return codecs.types.strict and info.route is not None and is_declared
+    return codecs.types.has.exact_formats and info.route is not None and is_declared
 
 
 def encoding_result(method: Body, info: HandlerInfo, codecs: Codecs) -> Body:
@@ -31,7 +31,9 @@ def encoding_result(method: Body, info: HandlerInfo, codecs: Codecs) -> Body:
     steps = _restrictions(info, codecs)
     wrapped = (Variant,) * codecs.to_wire.is_needed + (str,) * wraps_strings(info, codecs)
     is_object = (
-        codecs.types.strict and steps and parse_type(info.returns).name in codecs.types.records
+        codecs.types.has.enforced_types
+        and steps
+        and parse_type(info.returns).name in codecs.types.records
     )
     if wrapped and info.name != "ws" and not is_object:
         steps.append(partial(with_body, convert=partial(_under_result, wrapped)))
@@ -45,7 +47,7 @@ def _restrictions(info: HandlerInfo, codecs: Codecs) -> list[Convert]:
     if info.inferred or declared.name == "Any" or (info.route and info.route.status == _NO_CONTENT):
         return []
     kind = codecs.of(info.returns)
-    if types.strict:
+    if types.has.enforced_types:
         return [partial(checked_result, kind, info.name)]
     found = [codecs.normalizer.of(declared)] * types.has_older_forms(declared)
     if any(one.name in types.records for one in types.reachable(declared)):

@@ -53,14 +53,14 @@ class Normalizer:
             widen = Decimal if name == "Decimal" else int_to_float
             return lambda value: widen(value) if type(value) is int else value
         items = _collection(self.of(declared.item)) if name in ("List", "Map") else unchanged
-        if name == "Map" and types.strict and declared.key.name in types.sums:
+        if name == "Map" and types.has.typed_keys and declared.key.name in types.sums:
             return _with_variant_keys(types.sums[declared.key.name], items)
         return items
 
     def _record(self, record: StoredRecord, defaults: Mapping[str, Value]) -> Convert:
         every = {one.name: self.of(one.declared) for one in record.fields}
         fields = [(name, convert) for name, convert in every.items() if convert is not unchanged]
-        drops_mark = self._types.strict and RECORD_MARK not in every
+        drops_mark = self._types.has.plain_records and RECORD_MARK not in every
 
         def normalize(value: Value) -> Value:
             if type(value) is not dict:

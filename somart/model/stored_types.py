@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from functools import cache
 from typing import NamedTuple
 
+from ..base.editions import LATEST, Behaviours, behaviours_of
 from ..values.scalars import JSON_NATIVE, SPELLINGS, Scalar
 
 _STRING = r'"(?:[^"\\]|\\.)*"'
@@ -155,6 +156,11 @@ class StoredTypes:
     strict: bool = False
     unchecked_sums: tuple[str, ...] = ()
 
+    @property
+    def has(self) -> Behaviours:
+        """The behaviours that concern types, which stored schemas record as the flag `strict`."""
+        return behaviours_of(LATEST if self.strict else None)
+
     def parts(self, name: str) -> tuple[StoredRecord, ...]:
         """Return the record or the variants that a name declares."""
         record = (self.records[name],) if name in self.records else ()
@@ -197,11 +203,13 @@ class StoredTypes:
     def checks_keys(self, key: TypeName) -> bool:
         """Return whether a Map with this key type rejects some Strings as keys."""
         is_typed = key.name in ("Int", "BigInt", *self.formats) or self.is_enum(key.name)
-        return bool(key.constraints) or (self.strict and is_typed)
+        return bool(key.constraints) or (self.has.typed_keys and is_typed)
 
     def prints_payloads(self, name: str) -> bool:
         """Return whether a sum type's variants are sent as they print, such as `"Circle(1.0)"`."""
-        return not self.strict and all(one.wire is None for one in self.sums[name].variants)
+        return not self.has.exact_formats and all(
+            one.wire is None for one in self.sums[name].variants
+        )
 
     def is_translated(self, declared: TypeName, reads: bool = True) -> bool:
         """Return whether a type involves a former name or, for `reads`, a default."""
@@ -221,6 +229,6 @@ class StoredTypes:
         return any(
             self.is_enum(one.name)
             or (self.decimals and one.name == "Decimal")
-            or (self.strict and (one.name == "Float" or one.name in self.records))
+            or (self.has.enforced_types and (one.name == "Float" or one.name in self.records))
             for one in self.reachable(declared)
         )

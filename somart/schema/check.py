@@ -143,7 +143,7 @@ class SchemaCheck:
         from .survey import abandoned_rows
 
         found = abandoned_rows(folder, self._schema)
-        if found and self._app.spec.edition is not None:
+        if found and self._app.spec.has.enforced_schema:
             raise SchemaMismatch(found)
         self._warn(list(map(str, found)))
 
@@ -294,7 +294,7 @@ async def check_schema(app: App, log: Log, nursery: trio.Nursery) -> None:
             except (SchemaMismatch, WrongVersion):
                 raise
             except SomaError as error:
-                if not (tried.is_set() or is_known or app.spec.edition is None):
+                if app.spec.has.enforced_schema and not (tried.is_set() or is_known):
                     log(f"waiting to compare the program with the stored schema: {error}")
                 tried.set()
                 await trio.sleep(limits.SCHEMA_RETRY_SECONDS)
@@ -302,7 +302,7 @@ async def check_schema(app: App, log: Log, nursery: trio.Nursery) -> None:
 
     nursery.start_soon(keep_trying)
     if not is_known:
-        await (tried if app.spec.edition is None else done).wait()
+        await (done if app.spec.has.enforced_schema else tried).wait()
     elif check.has_warnings:
         with trio.move_on_after(limits.SCHEMA_RECHECK_SECONDS):
             await tried.wait()
@@ -350,5 +350,5 @@ async def _run_once(check: SchemaCheck, app: App) -> None:
             return await check.run()
         check.repeat_warnings()
     except SomaError as error:
-        if isinstance(error, SchemaMismatch) or app.spec.edition is not None:
+        if isinstance(error, SchemaMismatch) or app.spec.has.enforced_schema:
             raise

@@ -112,7 +112,7 @@ def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Di
         changes = TypeChanges(old.types, new.types)
         yield from _of_slot(changes, name, before, after)
         yield from _of_lifetime(old, name, after)
-        if new.types.strict and not old.types.strict:
+        if new.types.has.enforced_types and not old.types.has.enforced_types:
             yield from _of_unchecked_rows(changes, old, name, after)
         # Otherwise the fence of the cell keeps the program from abandoning the migration.
         if old.converts(name) and (after.cell != before.cell or after.cell not in new.steps):
@@ -236,7 +236,7 @@ def _of_unchecked_rows(
         parse_type(after.constrained or after.type).row,
     )
     has_sums = any(one.name in old.types.sums for one in old.types.reachable(was))
-    if "Any" in (was.name, row.name) or not (old.edition is None or has_sums):
+    if "Any" in (was.name, row.name) or (old.has.checked_writes and not has_sums):
         return
 
     def affects(key: Key, value: Value) -> bool:

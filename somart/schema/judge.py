@@ -75,7 +75,7 @@ class Judge:
         return shared is None or shared == (tables is None or is_shared(tables[0]))
 
     def _is_fatal(self, one: Difference, record: SchemaRecord, digest: str) -> bool:
-        if self._app.spec.edition is None or record.accepted[-1:] == (digest,):
+        if not self._app.spec.has.enforced_schema or record.accepted[-1:] == (digest,):
             return False
         if one.harm == EXPIRES and one.is_legacy:  # the `ttl` may be older than this deploy
             return False

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from ..backends.placement import database_scale, outboxes_beside
 from ..base import limits
+from ..base.editions import Behaviours, behaviours_of
 from ..errors import SomaError
 from ..model.migration_spec import ConversionSpec
 from ..model.program_spec import IN_VALUES
@@ -112,6 +113,11 @@ class Schema:
     migrations: Mapping[str, int] = field(default_factory=dict)
     steps: Mapping[str, Mapping[int, tuple[str, ...]]] = field(default_factory=dict)
     rules: tuple[str, ...] | None = None
+
+    @property
+    def has(self) -> Behaviours:
+        """The behaviours of the program's edition."""
+        return behaviours_of(self.edition)
 
     def converts(self, name: str) -> bool:
         """Return whether a migration of a slot's cell converts its rows."""

@@ -44,7 +44,9 @@ class UnknownFields:
     def record(self, transaction: Transaction, before: SchemaRecord, has_run: bool) -> None:
         """Tell the other versions, if they check their records, of this one's fields."""
         table, previous = self._table, next(iter(before.schemas), None)
-        if table is None or not (previous and previous.edition and previous.types.records):
+        if table is None or not (
+            previous and previous.has.checked_writes and previous.types.records
+        ):
             return
         for name in sorted(self._known - previous.stored_fields()):
             transaction.write(table, name, TableEntry(True))

@@ -9,6 +9,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from ..base.editions import Behaviours, behaviours_of
 from ..model.program_spec import (
     LIVE_KINDS,
     PYTHON_FOLDER,
@@ -70,6 +71,11 @@ class ProgramSpec:
     """Whether a node serves no call until its start hook has succeeded."""
     settings: tuple[SettingSpec, ...] = ()
     setting_values: Mapping[str, Any] | None = field(default=None, repr=False)
+
+    @property
+    def has(self) -> Behaviours:
+        """The behaviours of the program's edition."""
+        return behaviours_of(self.edition)
 
     @cached_property
     def types(self) -> StoredTypes:

@@ -53,7 +53,9 @@ class Codecs:
         found, types = [], self.types
         for name in filter(types.is_enum, types.sums):
             stored = types.sums[name]
-            payloads = {one.name: RecordType(one.name, types.strict) for one in stored.variants}
+            payloads = {
+                one.name: RecordType(one.name, types.has.plain_records) for one in stored.variants
+            }
             self.declared[name] = SumType(name, stored, payloads, types.prints_payloads(name))
             found += [(payloads[one.name], one) for one in stored.variants]
         return found
@@ -61,8 +63,8 @@ class Codecs:
     def _declare_records(self) -> list[tuple[RecordType, StoredRecord]]:
         found, types = [], self.types
         for name, stored in types.records.items():
-            record = self.declared[name] = RecordType(name, types.strict, stored.partial)
-            record.marks = () if types.strict else types.records
+            record = self.declared[name] = RecordType(name, types.has.plain_records, stored.partial)
+            record.marks = () if types.has.plain_records else types.records
             record.is_added = partial(_is_added, self._added, stored.stored)
             found.append((record, stored))
         return found
@@ -88,7 +90,7 @@ class Codecs:
             return t.MapType(str(declared), self._build(declared.item), key)
         if scalar := types.scalar(declared):
             codec = t.FormattedType if scalar.format else _BY_REPRESENTATION[scalar.representation]
-            return codec(name, types.strict)
+            return codec(name, types.has.enforced_types)
         return self.declared.get(name) or Type(str(declared))
 
     @cached_property
@@ -143,7 +145,9 @@ class Codecs:
 
     def _conversion(self, declared: str) -> Convert:
         parsed = parse_type(declared)
-        if self.types.strict or any(one.constraints for one in self.types.reachable(parsed)):
+        if self.types.has.enforced_types or any(
+            one.constraints for one in self.types.reachable(parsed)
+        ):
             return partial(self.of(declared).convert, direction=WITHIN)
         return self._lenient.of(parsed)
 
@@ -155,7 +159,7 @@ class Codecs:
 
     def returned(self, value: Value, declared: str, handler: str) -> Value:
         """Return a handler's result in its declared type. Raises SomaError if types are strict."""
-        if self.types.strict:
+        if self.types.has.enforced_types:
             return checked_result(self.of(declared), handler, value, t.RESULT)
         is_error = type(value) is dict and "error" in value
         normalizer = self.normalizer if is_error or is_response(value) else self._lenient

@@ -97,7 +97,7 @@ class RandomRun:
         self._real = [one for one in model.context.tables if one.kind not in ("ids", "taken")]
         self.broken: set[str] = set()
         self.steps = 0
-        self._is_typed = program.since("2028")
+        self._is_typed = program.has.enforced_types
         self._seen: set[str] = set()
 
     def errors(self, assumed: Collection[str] = ()) -> Iterator[str]:

@@ -18,11 +18,12 @@ from test_released import PROGRAMS, VERSIONS, succeeds
 from somac.cli.commands import invoke
 from somac.codegen import generate, load_in_memory
 from somac.frontend.builtins import Effect
-from somac.frontend.editions import LATEST, edition_of
+from somac.frontend.editions import edition_of
 from somac.frontend.load import load
 from somac.manifest import Manifest
 from somac.resolve.effects import effects_of
 from somart.backends.sqlite.engine import StandaloneEngine
+from somart.base.editions import LATEST
 from somart.errors import SomaError
 from somart.executor.app import App
 

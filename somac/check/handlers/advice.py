@@ -206,7 +206,7 @@ def _check_negation(denial: n.Not) -> Iterator[Diagnostic]:
 
 def check_invariants(context: CheckContext) -> Iterator[Diagnostic]:
     """Report `slot.get(key)` where `()` is an error, unless the invariant tests for that first."""
-    outcome = "passes" if context.program.edition is None else "rejects the write"
+    outcome = "rejects the write" if context.program.has.failing_invariants else "passes"
     for body in context.bodies:
         nodes = context.nodes(body.root) if body.kind == "invariant" else ()
         if any(isinstance(node, n.Unit) or _is_method(node, "has") for node in nodes):

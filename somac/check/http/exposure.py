@@ -30,7 +30,7 @@ def exposure_diagnostics(program: Program, manifest: Manifest) -> tuple[Diagnost
 
 def check_exposure(context: CheckContext) -> Iterator[Diagnostic]:
     """Warn at each place of an older program that means something else in edition 2028."""
-    if not context.program.since("2028"):
+    if not context.program.has.closed_by_default:
         yield from _broadcast(context)
         yield from _imported_handlers(context.program)
         yield from _shared_job_keys(context.program)

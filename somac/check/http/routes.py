@@ -69,7 +69,7 @@ def check_routes(context: CheckContext) -> Iterator[Diagnostic]:
     yield from _unserved(program, {*map(id, routed), *map(id, shaping)})
     if not (routed or shaping):
         return
-    if program.since("2028"):
+    if program.has.trap_errors:
         yield from _unknown_options(program)
     writing = writing_bodies(context)
     valid = []

@@ -64,7 +64,7 @@ def _check_interpolation(
                 interpolation_fix(part),
             )
         return
-    strict = names.program.edition is not None
+    strict = names.program.has.resolved_names
     late = None if strict else _late_call(names, part.expr)
     if late is not None:
         yield advice(
@@ -82,7 +82,7 @@ def _check_interpolation(
     first = names.unresolved[0]
     if strict:
         message = f"cannot interpolate '{{{part.text}}}': {first.finding.message}"
-        brace = "{{" if names.program.since("2028") else '{\\"{\\"}'
+        brace = "{{" if names.program.has.modern_syntax else '{\\"{\\"}'
         fix = f"define the name, or write a literal brace as `{brace}`"
         yield Diagnostic(
             "E208", Severity.ERROR, message, part.span, hint=first.finding.hint, fix=fix

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from somart.base.editions import LATEST
+
 from ...frontend import nodes as n
 from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic, Severity
-from ...frontend.editions import LATEST, under_edition
+from ...frontend.editions import under_edition
 from ...frontend.migrations import conversions_of, next_conversion, steps_of
 from ...frontend.printer import type_text
 from ...frontend.program import LIVE_KINDS, Program, handlers_of, sections, slots_of
@@ -63,7 +65,7 @@ def _unsupported(cell: n.Cell, first: n.Migration, context: CheckContext) -> Ite
         )
         fix = "add a slot with the new type, and let the handlers fall back to the old one"
         yield _error("E390", message, first, fix)
-    elif context.program.edition is None:
+    elif not context.program.has.migrations:
         fix = f'add `edition = "{LATEST}"` to [package] in soma.toml, and deploy that first'
         yield _error("E390", "migrations need an edition", first, fix)
 

@@ -62,7 +62,7 @@ def check_queries(context: CheckContext) -> Iterator[Diagnostic]:
         is_served &= is_published(body.handler) or body.name not in ("run", *START_HOOKS)
         if BOUNDED in body.handler.annotations:
             yield from _unbounded(program, body)
-        elif program.edition is not None and is_served:
+        elif program.has.full_reports and is_served:
             yield from _scans(program, body)
 
 

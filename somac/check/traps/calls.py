@@ -170,17 +170,17 @@ def _shared_targets(machines: list[n.Machine]) -> set[str]:
 
 
 def _slot_operations(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
-    has_edition = context.program.edition is not None  # the specification offers `entries`
+    reports_all = context.program.has.full_reports  # the specification offers `entries`
     for one in context.effects.own(body, Effect.READ_SLOT | Effect.WRITE_SLOT):
         if one.slot is None or one.slot[1].type.name != "Map":
             continue
         node, slot = one.node, one.slot[1]
-        if isinstance(node, n.Field | n.Method) and node.name == "entries" and has_edition:
+        if isinstance(node, n.Field | n.Method) and node.name == "entries" and reports_all:
             at = node.span.source.text.index("entries", node.target.span.end)
             message = "`entries` returns the values of a slot, without their keys"
             edit = Edit(at, at + len("entries"), "list")
             yield trap("A437", message, node, "use `keys` or `values`", edit)
-        elif one.name == "set" and len(one.args) == 2 and not context.program.since("2028"):
+        elif one.name == "set" and len(one.args) == 2 and not context.program.has.exact_strings:
             is_untyped = context.types.declarations.type(slot.type).element.dynamic
             if is_untyped and _may_be_json(context, body, one.args[1]):
                 message = f"`{slot.name}.get` parses this String if it looks like JSON"

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from somart.base.editions import LATEST
+
 from ...frontend import nodes as n
 from ...frontend.builtin_types import formatted_types, has_int_keys
 from ...frontend.builtins import Effect
@@ -26,7 +28,7 @@ _REVIEW = "check that clients and stored data allow this"
 
 def check_changes(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield the changes that remove a trap, and so may deserve a warning."""
-    if context.program.since("2028"):
+    if not context.program.has.is_legacy:
         return
     yield from _declarations(context)
     yield from check_job_responses(context)
@@ -40,7 +42,7 @@ def silent_changes(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield the changes to code that is correct as it is, which only an upgrade must consider."""
     yield from (replace(one, code="A439") for one in dynamic_traps(context))
     yield from changes_to_tests(context)
-    conversions = infer(replace(context.program, edition="2028", analyses={})).facts.conversions
+    conversions = infer(replace(context.program, edition=LATEST, analyses={})).facts.conversions
     for body in (one for one in context.bodies if not one.native):
         yield from _propagations(context, body)
         yield from _json_result(context, body)
@@ -88,7 +90,7 @@ def _change(what: str, node: n.Node) -> Diagnostic:
 
 def _declarations(context: CheckContext) -> Iterator[Diagnostic]:
     program = context.program
-    later = replace(program, edition="2028", analyses={})
+    later = replace(program, edition=LATEST, analyses={})
     formatted = formatted_types(later)
     reads = context.effects.in_bodies(context.bodies, Effect.READ_SLOT)
     # The `for` of a rule, which names only the slot, has Int keys in every edition.

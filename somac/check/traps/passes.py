@@ -29,7 +29,7 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
 def unreported_traps(found: Sequence[Diagnostic], context: CheckContext) -> Iterator[Diagnostic]:
     """Yield the traps and deprecations, except on lines where `found` has the likely cause."""
     habits = (
-        () if context.program.since("2028") else ("A302", "A340", "A342", "A370", "A372", "A442")
+        () if context.program.has.trap_errors else ("A302", "A340", "A342", "A370", "A372", "A442")
     )
     causes = (d.span for d in found if d.severity is Severity.ERROR or d.code in habits)
     lines = {(span.source, span.line) for span in causes if span is not None}

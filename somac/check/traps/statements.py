@@ -28,7 +28,7 @@ def check_statements(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     kinds = set(map(type, nodes))
     if n.Assign in kinds:
         yield from _assignments(context.resolution.scopes(body), nodes)
-    if n.IfExpr in kinds and not context.program.since("2028"):
+    if n.IfExpr in kinds and not context.program.has.modern_syntax:
         yield from _returns(body, nodes)
     for value in () if body.native else _discarded(body, nodes):
         if _has_no_effect(context, body, value):

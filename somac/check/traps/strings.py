@@ -42,12 +42,12 @@ def check_strings(context: CheckContext) -> Iterator[Diagnostic]:
         holes = (one for one in nodes if isinstance(one, n.Hole) and one.expr and not is_native)
         evaluated = {h.span for h in holes if type(item) is not n.Const or _uses_only(h, constants)}
         for span, place in _literals(nodes, is_native):
-            if not program.since("2028"):
+            if not program.has.modern_syntax:
                 yield from _changed_braces(span, evaluated, nodes, place)
             elif place and (found := _holes(span, legacy=False)):
                 message = f"a string in {place} is not interpolated"
                 yield trap("A425", message, found[0], f"use `+`, or {_LITERAL}")
-    for source in () if program.since("2028") else program.sources:
+    for source in () if program.has.modern_syntax else program.sources:
         yield from _unknown_escapes(source)
 
 

@@ -44,7 +44,7 @@ class _NoEquivalent(Exception):
 
 def check_synonyms(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield a warning for each deprecated spelling."""
-    for body in context.bodies if context.program.since("2028") else ():
+    for body in context.bodies if context.program.has.deprecations else ():
         if body.native:
             continue
         for use in builtin_uses(context, body):

@@ -60,7 +60,11 @@ def _default_problem(param: n.Param, program: Program) -> str:
     variant = (
         program.variants.get(param.default.name) if isinstance(param.default, n.Name) else None
     )
-    if variant and program.since("2028") and param.type.name not in (variant.type_name, "Any"):
+    if (
+        variant
+        and program.has.sound_inference
+        and param.type.name not in (variant.type_name, "Any")
+    ):
         return f"expected {param.type.name}, got {variant.type_name}"
     formats = tuple(formatted_types(program))
     parts = (one for one in walk(param.type) if isinstance(one, n.TypeRef))

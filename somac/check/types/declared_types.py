@@ -119,7 +119,7 @@ def _unknown_types(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _unknown_type(node: n.TypeRef | n.Record, program: Program) -> Diagnostic:
-    name, strict = node.name, program.since("2028")
+    name, strict = node.name, program.has.sound_inference
     message = f"unknown type '{name}'" + ("" if strict else " is not checked")
     known = {*BUILT_IN, *program.records, *program.sums, *formatted_types(program)}
     near = _ELSEWHERE.get(name.lower()) or misspelt(name, known)
@@ -166,7 +166,7 @@ def _fields(cell: n.Cell, record: n.RecordFields, program: Program) -> Iterator[
         if field.name in seen:
             message = f"record '{cell.name}' declares field '{field.name}' twice"
             yield error("E185", "other", message, field, f"rename or remove one '{field.name}'")
-        if field.name in HIDDEN_FIELDS and not program.since("2028"):
+        if field.name in HIDDEN_FIELDS and not program.has.own_fields:
             gives = field.name if field.name in ("keys", "values") else "number"
             message = f"`x.{field.name}` returns the {gives} of the whole record, not this field"
             fix = f'rename it, or read it with `x.get("{field.name}")`'

@@ -39,7 +39,7 @@ def _clashes(context: CheckContext, types: dict[str, list[str]]) -> Iterator[Dia
         for name in dict.fromkeys(names):
             owners.setdefault(name, []).append(type_name)
     for name, declared in owners.items():
-        if len(declared) > 1 and context.program.edition is None:
+        if len(declared) > 1 and not context.program.has.scoped_variants:
             yield error(
                 "E180",
                 "other",

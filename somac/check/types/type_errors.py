@@ -39,9 +39,9 @@ def with_type_errors(found: Sequence[Diagnostic], context: CheckContext) -> list
             result.append(
                 Diagnostic(code, Severity.WARNING, message, span, "type", fix=fix, counted=False)
             )
-        elif context.program.edition is not None:
+        elif context.program.has.type_errors:
             result[advised[line]] = replace(found[advised[line]], code=code, kind="type")
-    if not context.program.since("2028"):
+    if not context.program.has.trap_errors:
         reported.update(advised)
     traps = (trap for trap in context.types.traps if trap.message)
     return result + [_diagnostic(trap) for trap in traps if _line(trap.node.span) not in reported]

@@ -11,6 +11,8 @@ from bisect import bisect_left
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from somart.base.editions import behaviours_of
+
 from .. import limits
 from .. import nodes as n
 from ..diagnostics import Diagnostic, Severity
@@ -52,7 +54,7 @@ def parse(
         problem = SyntaxProblem("E021", message, 0, 0)
         return ParseResult(None, (diagnostic(source, problem),))
     with raised_recursion_limit():
-        parser = _Parser(source, scanned, legacy=(edition or "") < "2028")
+        parser = _Parser(source, scanned, legacy=not behaviours_of(edition).modern_syntax)
         parser.run()
         if parser.problems:
             errors = explain_syntax_errors([diagnostic(source, p) for p in parser.problems])
