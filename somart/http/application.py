@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-import json
-import sys
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from functools import cached_property, partial
-from inspect import isawaitable
+from functools import partial
 from pathlib import Path
 from time import perf_counter
 from typing import TYPE_CHECKING, Any, Protocol
@@ -17,46 +14,38 @@ import trio
 from ..base.log_escaping import printable
 from ..context import trace_context
 from ..context.call_context import call_scope
-from ..errors import UNAVAILABLE, SomaError, as_soma_error, without_database
+from ..errors import UNAVAILABLE, SomaError, as_soma_error
 from ..executor import reentrant_calls
-from ..executor.admin.error_stats import failing_work
 from ..executor.call_queue import CallQueue, Overloaded, Permit
 from ..executor.job_switch import JOBS
-from ..executor.transaction_loop import lock_free, memory_only
+from ..executor.transaction_loop import memory_only
 from ..model.error_location import callers, locate
 from ..model.program_spec import HandlerInfo, HttpRoute
 from ..txn.call_metrics import is_rejection
 from ..txn.cell import handler_info
-from ..txn.event_hub import Event
 from ..txn.program import served_cell as served_cell
-from ..txn.sessions import CURRENT_SESSIONS, Session
-from ..txn.transaction import CURRENT, Transaction, fetched
-from ..validation.claims import claims_codec
+from ..txn.sessions import CURRENT_SESSIONS
+from ..txn.transaction import Transaction
 from ..validation.dispatcher import Dispatcher
 from ..validation.handler_signature import CATCH_ALL, ValidationError
-from ..validation.request_type import WEBSOCKET, with_request
 from ..values import Value, text
-from ..values.each_steps import Steps, within_async
-from ..values.json_codec import to_json
 from .access_log import HIDDEN, SECRET_NAME, ServerLog
+from .admission import Admission
 from .auth.credentials import Credentials, credentials_of
-from .authenticator import NOBODY, Authenticator, Caller
+from .authenticator import NOBODY, Caller
 from .cors import CorsPolicy
 from .dashboard.routes import Dashboard
-from .dashboard.signed_commands import NO_BUS_HEADER
 from .disclosure import Disclosure
+from .dry_run import with_rollback
 from .error_handler import shape_error
-from .event_access import AccessCheck, EventAccess, EventFilter
 from .idempotency import HEADER, IdempotencyStore, RequestIdentity, identify_request
 from .limits import DEFAULT_LIMITS, ServeLimits
 from .message import Request, RequestRejected, Response
 from .oauth import is_token_endpoint
-from .prometheus import MetricFamily, metrics, metrics_response, queue_metrics
+from .prometheus import MetricFamily, metrics, queue_metrics
 from .request_head_cache import FastPath
 from .response_builder import (
     error_reply,
-    not_ready,
-    plain,
     rejection_reply,
     reply,
     validation_reply,
@@ -64,17 +53,15 @@ from .response_builder import (
 from .result_encoding import encoding_result
 from .route_table import Endpoint, RouteTable
 from .routing import (
-    DOCS,
-    DOCUMENT,
     GuardedRoute,
     HandlerCall,
     Router,
     StaticFile,
     SystemPage,
-    path_of,
 )
 from .static_files import StaticFolder
-from .stream_access import StreamAccess
+from .stream_guard import StreamGuard
+from .system_pages import ApiDocs, SystemPages
 from .trusted_proxies import TrustedProxies
 
 if TYPE_CHECKING:
@@ -82,9 +69,6 @@ if TYPE_CHECKING:
     from ..executor.transaction_loop import Body, Ended
     from ..txn.cell import Cell
 
-
-_PLAIN = frozenset({"health", "ready", "cluster", "metrics", DOCUMENT, DOCS})
-"""The runtime's endpoints that are served without the dashboard."""
 
 _CALLS = (HandlerCall, GuardedRoute)
 
@@ -214,35 +198,44 @@ class Site:
         self._router = self._make_router(dispatcher.handlers)
         shaping = (handler_id for handler_id, info in self._handlers.items() if info.error_handler)
         self._error_handler = next(shaping, None)
-        self._document: dict[str, Any] | None = None
         credentials = options.credentials or credentials_of(app.spec)
         self.proxies = TrustedProxies(app.spec.manifest.serve.proxies)
-        self.gate = Authenticator(
-            app.spec.name,
-            credentials,
-            self.origins,
-            self.proxies,
-            self._is_revoked,
-            claims_codec(app.spec, app.codecs),
+        self._admission = Admission(
+            app, credentials, self.origins, self.proxies, self._wait_until_open
+        )
+        self.gate = self._admission.gate
+        self.streams = StreamGuard(
+            app, self.cell, self._handlers, self._contracts, self._router, self._admission, log
         )
         self._secret = credentials.secret
         if credentials.tokens is not None and credentials.tokens.issuer is not None:
             app.sessions.issue_token = credentials.tokens.issuer.issue
-        self._has_remote_revocations = app.sessions.table is not None and app.sessions.table.remote
-        self.exposed_metrics: Callable[[], Awaitable[list[MetricFamily]]] = self.metrics
-        """The source of `/__soma/metrics`. In a worker it covers all workers."""
         self._static = StaticFolder(options.static_root)
-        self.dashboard = self._make_dashboard(node)
+        self.dashboard = self._make_dashboard()
+        self.pages = self._make_pages()
 
-    def _make_dashboard(self, node: NodeStatusSource | None) -> Dashboard:
+    def _make_pages(self) -> SystemPages:
+        docs = ApiDocs(self.app, self.cell, self._handlers, self._contracts, self._router)
+        return SystemPages(
+            self.app,
+            self.dashboard,
+            docs,
+            self.disclosure,
+            self._status,
+            self.unready_reason,
+            self.metrics,
+            self._options.page_everywhere,
+        )
+
+    def _make_dashboard(self) -> Dashboard:
         return Dashboard(
             self.app,
             self.cell,
             self.gate,
             self.disclosure,
-            lambda: {} if node is None else node.status(),
+            self._status,
             self.unready_reason,
-            self._authenticate,
+            self._admission.authenticate,
             self.log,
             self._options.page_everywhere,
         )
@@ -318,11 +311,14 @@ class Site:
                 response = await self._call(route, request, sender)
             elif isinstance(route, GuardedRoute):
                 response = await self._call_guarded(route, request, sender)
+            elif isinstance(route, SystemPage):
+                response = await self.pages.respond(route.name, request, local, sender)
+            elif isinstance(route, StaticFile):
+                response = self._static.respond(route.name, request)
+            elif route.status == 404 and self._error_handler is not None:
+                raise RequestRejected(404, f"no handler for '{request.target}'", closes=False)
             else:
-                if isinstance(route, SystemPage) and route.name not in _PLAIN:
-                    response = await self.dashboard.respond(route.name, request, local, sender)
-                else:
-                    response = await self._serve_page(route, request, local)
+                response = route
         except Overloaded as error:  # the error handler would add to the load
             response = error_reply(self._count_rejection(error))
         except Exception as error:  # from the client, the program or the runtime
@@ -413,174 +409,22 @@ class Site:
         info = self._handlers[route.cell or self.cell, route.handler]
         return info.name if info.writes_on_get and info.name != CATCH_ALL else ""
 
-    async def _confirm_session(self, request: Request, sender: str) -> None:
-        """Wait until this node knows of every committed revocation of the request's session.
-
-        Where revocations are strong memory, this is a linearizable read, so a logout through
-        another node counts at once.
-        """
-        table = self.app.sessions.table
-        sessions = self.gate.sessions(request, sender) if table is not None and table.strong else ()
-        if not sessions:
-            return
-
-        @memory_only
-        async def lookup() -> bool:
-            return await fetched(self.app.sessions.is_revoked, CURRENT.get(), sessions[0])
-
-        await self._wait_until_open()
-        request.revoked = await self.app.run(self.app.top_level[0], True, lookup)
-
-    async def _authenticate(self, info: HandlerInfo, request: Request, sender: str) -> None:
-        """Do the waiting that `Authenticator.admit` needs. Raises RequestRejected or SomaError."""
-        await self.gate.verify_token(info, request)
-        await self._fetch_session(request, sender)
-
-    async def _fetch_session(self, request: Request, sender: str) -> None:
-        """Confirm a session if this node has no copy of the revocations. Raises SomaError."""
-        if self._has_remote_revocations:
-            await self._confirm_session(request, sender)
-
-    def _is_revoked(self, request: Request, session: Session) -> bool:
-        """Return whether this node knows of a revocation of the session."""
-        if self._has_remote_revocations:
-            return request.revoked
-        sessions = self.app.sessions
-        return sessions.table is not None and sessions.is_revoked(Transaction(self.app), session)
-
     async def _call_guarded(self, route: GuardedRoute, request: Request, sender: str) -> Response:
         """Call a handler that has an access policy or takes the request."""
         info = self._handlers[route.cell or self.cell, route.handler]
         await self.gate.verify_token(info, request)
-        await self._confirm_session(request, sender)
-        call, caller = self._admitted(route, info, request, sender)
+        await self._admission.confirm_session(request, sender)
+        call, caller = self._admission.admit_call(route, info, request, sender)
         response = await self._call(call, request, sender, caller)
         return self._secured(info, caller, sender, request, response)
-
-    def _admitted(
-        self, route: GuardedRoute, info: HandlerInfo, request: Request, sender: str
-    ) -> tuple[HandlerCall, Caller]:
-        """Authorize a request, and only then parse its arguments."""
-        caller = self.gate.admit(info, request, sender)
-        call = route.call()
-        call.cell = route.cell
-        if info.requests:
-            whole = self.gate.value(caller, request, path_of(request), sender)
-            call.args = with_request(info, call.args, whole)
-        return call, caller
 
     def _secured(
         self, info: HandlerInfo, caller: Caller, sender: str, request: Request, response: Response
     ) -> Response:
         """Tie a guarded handler's response, and any stream that follows it, to its caller."""
         if response.stream is not None:
-            response.is_authorized = self._access_check(info, request, sender)
+            response.is_authorized = self.streams.access_check(info, request, sender)
         return self.gate.renew_session(response, caller, request, sender)
-
-    @cached_property
-    def _events(self) -> EventAccess:
-        return EventAccess(self.app.spec.exposure, self._handlers)
-
-    def event_filter(
-        self, chooser: tuple[str, str] | None, request: Request, sender: str
-    ) -> EventFilter:
-        """Return the test of which events the client that sent `request` may receive."""
-        return self._events.filter_for(
-            chooser, lambda info: self._access_check(info, request, sender, quiet=True)
-        )
-
-    def row_filter(
-        self, opener: tuple[str, str], request: Request, sender: str, first: EventFilter | None
-    ) -> EventFilter:
-        """Return `first` with the test that the client may read the rows that an event carries."""
-
-        @lock_free
-        @memory_only
-        async def may_read(rows: str) -> bool:
-            caller = self.gate.admit(self._handlers[opener], request, sender)
-            return self.app.policies is not None and await self.app.policies.may_receive(
-                caller, rows
-            )
-
-        async def admits(event: Event) -> bool:
-            if first is not None and not await first(event):
-                return False
-            try:
-                owner = self.app.top_level[0]
-                return not event.rows or bool(
-                    await self.app.run(owner, True, may_read, [event.rows])
-                )
-            except SomaError as error:
-                self.log.line(f"warning: event withheld: {printable(str(error))}")
-                return False
-
-        return admits
-
-    def socket_check(self, handler: str, request: Request, sender: str) -> AccessCheck:
-        """Return the check of a WebSocket client, by its connection's opening request."""
-        return self._access_check(self._handlers.get((self.cell, handler)), request, sender)
-
-    def _access_check(
-        self, info: HandlerInfo | None, request: Request, sender: str, quiet: bool = False
-    ) -> AccessCheck:
-        """Return a check that a listener is still authorized to receive the event with a number.
-
-        Sessions expire and keys are revoked. One read of the revocations covers all earlier events.
-        """
-        covered = 0
-
-        async def check(number: int | None) -> bool:
-            nonlocal covered
-            if info is None or not (info.access or info.identifies_caller):
-                return True
-            try:
-                if number is None or number > covered:
-                    covered = self.app.events.last_number
-                    await self._authenticate(info, request, sender)
-                self.gate.admit(info, request, sender)
-            except (RequestRejected, SomaError) as error:
-                if isinstance(error, RequestRejected) and not quiet:
-                    self.log.denial(request.path, error.detail)
-                return False
-            return True
-
-        return check
-
-    def stream_access(
-        self,
-        info: HandlerInfo,
-        opened: Response,
-        request: Request,
-        sender: str,
-        message: str | None = None,
-    ) -> StreamAccess:
-        """Return the permission for a stream that a request, or a WebSocket message, has opened."""
-        dry_run = partial(self._dry_run, info, request, sender, message)
-        log = partial(self.log.denial, request.path)
-        return StreamAccess(opened, dry_run, info.changes, request.user is not None, log)
-
-    async def _dry_run(
-        self, info: HandlerInfo, request: Request, sender: str, message: str | None
-    ) -> Value:
-        """Repeat a call on the current data, without effects, output or metrics."""
-        await self._confirm_session(request, sender)
-        if message is not None:
-            caller = self.gate.admit(info, request, sender)
-            call = HandlerCall(
-                info.name, self.arguments(info.name, message, caller, request, sender)
-            )
-        elif isinstance(route := self._router.route(request), GuardedRoute):
-            call, caller = self._admitted(route, info, request, sender)
-        else:
-            assert isinstance(route, HandlerCall)
-            call, caller = route, NOBODY
-        ready = self.app.ready(call.cell or self.cell, call.handler)
-        body = _with_rollback(ready.method, quiet=True)
-        body = memory_only(body) if info.memory_only or not info.is_async else body
-        with call_scope(ready.owner.soma_path, info.name, caller=caller):
-            ended = await self.app.loop.run(ready.owner, True, body, call.args)
-            ended[0].cause = None
-            return await self.app.finish(ready.owner, ended)
 
     async def _call(
         self, call: HandlerCall, request: Request, sender: str, caller: Caller | None = None
@@ -618,10 +462,10 @@ class Site:
         owner, info, body, _, _ = ready
         is_async = info.is_async
         if request.method == "HEAD":
-            is_async, body = True, _with_rollback(body)
+            is_async, body = True, with_rollback(body)
         elif self._idempotency is not None and HEADER in request.headers:
             if caller is None:
-                await self._fetch_session(request, sender)
+                await self._admission.fetch_session(request, sender)
             identity = self._identify_request(info, request, sender, caller)
             is_async, body = True, self._idempotency.idempotent(
                 body, identity, self.success_status(request), self.app.policies
@@ -676,13 +520,7 @@ class Site:
         response = value if type(value) is Response else reply(value, self.success_status(request))
         if response.stream is not None:
             cell, _, handler = (self.handler_of(request) or "").partition(".")
-            if self.app.spec.exposure.offers:
-                response.admits = self.event_filter((cell, handler), request, sender)
-            if self.app.policies is not None:
-                response.admits = self.row_filter((cell, handler), request, sender, response.admits)
-            if transaction.rows_read or request.user is not None:
-                info = self._handlers[cell, handler]
-                response.access = self.stream_access(info, response, request, sender)
+            self.streams.restrict(response, (cell, handler), transaction, request, sender)
         session = transaction.session
         if session is not None:
             self.gate.sign(response, session.data, request, sender)
@@ -745,7 +583,7 @@ class Site:
         may_run = self.app.may_start(ready)
         if not may_run or gate.may_have_session(request) or not gate.recall_token(info, request):
             return None
-        call, caller = self._admitted(route, info, request, sender)
+        call, caller = self._admission.admit_call(route, info, request, sender)
         request.secured = partial(self._secured, info, caller, sender)
         return ready, call.args, caller.user or request.fast_path.by, caller
 
@@ -799,74 +637,6 @@ class Site:
                 return Response(500, shaped=partial(self._failure, request, error, local))
             response, _ = self._error_response(error, request, local)
         return self._finish(request, response)
-
-    async def _serve_page(
-        self, route: Response | StaticFile | SystemPage, request: Request, local: bool
-    ) -> Response:
-        if isinstance(route, Response):
-            if route.status == 404 and self._error_handler is not None:
-                raise RequestRejected(404, f"no handler for '{request.target}'", closes=False)
-            return route
-        if isinstance(route, StaticFile):
-            return self._static.respond(route.name, request)
-        if route.name in (DOCUMENT, DOCS):
-            return self._documentation(route.name, request)
-        return await self._system_page(route, request, local)
-
-    def _documentation(self, name: str, request: Request) -> Response:
-        """Serve the OpenAPI document or the docs page, unless `[serve] docs` is off."""
-        if not self.app.spec.manifest.serve.docs:
-            return self._router.not_found(request)
-        from .api_docs_page import docs_reply  # lazy: rarely requested
-        from .openapi import document, mounted_at
-
-        if self._document is None:
-            public = {path: (at[0], self._handlers[at]) for path, at in self._router.paths.items()}
-            public |= {
-                f"/{name}" if cell == self.cell else f"/{cell}/{name}": (cell, info)
-                for (cell, name), info in self._handlers.items()
-                if info.route is not None
-            }
-            self._document = document(
-                self.app.spec, public, self._contracts, self._error_handler is not None
-            )
-        if name == DOCUMENT:
-            return Response(200, to_json(mounted_at(self._document, request.root)).encode())
-        top = request.path == f"/{DOCS}"
-        return docs_reply(self._document, "./" if top else "../", DOCUMENT)
-
-    async def admit(self, handler: str, request: Request, sender: str) -> Caller:
-        """Authenticate a WebSocket message by its connection's opening request.
-
-        Raises RequestRejected.
-        """
-        info = self._handlers[self.cell, handler]
-        if not (info.identifies_caller or info.access):
-            return NOBODY
-        try:
-            await self._authenticate(info, request, sender)
-            return self.gate.admit(info, request, sender)
-        except SomaError as error:
-            raise RequestRejected(503, error.public_message) from error
-        except RequestRejected as rejection:
-            self.log.denial(request.path, rejection.detail)
-            raise
-
-    def arguments(
-        self, handler: str, message: str, caller: Caller, request: Request, sender: str
-    ) -> list[Value]:
-        """Return a message's arguments, with the request if the handler takes one.
-
-        Raises ValidationError.
-        """
-        info = self._handlers[self.cell, handler]
-        contract = self._contracts.of(info)
-        with contract.reading():
-            given = contract.texts([message])
-        if not info.requests:
-            return given
-        whole = self.gate.value(caller, request, path_of(request), sender, WEBSOCKET)
-        return with_request(info, given, whole)
 
     async def invoke(
         self, handler: str, args: Sequence[Value], cell: str = "", by: str = ""
@@ -946,41 +716,15 @@ class Site:
         chain = () if is_rejection(error) else callers(error, self.app.spec.source_map)
         return "\n".join([str(location), *chain])
 
-    async def _system_page(self, route: SystemPage, request: Request, local: bool) -> Response:
-        if route.name == "health":
-            headers = () if self.dashboard.commands is None else ((NO_BUS_HEADER, "http"),)
-            return Response(200, b'{"status": "ok"}', headers=headers)
-        if route.name == "ready":
-            return self._readiness(
-                self._options.page_everywhere or self.disclosure.shows_errors(request, local)
-            )
-        is_cluster = route.name == "cluster"
-        shows = self.disclosure.shows_dashboard if is_cluster else self.disclosure.shows_metrics
-        if not (shows(request, local) or self._options.page_everywhere):
-            return plain(403, "forbidden")
-        status = None if self._node is None else self._node.status()
-        if is_cluster:
-            return Response(200, to_json(status or {}).encode())
-        return metrics_response(
-            await self.exposed_metrics(), request.headers.get(b"accept", b"").decode("latin-1")
-        )
+    def _status(self) -> dict[str, object]:
+        return {} if self._node is None else self._node.status()
 
     async def metrics(self) -> list[MetricFamily]:
         """Return the node's metrics."""
-        status = {} if self._node is None else self._node.status()
-        found = await metrics(self.app, self.ready and not self.unready_reason(), status)
+        found = await metrics(self.app, self.ready and not self.unready_reason(), self._status())
         found += queue_metrics(self.queue)
         found += self.forwarding.metrics() if self.forwarding else []
         return found if self._routes is None else [*found, self._routes.metrics()]
-
-    def _readiness(self, shows_details: bool) -> Response:
-        """Respond to the probe. A bug in a timer or job is reported, but must not stop traffic."""
-        if (reason := self.unready_reason()) is not None:
-            return not_ready(without_database(reason) if shows_details else "")
-        body: dict[str, object] = {"status": "ready"}
-        if failing := failing_work(self.app):
-            body |= {"degraded": True, **({"failing": failing} if shows_details else {})}
-        return Response(200, json.dumps(body).encode())
 
     def unready_reason(self) -> str | None:
         """Return why the node is not ready for requests, or None if it is."""
@@ -992,25 +736,6 @@ class Site:
         """Add the CORS headers, if `[serve] cors` lists any origin."""
         if self._cors:
             response.headers = self.origins.headers_for(request, response)
-
-
-def _with_rollback(body: Callable[..., Any], quiet: bool = False) -> Callable[..., Any]:
-    """Wrap a handler for a dry run, such as HEAD: roll back its writes and signals."""
-
-    async def run(*args: Value) -> Value:
-        transaction = CURRENT.get()
-        transaction.trial = True
-        if quiet:
-            transaction.printed = -sys.maxsize
-        mark = transaction.savepoint()
-        value = body(*args)
-        value = await value if isawaitable(value) else value
-        if type(value) is Steps:
-            value = await within_async(value)
-        transaction.rollback(mark)
-        return value
-
-    return run
 
 
 def _loggable_args(info: HandlerInfo, args: Sequence[Value]) -> list[str]:

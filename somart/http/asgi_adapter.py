@@ -7,18 +7,14 @@ version 2.4.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, MutableMapping
+from collections.abc import Awaitable, Callable
 from typing import Any
 from urllib.parse import unquote
 
 import trio
 
+from .asgi_types import Application, Message
 from .message import Headers, Request, encode_hosted_head
-
-Message = MutableMapping[str, Any]
-Receive = Callable[[], Awaitable[Message]]
-Send = Callable[[Message], Awaitable[None]]
-Application = Callable[[MutableMapping[str, Any], Receive, Send], Awaitable[None]]
 
 
 def scope_of(request: Request) -> dict[str, Any]:

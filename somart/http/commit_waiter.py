@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections import deque
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 import trio
 
@@ -19,7 +19,13 @@ from ..errors import SomaError
 
 if TYPE_CHECKING:
     from ..storage.interface import Durability
-    from .connection import HttpConnection
+
+
+class WaitingConnection(Protocol):
+    """A connection whose response waits for a commit."""
+
+    def settled(self, failure: Exception | None) -> None:
+        """Respond, now that the commit is durable or has failed."""
 
 
 class CommitWaiter:
@@ -31,13 +37,13 @@ class CommitWaiter:
 
     def __init__(self, engine: Durability) -> None:
         self._engine = engine
-        self._waiting: deque[tuple[int, HttpConnection]] = deque()
+        self._waiting: deque[tuple[int, WaitingConnection]] = deque()
         self._task: trio.lowlevel.Task | None = None
         self._last = 0
         """The id of the connection that sent the last request. It may have closed since."""
         self._in_a_row = 0
 
-    def is_alone(self, connection: HttpConnection) -> bool:
+    def is_alone(self, connection: WaitingConnection) -> bool:
         """Count a request, and return whether its connection has been the only client lately."""
         if id(connection) == self._last:
             self._in_a_row += 1
@@ -52,12 +58,12 @@ class CommitWaiter:
         except SomaError as error:
             return True, error
 
-    def add(self, ticket: int, connection: HttpConnection) -> None:
+    def add(self, ticket: int, connection: WaitingConnection) -> None:
         """Call `connection.settled` once the ticket is durable or has failed."""
         if not self._engine.when_decided(ticket, partial(self._on_decided, ticket, connection)):
             self._on_decided(ticket, connection)
 
-    def _on_decided(self, ticket: int, connection: HttpConnection) -> None:
+    def _on_decided(self, ticket: int, connection: WaitingConnection) -> None:
         self._waiting.append((ticket, connection))
         task, self._task = self._task, None
         if task is not None:

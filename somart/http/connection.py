@@ -5,14 +5,15 @@ from __future__ import annotations
 import math
 import time
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 import trio
 
 from ..errors import SomaError, type_error
 from ..executor.call_queue import Permit
 from ..storage.interface import DURABLE, Conflict
-from .asgi_adapter import Application, HostedResponse
+from .asgi_adapter import HostedResponse
+from .asgi_types import Application
 from .message import LAST_ID, Request, Response, encode, encode_stream_head
 from .request_parser import RequestParser
 from .response_builder import error_reply, rejection_reply
@@ -25,8 +26,9 @@ if TYPE_CHECKING:
     from ..executor.app import BoundHandler
     from ..executor.transaction_loop import Ended
     from ..values import Value
-    from .application import Postpone
-    from .server import HttpServer
+    from .application import Postpone, Site
+    from .commit_waiter import CommitWaiter
+    from .limits import ServeLimits
 
 _CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 _UNREAD = "-"
@@ -35,6 +37,21 @@ _LATE_LINGER_SECONDS = 1.0
 
 Exchange = tuple[Request, Response, float]
 """A request, its response and the time when processing started."""
+
+
+class ConnectionHost(Protocol):
+    """What the connections of a server share. `now` is a coarse clock for their deadlines."""
+
+    site: Site
+    limits: ServeLimits
+    commit_waiter: CommitWaiter
+    stopping: bool
+    now: float
+
+    def log_request(
+        self, request: Request, response: Response, started: float, sender: str
+    ) -> None:
+        """Record a finished request."""
 
 
 class HttpConnection:
@@ -63,7 +80,7 @@ class HttpConnection:
         "scope",
     )
 
-    def __init__(self, server: HttpServer, pipe: Pipe) -> None:
+    def __init__(self, server: ConnectionHost, pipe: Pipe) -> None:
         self._server = server
         self._pipe = pipe
         self._parser = RequestParser(server.limits)

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from email.utils import formatdate
 from functools import lru_cache
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from .request_head_cache import FastPath
 
@@ -17,9 +17,8 @@ if TYPE_CHECKING:
     from ..context.call_context import CallContext
     from ..context.trace_context import TraceContext, TraceSpan
     from ..executor.call_queue import Permit
-    from .asgi_adapter import Application
+    from .asgi_types import Application
     from .event_access import EventFilter
-    from .stream_access import StreamAccess
 
 JSON_TYPE = "application/json"
 TEXT_TYPE = "text/plain; charset=utf-8"
@@ -31,6 +30,16 @@ LAST_ID = b"last-event-id"
 """The header with the last event that a reconnecting client saw (HTML Standard, 9.2.4)."""
 
 Headers = tuple[tuple[str, str], ...]
+
+
+class StreamPermission(Protocol):
+    """A listener's permission to receive a stream, which it can lose while it listens."""
+
+    async def begin(self) -> None:
+        """Prepare the later checks. Called before the first event."""
+
+    async def holds(self) -> bool:
+        """Return whether the listener still has access."""
 
 
 class TokenIdentity(NamedTuple):
@@ -167,7 +176,7 @@ class Response:
     progress: tuple[str, str] | None = None
     admits: EventFilter | None = None
     shaped: Callable[[], Awaitable[Response]] | None = None
-    access: StreamAccess | None = None
+    access: StreamPermission | None = None
 
 
 class RequestRejected(Exception):

@@ -15,7 +15,7 @@ from .message import Request, Response
 from .response_builder import plain
 
 if TYPE_CHECKING:
-    from .asgi_adapter import Application
+    from .asgi_types import Application
 
 _TEXTS = {"txt": "plain", "html": "html", "csv": "csv", "md": "markdown", "vtt": "vtt"}
 _TYPES = {

@@ -56,16 +56,18 @@ class SocketAccess:
         self._request = request
         self._sender = sender
         self._trace = trace_context.trace_of(request.headers)
-        self._check = site.socket_check(HANDLER, request, sender)
+        self._check = site.streams.socket_check(HANDLER, request, sender)
         self._local = local
         self._exposure = site.app.spec.exposure
         self._stream: tuple[str, ...] | None = None
         """The names in the last `sse(…)` that the handler returned, where none means all."""
         self._stream_access: StreamAccess | None = None
         self.is_denied = False
-        self._admits_chosen = site.event_filter((site.cell, HANDLER), request, sender)
-        self._admits_broadcast = site.event_filter(None, request, sender)
-        self.receives = site.row_filter((site.cell, HANDLER), request, sender, self._is_chosen)
+        self._admits_chosen = site.streams.event_filter((site.cell, HANDLER), request, sender)
+        self._admits_broadcast = site.streams.event_filter(None, request, sender)
+        self.receives = site.streams.row_filter(
+            (site.cell, HANDLER), request, sender, self._is_chosen
+        )
         """Returns whether an event is chosen for this client, and it may see it."""
 
     async def _is_chosen(self, event: Event) -> bool:
@@ -80,7 +82,7 @@ class SocketAccess:
 
     async def admit(self) -> Caller:
         """Return the caller. Raises RequestRejected, also once its session or key is invalid."""
-        return await self._site.admit(HANDLER, self._request, self._sender)
+        return await self._site.streams.admit(HANDLER, self._request, self._sender)
 
     async def is_authorized(self, event: Event | None = None) -> bool:
         """Return whether the client is still authorized to receive events."""
@@ -108,7 +110,7 @@ class SocketAccess:
         site, caller = self._site, await self.admit()
         CURRENT_SESSIONS.set(site.gate.sessions(self._request, self._sender))
         try:
-            args = site.arguments(HANDLER, message, caller, self._request, self._sender)
+            args = site.streams.arguments(HANDLER, message, caller, self._request, self._sender)
             with trace_context.start_span(
                 f"WS {site.cell}.{HANDLER}", trace_context.SERVER, self._trace
             ):
@@ -116,7 +118,9 @@ class SocketAccess:
                 result = await site.invoke_queued(HANDLER, args, by, len(message), caller)
             if is_stream(result) and (stream := stream_reply(result)).progress is None:
                 info = site.app.ready(site.cell, HANDLER).info
-                access = site.stream_access(info, stream, self._request, self._sender, message)
+                access = site.streams.stream_access(
+                    info, stream, self._request, self._sender, message
+                )
                 self._stream, self._stream_access = stream.stream, access
                 await access.begin()
                 return to_json({"subscribed": list(stream.stream or ())})

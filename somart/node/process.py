@@ -337,7 +337,7 @@ class ServerNode:
 
         await work.start(grace, backend.gate(), on_fenced, backend.job_ownership(), is_alone)
         if self._worker is not None:
-            site.exposed_metrics = self._worker.metrics.combined
+            site.pages.metrics = self._worker.metrics.combined
             nursery.start_soon(self._worker.run, site.metrics)
             nursery.start_soon(app.job_switch.follow, app)
         for address in self._spec.manifest.peers.values():

@@ -146,7 +146,7 @@ def test_a_stream_ends_when_its_token_expires(monkeypatch):
     served = serve(OWN)
     token = served.ask("POST", "/login?name=ann").json["result"]
     request = Request("GET", "/", {b"authorization": f"Bearer {token}".encode()})
-    check = served.site.socket_check("me", request, "")
+    check = served.site.streams.socket_check("me", request, "")
     assert trio.run(check, None)
     later = time.time() + 7201
     monkeypatch.setattr("somart.http.authenticator.time.time", lambda: later)

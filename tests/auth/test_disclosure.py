@@ -95,7 +95,7 @@ def test_an_outage_keeps_its_retry_fields_and_hides_the_database(local, monkeypa
     body = json.loads(site.finish_attempt(request, site.attempt(request), error, "", local).body)
     assert body["error"] == ("the database is unavailable" if local else "service unavailable")
     assert (body["definite"], body["stored"]) == (True, 3)
-    monkeypatch.setattr(site, "unready_reason", lambda: reason)
+    monkeypatch.setattr(site.app, "start_failure", reason)
     ready = get(site, "/__soma/ready", local)
     assert (ready.status, b"db7" in ready.body) == (503, False)
 

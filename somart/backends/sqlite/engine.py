@@ -44,6 +44,7 @@ from .group_commit import (
 )
 
 if TYPE_CHECKING:
+    from ..tables.disk_table import DiskTable
     from .database import Changes, DatabaseFactory, Row, Storage
 
 _DURABLE_RULES = SlotRules(persistent=True)
@@ -96,7 +97,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
         alone: bool = True,
     ) -> None:
         self.clock = clock
-        self.cache = RowCache(cache)
+        self.cache: RowCache[StoredTable, DiskTable] = RowCache(cache)
         self.admission = None
         self.fences = self.has_remote_tables = False
         self.disk = disk or LocalDisk(database_factory, "standalone" if alone else "member")
@@ -116,7 +117,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
         self.notify: Callable[[str], None] = _ignore_line
         """Receives log lines about disk problems."""
         self._reported: list[str] = []
-        self._indexes: list[TableIndexes] = []
+        self._indexes: list[TableIndexes[Table]] = []
 
     @property
     def database_path(self) -> Path | None:

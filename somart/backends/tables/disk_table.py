@@ -120,7 +120,7 @@ class DiskTable:
     def __init__(
         self,
         rows: RowStore,
-        cache: RowCache,
+        cache: RowCache[Any, DiskTable],
         entries: dict[Key, TableEntry],
         size: int = 0,
         unstored: Unstored | None = None,

@@ -34,7 +34,9 @@ class StoredTable(Table):
 
     __slots__ = ("_cache", "_disk", "_rows", "_since", "_unprepared", "_usual")
 
-    def __init__(self, name: str, rules: SlotRules, log: bool, cache: RowCache) -> None:
+    def __init__(
+        self, name: str, rules: SlotRules, log: bool, cache: RowCache[StoredTable, DiskTable]
+    ) -> None:
         self._disk: DiskTable | None = None
         self._rows: RowStore | None = None
         self._cache = cache

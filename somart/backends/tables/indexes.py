@@ -7,16 +7,16 @@ not stored yet are overlaid. An index is built a page at a time, and is used onc
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
-from typing import Any, Protocol
+from collections.abc import Callable, Collection, Iterable
+from typing import Any, Generic, Protocol, TypeVar
 
 from ...base import limits
 from ...errors import SomaError
+from ...model.slot_properties import SlotRules
 from ...storage.index_entries import ChangedEntries, SortedEntries
 from ...storage.index_ranges import IndexPage, IndexRange, IndexUnusable
 from ...storage.indexes import Index, index_of
 from ...storage.rows import Key, TableEntry
-from .table import Table
 
 _SCAN_SPEEDUP = 8
 """How many times longer it takes to index a row in memory than to scan it."""
@@ -52,13 +52,43 @@ class IndexStorage(Protocol):
         """Drop all other indexes, if that is possible now."""
 
 
-class IndexHost(Protocol):
+class IndexedTable(Protocol):
+    """What an index reads from its table. `Table` documents the members."""
+
+    rules: SlotRules
+    version: int
+    loading: bool
+    entry: Callable[[Key], TableEntry | None]
+    watchers: tuple[Any, ...]
+
+    @property
+    def resident(self) -> bool: ...
+
+    @property
+    def stored_rows(self) -> object: ...
+
+    def ready(self) -> None: ...
+
+    def total(self) -> int: ...
+
+    def held(self, key: Key) -> TableEntry | None: ...
+
+    def keys(self, after: Key | None, most: int, /) -> list[Key]: ...
+
+    def unflushed_keys(self) -> Iterable[Key]: ...
+
+
+Indexed = TypeVar("Indexed", bound=IndexedTable)
+Hosted = TypeVar("Hosted", bound=IndexedTable, contravariant=True)
+
+
+class IndexHost(Protocol[Hosted]):
     """The engine that owns a table."""
 
     def index_storage(self) -> IndexStorage | None:
         """Return None without a database."""
 
-    def unstored_keys(self, table: Table) -> Iterable[Key]: ...
+    def unstored_keys(self, table: Hosted) -> Iterable[Key]: ...
 
 
 class DiskEntries:
@@ -87,13 +117,15 @@ class DiskEntries:
         return self._stored.count(wanted, recent.by_key) + recent.count(wanted)
 
 
-class TableIndex:
+class TableIndex(Generic[Indexed]):
     """One index of `table`, with the states in `machine` if it has any.
 
     After a move to disk, the entries in memory stay in use until the stored ones are complete.
     """
 
-    def __init__(self, index: Index, table: Table, machine: Table | None, host: IndexHost) -> None:
+    def __init__(
+        self, index: Index, table: Indexed, machine: Indexed | None, host: IndexHost[Indexed]
+    ) -> None:
         self.index, self.table, self.machine = index, table, machine
         self._host = host
         self._sources = (table,) if machine is None else (table, machine)
@@ -118,7 +150,7 @@ class TableIndex:
         return None if self.machine is None else self.machine.entry(key)
 
     def _changed(
-        self, table: Table, key: Key, old: TableEntry | None, new: TableEntry | None
+        self, table: Indexed, key: Key, old: TableEntry | None, new: TableEntry | None
     ) -> None:
         if key is None:
             self.reset()
@@ -221,14 +253,14 @@ class TableIndex:
         return DiskEntries(stored, self._recent)
 
 
-class TableIndexes(dict[str, TableIndex]):
+class TableIndexes(dict[str, TableIndex[Indexed]], Generic[Indexed]):
     """The indexes of one table, by their texts."""
 
-    def __init__(self, table: Table, host: IndexHost) -> None:
+    def __init__(self, table: Indexed, host: IndexHost[Indexed]) -> None:
         self._table = table
         self._host = host
 
-    def add(self, index: Index, machine: Table | None) -> None:
+    def add(self, index: Index, machine: Indexed | None) -> None:
         if index.text not in self:
             self[index.text] = TableIndex(index, self._table, machine, self._host)
 

@@ -7,15 +7,14 @@ from the stored form, since Python does not report the size of a value.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Generic, Protocol, TypeVar
 
 from ...base import limits
 from ...base.gc_tuning import collect_young
 
 if TYPE_CHECKING:
+    from ...model.slot_properties import SlotRules
     from ...storage.rows import Key
-    from .disk_table import DiskTable
-    from .durable_table import StoredTable
 
 _LOOK_BYTES = 64 * 1024
 """Sizes are checked every `bound // _LOOK_BYTES` written rows, and at least every 1,000."""
@@ -30,7 +29,36 @@ def size_of(tag: str, stored: str | bytes) -> int:
     return _ROW_BYTES + (length if tag == "string" else 3 * length)
 
 
-class RowCache:
+class MeasuredTable(Protocol):
+    """A table that takes `size` bytes while it is resident, and may be `movable` to disk."""
+
+    rules: SlotRules
+
+    @property
+    def size(self) -> int: ...
+
+    @property
+    def movable(self) -> bool: ...
+
+    def measure(self) -> None:
+        """Update the estimate of `size`."""
+
+
+class CachingTable(Protocol):
+    """A disk-backed table whose rows in memory take `cached` bytes, of at most `share`."""
+
+    cached: int
+    share: int
+
+    def evict_cached(self, size: int) -> None:
+        """Evict the least recently used rows until `size` bytes are free."""
+
+
+Measured = TypeVar("Measured", bound=MeasuredTable)
+Caching = TypeVar("Caching", bound=CachingTable)
+
+
+class RowCache(Generic[Measured, Caching]):
     """A memory limit in bytes, shared by several tables. At least a quarter is reserved for the
     rows of disk-backed tables.
     """
@@ -39,9 +67,9 @@ class RowCache:
         self.bound = bound
         self.largest = bound // 16
         """The size of the largest row worth caching, given the rows that it would evict."""
-        self.large: dict[str, DiskTable] = {}
+        self.large: dict[str, Caching] = {}
         """The disk-backed tables, by name."""
-        self._tables: list[StoredTable] = []
+        self._tables: list[Measured] = []
         self._whole = 0
         self._used = 0
         self.every = max(1, min(1_000, bound // _LOOK_BYTES))
@@ -53,20 +81,20 @@ class RowCache:
         self._spared = max(1, min(_LOOK_BYTES, bound // 256))
         """The number of bytes evicted in one batch."""
 
-    def add(self, table: StoredTable) -> None:
+    def add(self, table: Measured) -> None:
         """Register a table that shares the limit."""
         self._tables.append(table)
 
-    def spare(self, table: StoredTable) -> int:
+    def spare(self, table: Measured) -> int:
         """Return the maximum size at which `table` may be fully resident."""
         others = sum(one.size for one in self._tables if one is not table)
         return min(max(0, self.bound * 3 // 4 - others), self.share_of(table))
 
-    def share_of(self, table: StoredTable) -> int:
+    def share_of(self, table: Measured) -> int:
         """Return the most that one table may take, whatever the others need."""
         return self.bound // limits.TRANSIENT_CACHE_SHARE if table.rules.transient else self.bound
 
-    def look(self, move: Callable[[StoredTable], None]) -> None:
+    def look(self, move: Callable[[Measured], None]) -> None:
         """Check the table sizes after enough rows were `written`.
 
         If the resident tables have grown too large, `move` is called for those that must go to
@@ -96,7 +124,7 @@ class RowCache:
 
     # --- rows of disk-backed tables ---------------------------------------------------------------
 
-    def add_size(self, table: DiskTable, size: int) -> None:
+    def add_size(self, table: CachingTable, size: int) -> None:
         """Account for a table's newly cached rows, evicting others if necessary."""
         self._used += size
         if table.cached > table.share:

@@ -239,7 +239,7 @@ class Table:
         """
         self.watchers: tuple[Watcher, ...] = ()
         """Called like `observer`, but also with the old and new entries. Used by indexes."""
-        self.indexes: TableIndexes | None = None
+        self.indexes: TableIndexes[Table] | None = None
         """The indexes that the program's queries need."""
 
     def _new_order(self) -> EvictionOrder | None:

@@ -1,0 +1,93 @@
+"""Authenticates requests, including the steps that wait for the store or an identity provider."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING
+
+from ..executor.transaction_loop import memory_only
+from ..model.program_spec import HandlerInfo
+from ..txn.sessions import Session
+from ..txn.transaction import CURRENT, Transaction, fetched
+from ..validation.claims import claims_codec
+from ..validation.request_type import with_request
+from .auth.credentials import Credentials
+from .authenticator import Authenticator, Caller
+from .cors import CorsPolicy
+from .message import Request
+from .routing import (
+    GuardedRoute,
+    HandlerCall,
+    path_of,
+)
+from .trusted_proxies import TrustedProxies
+
+if TYPE_CHECKING:
+    from ..executor.app import App
+
+
+class Admission:
+    """Connects an `Authenticator`, its `gate`, to the app's revoked sessions."""
+
+    def __init__(
+        self,
+        app: App,
+        credentials: Credentials,
+        origins: CorsPolicy,
+        proxies: TrustedProxies,
+        wait_until_open: Callable[[], Awaitable[None]],
+    ) -> None:
+        self._app = app
+        self._wait_until_open = wait_until_open
+        self._has_remote_revocations = app.sessions.table is not None and app.sessions.table.remote
+        claims = claims_codec(app.spec, app.codecs)
+        self.gate = Authenticator(
+            app.spec.name, credentials, origins, proxies, self._is_revoked, claims
+        )
+
+    async def confirm_session(self, request: Request, sender: str) -> None:
+        """Wait until this node knows of every committed revocation of the request's session.
+
+        Where revocations are strong memory, this is a linearizable read, so a logout through
+        another node counts at once.
+        """
+        table = self._app.sessions.table
+        sessions = self.gate.sessions(request, sender) if table is not None and table.strong else ()
+        if not sessions:
+            return
+
+        @memory_only
+        async def lookup() -> bool:
+            return await fetched(self._app.sessions.is_revoked, CURRENT.get(), sessions[0])
+
+        await self._wait_until_open()
+        request.revoked = await self._app.run(self._app.top_level[0], True, lookup)
+
+    async def authenticate(self, info: HandlerInfo, request: Request, sender: str) -> None:
+        """Do the waiting that `Authenticator.admit` needs. Raises RequestRejected or SomaError."""
+        await self.gate.verify_token(info, request)
+        await self.fetch_session(request, sender)
+
+    async def fetch_session(self, request: Request, sender: str) -> None:
+        """Confirm a session if this node has no copy of the revocations. Raises SomaError."""
+        if self._has_remote_revocations:
+            await self.confirm_session(request, sender)
+
+    def _is_revoked(self, request: Request, session: Session) -> bool:
+        """Return whether this node knows of a revocation of the session."""
+        if self._has_remote_revocations:
+            return request.revoked
+        sessions = self._app.sessions
+        return sessions.table is not None and sessions.is_revoked(Transaction(self._app), session)
+
+    def admit_call(
+        self, route: GuardedRoute, info: HandlerInfo, request: Request, sender: str
+    ) -> tuple[HandlerCall, Caller]:
+        """Authorize a request, and only then parse its arguments."""
+        caller = self.gate.admit(info, request, sender)
+        call = route.call()
+        call.cell = route.cell
+        if info.requests:
+            whole = self.gate.value(caller, request, path_of(request), sender)
+            call.args = with_request(info, call.args, whole)
+        return call, caller

@@ -1,0 +1,34 @@
+"""Runs a handler without keeping its effects."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from inspect import isawaitable
+from typing import TYPE_CHECKING, Any
+
+from ..txn.transaction import CURRENT
+from ..values import Value
+from ..values.each_steps import Steps, within_async
+
+if TYPE_CHECKING:
+    pass
+
+
+def with_rollback(body: Callable[..., Any], quiet: bool = False) -> Callable[..., Any]:
+    """Wrap a handler for a dry run, such as HEAD: roll back its writes and signals."""
+
+    async def run(*args: Value) -> Value:
+        transaction = CURRENT.get()
+        transaction.trial = True
+        if quiet:
+            transaction.printed = -sys.maxsize
+        mark = transaction.savepoint()
+        value = body(*args)
+        value = await value if isawaitable(value) else value
+        if type(value) is Steps:
+            value = await within_async(value)
+        transaction.rollback(mark)
+        return value
+
+    return run

@@ -1,0 +1,213 @@
+"""Decides what the clients of event streams and WebSockets may send and receive."""
+
+from __future__ import annotations
+
+from functools import cached_property, partial
+from typing import TYPE_CHECKING
+
+from ..base.log_escaping import printable
+from ..context.call_context import call_scope
+from ..errors import SomaError
+from ..executor.transaction_loop import lock_free, memory_only
+from ..model.program_spec import HandlerInfo
+from ..txn.event_hub import Event
+from ..txn.transaction import Transaction
+from ..validation.handler_signature import ContractRegistry
+from ..validation.request_type import WEBSOCKET, with_request
+from ..values import Value
+from .access_log import ServerLog
+from .admission import Admission
+from .authenticator import NOBODY, Caller
+from .dry_run import with_rollback
+from .event_access import AccessCheck, EventAccess, EventFilter
+from .message import Request, RequestRejected, Response
+from .routing import (
+    GuardedRoute,
+    HandlerCall,
+    Router,
+    path_of,
+)
+from .stream_access import StreamAccess
+
+if TYPE_CHECKING:
+    from ..executor.app import App
+
+
+class StreamGuard:
+    """Authorizes long-lived connections by the request that opened them.
+
+    `cell` is the served cell, and `handlers` are those of all cells, by cell and name.
+    """
+
+    def __init__(
+        self,
+        app: App,
+        cell: str,
+        handlers: dict[tuple[str, str], HandlerInfo],
+        contracts: ContractRegistry,
+        router: Router,
+        admission: Admission,
+        log: ServerLog,
+    ) -> None:
+        self._app = app
+        self._cell = cell
+        self._handlers = handlers
+        self._contracts = contracts
+        self._router = router
+        self._admission = admission
+        self._gate = admission.gate
+        self._log = log
+
+    def restrict(
+        self,
+        response: Response,
+        opener: tuple[str, str],
+        transaction: Transaction,
+        request: Request,
+        sender: str,
+    ) -> None:
+        """Limit the stream that the handler `opener` has returned to what its client may see."""
+        if self._app.spec.exposure.offers:
+            response.admits = self.event_filter(opener, request, sender)
+        if self._app.policies is not None:
+            response.admits = self.row_filter(opener, request, sender, response.admits)
+        if transaction.rows_read or request.user is not None:
+            response.access = self.stream_access(self._handlers[opener], response, request, sender)
+
+    @cached_property
+    def _events(self) -> EventAccess:
+        return EventAccess(self._app.spec.exposure, self._handlers)
+
+    def event_filter(
+        self, chooser: tuple[str, str] | None, request: Request, sender: str
+    ) -> EventFilter:
+        """Return the test of which events the client that sent `request` may receive."""
+        return self._events.filter_for(
+            chooser, lambda info: self.access_check(info, request, sender, quiet=True)
+        )
+
+    def row_filter(
+        self, opener: tuple[str, str], request: Request, sender: str, first: EventFilter | None
+    ) -> EventFilter:
+        """Return `first` with the test that the client may read the rows that an event carries."""
+
+        @lock_free
+        @memory_only
+        async def may_read(rows: str) -> bool:
+            caller = self._gate.admit(self._handlers[opener], request, sender)
+            return self._app.policies is not None and await self._app.policies.may_receive(
+                caller, rows
+            )
+
+        async def admits(event: Event) -> bool:
+            if first is not None and not await first(event):
+                return False
+            try:
+                owner = self._app.top_level[0]
+                return not event.rows or bool(
+                    await self._app.run(owner, True, may_read, [event.rows])
+                )
+            except SomaError as error:
+                self._log.line(f"warning: event withheld: {printable(str(error))}")
+                return False
+
+        return admits
+
+    def socket_check(self, handler: str, request: Request, sender: str) -> AccessCheck:
+        """Return the check of a WebSocket client, by its connection's opening request."""
+        return self.access_check(self._handlers.get((self._cell, handler)), request, sender)
+
+    def access_check(
+        self, info: HandlerInfo | None, request: Request, sender: str, quiet: bool = False
+    ) -> AccessCheck:
+        """Return a check that a listener is still authorized to receive the event with a number.
+
+        Sessions expire and keys are revoked. One read of the revocations covers all earlier events.
+        """
+        covered = 0
+
+        async def check(number: int | None) -> bool:
+            nonlocal covered
+            if info is None or not (info.access or info.identifies_caller):
+                return True
+            try:
+                if number is None or number > covered:
+                    covered = self._app.events.last_number
+                    await self._admission.authenticate(info, request, sender)
+                self._gate.admit(info, request, sender)
+            except (RequestRejected, SomaError) as error:
+                if isinstance(error, RequestRejected) and not quiet:
+                    self._log.denial(request.path, error.detail)
+                return False
+            return True
+
+        return check
+
+    def stream_access(
+        self,
+        info: HandlerInfo,
+        opened: Response,
+        request: Request,
+        sender: str,
+        message: str | None = None,
+    ) -> StreamAccess:
+        """Return the permission for a stream that a request, or a WebSocket message, has opened."""
+        dry_run = partial(self._dry_run, info, request, sender, message)
+        log = partial(self._log.denial, request.path)
+        return StreamAccess(opened, dry_run, info.changes, request.user is not None, log)
+
+    async def _dry_run(
+        self, info: HandlerInfo, request: Request, sender: str, message: str | None
+    ) -> Value:
+        """Repeat a call on the current data, without effects, output or metrics."""
+        await self._admission.confirm_session(request, sender)
+        if message is not None:
+            caller = self._gate.admit(info, request, sender)
+            call = HandlerCall(
+                info.name, self.arguments(info.name, message, caller, request, sender)
+            )
+        elif isinstance(route := self._router.route(request), GuardedRoute):
+            call, caller = self._admission.admit_call(route, info, request, sender)
+        else:
+            assert isinstance(route, HandlerCall)
+            call, caller = route, NOBODY
+        ready = self._app.ready(call.cell or self._cell, call.handler)
+        body = with_rollback(ready.method, quiet=True)
+        body = memory_only(body) if info.memory_only or not info.is_async else body
+        with call_scope(ready.owner.soma_path, info.name, caller=caller):
+            ended = await self._app.loop.run(ready.owner, True, body, call.args)
+            ended[0].cause = None
+            return await self._app.finish(ready.owner, ended)
+
+    async def admit(self, handler: str, request: Request, sender: str) -> Caller:
+        """Authenticate a WebSocket message by its connection's opening request.
+
+        Raises RequestRejected.
+        """
+        info = self._handlers[self._cell, handler]
+        if not (info.identifies_caller or info.access):
+            return NOBODY
+        try:
+            await self._admission.authenticate(info, request, sender)
+            return self._gate.admit(info, request, sender)
+        except SomaError as error:
+            raise RequestRejected(503, error.public_message) from error
+        except RequestRejected as rejection:
+            self._log.denial(request.path, rejection.detail)
+            raise
+
+    def arguments(
+        self, handler: str, message: str, caller: Caller, request: Request, sender: str
+    ) -> list[Value]:
+        """Return a message's arguments, with the request if the handler takes one.
+
+        Raises ValidationError.
+        """
+        info = self._handlers[self._cell, handler]
+        contract = self._contracts.of(info)
+        with contract.reading():
+            given = contract.texts([message])
+        if not info.requests:
+            return given
+        whole = self._gate.value(caller, request, path_of(request), sender, WEBSOCKET)
+        return with_request(info, given, whole)
