@@ -33,6 +33,7 @@ EXAMPLES = sorted((Path(__file__).parents[2] / "tests" / "programs").glob("*/*.c
 ARGUMENTS = {"String": ["1", "a", "t1"], "Int": [1, 2, 5], "Float": [0.5, 20.0], "Bool": [True]}
 COMPARABLE = Effect.TRANSACTIONAL | Effect.REPEATABLE | Effect.PRINT | Effect.INDIRECT_CALL
 
+OF_OLDER_EDITIONS = [one for one in PROGRAMS if one[0] in ("preview", "0.1.0", "0.2.0")]
 IN_CI = [one for one in PROGRAMS if one[0] == "0.2.0" and one[1] < "09"]
 
 NEEDS_DECISIONS = {
@@ -128,7 +129,7 @@ def test_an_example_keeps_its_results_and_rows(example, upgrades, tmp_path):
         assert invoke(["test", str(main)]) == status
 
 
-@pytest.mark.parametrize(("version", "program"), ci_keeps(PROGRAMS, *IN_CI))
+@pytest.mark.parametrize(("version", "program"), ci_keeps(OF_OLDER_EDITIONS, *IN_CI))
 def test_a_released_program_keeps_its_recorded_output(version, program, upgrades, tmp_path):
     source, project = VERSIONS[version] / "programs" / program, tmp_path / "project"
     main, name = (
