@@ -221,16 +221,10 @@ def test_the_tutorial_needs_nothing_that_windows_lacks(tmp_path: Path) -> None:
     type_pages([page], tmp_path)
 
 
-@pytest.mark.slow
-def test_the_tutorial_works_after_the_readme(tmp_path, database_url, monkeypatch) -> None:
-    """Typed in one shell and directory, they share no folder, data, port or job number."""
-    monkeypatch.setenv("DATABASE_URL", database_url)
-    type_pages([ROOT / "README.md", TUTORIAL], tmp_path)
-
-
-def type_pages(pages: list[Path], folder: Path) -> None:
+def type_pages(pages: list[Path], folder: Path, environment=None) -> None:
     """Save the files and run the commands of these pages in one shell, checking all output."""
     shell = Shell(folder)
+    shell.environment = environment or shell.environment
     try:
         for page, block in ((one, fence) for one in pages for fence in fences(one)):
             if block.kind in ("soma", "python", "toml") and block.title:

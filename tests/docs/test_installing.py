@@ -9,11 +9,11 @@ import sys
 from pathlib import Path
 
 import pytest
-from soak_cases import ci_keeps
-from test_docs import ROOT, Fence, fences
+from test_docs import ROOT, Fence, fences, type_pages
 
 PAGE = ROOT / "docs" / "tutorial" / "getting-started.md"
 PIP_SECONDS = 400
+HIDDEN = ("VIRTUAL_ENV", "PYTHONPATH")
 CLONED = ("somac", "somart", "templates", "pyproject.toml", "README.md", "LICENSE")
 
 
@@ -29,9 +29,24 @@ def test_the_front_page_matches_the_readme() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("installer", ci_keeps(blocks(PAGE), ""), ids=lambda name: name or "pip")
-def test_a_clone_is_installed(installer: str, tmp_path: Path) -> None:
-    """Uses the system's tools, not those of the environment that runs the tests."""
+def test_the_tutorial_works_with_only_what_it_installs(tmp_path, request):
+    """Typed in one shell after the README, it shares no folder, data, port or job number."""
+    environment = install("", tmp_path)
+    environment["PATH"] = os.pathsep.join([str(tmp_path / "venv" / "bin"), environment["PATH"]])
+    # Requested late, so that the installation is also tested on a machine without PostgreSQL.
+    environment["DATABASE_URL"] = request.getfixturevalue("database_url")
+    type_pages([ROOT / "README.md", PAGE], tmp_path, environment)
+
+
+@pytest.mark.soak
+@pytest.mark.may_skip
+@pytest.mark.parametrize("installer", ["pipx", "uv"])
+def test_a_clone_is_installed(installer, tmp_path):
+    install(installer, tmp_path)
+
+
+def install(installer: str, tmp_path: Path) -> dict[str, str]:
+    """Install a clone with the system's tools. Return variables that hide the tests' own Python."""
     own = str(Path(sys.executable).parent)
     path = [folder for folder in os.environ["PATH"].split(os.pathsep) if folder != own]
     if installer and shutil.which(installer, path=os.pathsep.join(path)) is None:
@@ -41,7 +56,7 @@ def test_a_clone_is_installed(installer: str, tmp_path: Path) -> None:
         (shutil.copytree if source.is_dir() else shutil.copy)(source, tmp_path / name)
     programs = tmp_path / "programs"
     environment = {
-        **{name: value for name, value in os.environ.items() if name != "VIRTUAL_ENV"},
+        **{name: value for name, value in os.environ.items() if name not in HIDDEN},
         "PATH": os.pathsep.join([str(programs), *path]),
         "PIP_NO_COMPILE": "0",  # "0" disables compiling, which takes half the time
         "PIPX_HOME": str(tmp_path / "pipx"),
@@ -64,3 +79,4 @@ def test_a_clone_is_installed(installer: str, tmp_path: Path) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
     assert f"{tmp_path}" in done.stdout
     assert "split(text: String" in done.stdout
+    return environment
