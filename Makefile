@@ -14,6 +14,7 @@ MINUTES ?= 10
 PROGRAMS ?= 10000
 RUNS ?= 1000
 MODELS ?= 300
+LAWS ?= 500
 ROWS ?= 100000
 # $(call part,N,COUNT) is one Nth of COUNT, rounded up.
 part = $(shell echo $$(( ($(2) + $(1) - 1) / $(1) )))
@@ -21,18 +22,25 @@ part = $(shell echo $$(( ($(2) + $(1) - 1) / $(1) )))
 SEED := $(shell date +%s)
 
 .DEFAULT_GOAL := help
-.PHONY: help venv demo quick test lint bench soak docs clean
+.PHONY: help venv lock demo quick test lint bench soak docs clean
 
 help: ## show this list
 	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  make %-7s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 venv: $(READY) ## make .venv with the compiler, the runtime and all tools
 
-$(READY): pyproject.toml
+$(READY): pyproject.toml requirements-dev.txt somart/base/version.py
 	test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
 	$(BIN)/python -m pip install --quiet --upgrade pip
-	$(BIN)/python -m pip install --quiet --editable '.[test,bench]'
+	$(BIN)/python -m pip install --quiet --constraint requirements-dev.txt --editable '.[test,bench]'
 	touch $@
+
+lock: ## update requirements-dev.txt from pyproject.toml; UPGRADE=--upgrade takes the newest versions
+	$(PYTHON) -m venv build/lock
+	build/lock/bin/pip install --quiet uv
+	build/lock/bin/uv pip compile --quiet pyproject.toml --extra test --extra bench $(UPGRADE) \
+	  --universal --python-version 3.11 --no-annotate --custom-compile-command 'make lock' \
+	  --output-file requirements-dev.txt
 
 demo: $(READY) ## check, verify, build, kill -9, and the paper's six phases on three nodes: nothing is lost
 	PATH="$(abspath $(BIN)):$$PATH" $(BIN)/python examples/demo.py
@@ -89,6 +97,8 @@ soak: $(READY) ## run the long campaigns of fuzzers, simulations and faults
 	$(BIN)/python tests/soak/model_campaign.py postgres-timed $(call part,6,$(MODELS))
 	$(BIN)/python tests/soak/model_campaign.py postgres-sharded-timed $(call part,6,$(MODELS))
 	$(BIN)/python tests/soak/model_campaign.py reverted 300
+	$(BIN)/python tests/soak/law_campaign.py $(LAWS) $(SEED)
+	$(BIN)/python tests/soak/law_campaign.py $(call part,20,$(LAWS)) $(SEED) --each
 	$(BIN)/python tests/soak/raft_campaign.py $(RUNS)
 	$(BIN)/python tests/simulation/simulated_shards.py $(SEEDS)
 	$(BIN)/python tests/soak/many_keys.py $(KEYS)

@@ -12,16 +12,10 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 from own_network import own_network
 from postgres_server import database_url, postgres_server, shard_urls
-from required import pytest_runtest_makereport, pytest_terminal_summary
 
-__all__ = [
-    "database_url",
-    "own_network",
-    "postgres_server",
-    "pytest_runtest_makereport",
-    "pytest_terminal_summary",
-    "shard_urls",
-]
+__all__ = ["database_url", "own_network", "postgres_server", "shard_urls"]
+
+pytest_plugins = ["required"]
 
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     # A shell has started the tests in the background. What they start would inherit that, and no

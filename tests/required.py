@@ -1,44 +1,55 @@
-"""Tests that a machine must not leave out: of cut networks, servers and other tools.
+"""Lists every skipped test with its reason, and fails those that CI must not skip.
 
-They are skipped where a machine lacks what they need. Where all can be had, as root under `CI`, a
-skip would hide that nobody has run them: there it is a failure.
+A test is skipped if the machine lacks what it needs. As root under `CI`, everything can be
+installed, so a skip would hide that nobody runs the test. There it is a failure, unless the test is
+marked `may_skip`.
 """
 
-from __future__ import annotations
-
 import os
-import re
-from collections import Counter
-from collections.abc import Generator, Mapping
+from collections import Counter, defaultdict
 
 import pytest
 
-LACKS = re.compile(r"\betcd\b|PostgreSQL|PgBouncer|namespace|\bthe command\b")
-"""What a reason for a skip says when one of these is missing."""
+
+def forbids_skips(environment, user):
+    return environment.get("CI", "").lower() not in ("", "0", "false") and user == 0
 
 
-def must_run(reason: str, environment: Mapping[str, str], user: int) -> bool:
-    """Whether a test that was skipped for that reason should have been run."""
-    strict = environment.get("CI", "").lower() not in ("", "0", "false") and user == 0
-    return strict and LACKS.search(reason) is not None
+def _reason(report):
+    return report.longrepr[2].removeprefix("Skipped: ")
 
 
-@pytest.hookimpl(wrapper=True)
-def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Turns such skips into failures, with their reason."""
-    report = yield
-    if report.skipped and isinstance(report.longrepr, tuple):
-        reason = report.longrepr[2]
-        if must_run(reason, os.environ, os.geteuid()):
-            report.outcome = "failed"
-            report.longrepr = f"{reason}\nroot under CI has to run this test, not to skip it"
+def _fail_if_required(node, report):
+    is_skip = report.skipped and not hasattr(report, "wasxfail")
+    if (
+        is_skip
+        and not node.get_closest_marker("may_skip")
+        and forbids_skips(os.environ, os.geteuid())
+    ):
+        report.outcome = "failed"
+        report.longrepr = f"{_reason(report)}\nroot under CI has to run this test, not to skip it"
     return report
 
 
-def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Lists such skips with their reasons, which say what to install."""
-    skipped = terminalreporter.stats.get("skipped", [])
-    reasons = Counter(report.longrepr[2].removeprefix("Skipped: ") for report in skipped)
-    for reason, count in reasons.items():
-        if LACKS.search(reason):
-            terminalreporter.write_line(f"skipped {count}: {reason}", yellow=True)
+def pytest_configure(config):
+    config.addinivalue_line("markers", "may_skip: needs something that CI cannot always provide")
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_makereport(item):
+    return _fail_if_required(item, (yield))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(collector):
+    return _fail_if_required(collector, (yield))
+
+
+def pytest_terminal_summary(terminalreporter):
+    tests_by_reason = defaultdict(Counter)
+    for report in terminalreporter.stats.get("skipped", []):
+        tests_by_reason[_reason(report)][report.nodeid.partition("[")[0]] += 1
+    for reason, tests in sorted(tests_by_reason.items()):
+        terminalreporter.write_line(f"skipped {tests.total()}: {reason}", yellow=True)
+        for name, cases in sorted(tests.items()):
+            terminalreporter.write_line(f"  {name}" + (f" ({cases} cases)" if cases > 1 else ""))

@@ -134,6 +134,7 @@ class Tour:
 @pytest.mark.parametrize(
     "version", [pytest.param(v, marks=pytest.mark.soak) if v == "3.12" else v for v in VERSIONS]
 )
+@pytest.mark.may_skip
 def test_the_tour_on_each_python(version: str, tmp_path: Path) -> None:
     python = interpreter(version)
     if python is None:
@@ -144,6 +145,7 @@ def test_the_tour_on_each_python(version: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.may_skip
 def test_the_tour_with_the_lowest_versions(tmp_path: Path) -> None:
     """Uses the oldest Python, since newer ones require newer versions of some packages."""
     python = interpreter(OLDEST)

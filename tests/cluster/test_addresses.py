@@ -62,6 +62,7 @@ def test_nodes_behind_nat_use_advertised_addresses(
     assert told == {node.bus for node in nodes.nodes}
 
 
+@pytest.mark.may_skip
 def test_nodes_on_ipv6_by_address_and_by_name(
     cluster: MakeCluster, network: Network, tmp_path: Path
 ) -> None:

@@ -27,6 +27,7 @@ MakeDisk = Callable[[Path, int], None]
 # --- a full disk ---------------------------------------------------------------------------------
 
 
+@pytest.mark.may_skip
 def test_a_full_disk_loses_no_acknowledged_write(cluster: MakeCluster, disk: MakeDisk) -> None:
     nodes = cluster("eventual")
     one = nodes.grow()

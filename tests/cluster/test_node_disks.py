@@ -97,6 +97,7 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
     subprocess.run(["umount", folder], timeout=60, check=True)
 
 
+@pytest.mark.may_skip
 def test_a_member_that_finds_its_disk_full_waits_for_space(
     tmp_path: Path, small_disk: Path
 ) -> None:

@@ -77,6 +77,7 @@ def test_a_leader_that_is_paused(cluster: Cluster, tmp_path: Path) -> None:
         deposed(leader, nodes, load)
 
 
+@pytest.mark.may_skip
 def test_a_leader_without_space_on_its_disk(
     cluster: Cluster, disk: MakeDisk, tmp_path: Path
 ) -> None:

@@ -8,6 +8,7 @@ import pytest
 import trio
 import trio.testing
 from bus_parts import SECRET, Memo, connect, hello, ignore, run, running_bus, stranger, until
+from ports import free_port
 
 from somart.cluster.bus.channel import LinkError
 from somart.protocols.wire.cluster_config import ClusterConfig
@@ -183,14 +184,11 @@ def test_a_seed_may_be_an_http_address() -> None:
     async def test() -> None:
         a = Memo()
         async with (
-            running_bus(Memo(), id="b") as on_b,
+            running_bus(Memo(), id="b", port=free_port() + 2) as on_b,
             running_bus(a, id="a") as on_a,
             trio.open_nursery() as nursery,
         ):
-            try:
-                listeners = await trio.open_tcp_listeners(on_b.port - 2, host="127.0.0.1")
-            except OSError:
-                pytest.skip("the port below is taken")
+            listeners = await trio.open_tcp_listeners(on_b.port - 2, host="127.0.0.1")
             nursery.start_soon(trio.serve_listeners, web, listeners)
             a.outputs.append(Dial(f"127.0.0.1:{on_b.port - 2}"))
             on_a.bus.pump()

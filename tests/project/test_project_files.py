@@ -4,14 +4,19 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 import subprocess
 import tomllib
 from pathlib import Path
 
 import pytest
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
+
+from somac import __version__
 
 ROOT = Path(__file__).resolve().parents[2]
-TARGETS = ["help", "venv", "demo", "quick", "test", "lint", "bench", "soak", "docs"]
+TARGETS = ["help", "venv", "lock", "demo", "quick", "test", "lint", "bench", "soak", "docs"]
 
 
 def test_make_help_lists_every_target() -> None:
@@ -33,6 +38,30 @@ def test_the_ci_script_is_executable() -> None:
     script = ROOT / ".ci" / "run"
     assert os.access(script, os.X_OK)
     assert subprocess.run(["bash", "-n", script], timeout=60).returncode == 0
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not shutil.which("actionlint"), reason="needs the command `actionlint`")
+def test_the_workflow_is_valid():
+    subprocess.run(["actionlint", ".github/workflows/ci.yml"], cwd=ROOT, check=True, timeout=60)
+
+
+def test_the_lock_pins_every_declared_dependency():
+    """`make lock` repairs a failure. An option such as `--index-url` does not parse here."""
+    lines = (ROOT / "requirements-dev.txt").read_text("utf-8").splitlines()
+    pins = [Requirement(line) for line in lines if not line.startswith("#")]
+    assert all(str(pin.specifier).startswith("==") for pin in pins)
+    versions = {pin.name: str(pin.specifier).removeprefix("==") for pin in pins}
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
+    for group in (project["dependencies"], *project["optional-dependencies"].values()):
+        for declared in map(Requirement, group):
+            assert versions[canonicalize_name(declared.name)] in declared.specifier, declared
+
+
+def test_the_version_is_written_once():
+    sources = [ROOT / "pyproject.toml", *ROOT.glob("somac/**/*.py"), *ROOT.glob("somart/**/*.py")]
+    declaring = [path for path in sources if f'= "{__version__}"' in path.read_text("utf-8")]
+    assert declaring == [ROOT / "somart" / "base" / "version.py"]
 
 
 def test_both_commands_are_installed() -> None:

@@ -133,6 +133,7 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
 
 
 @pytest.mark.slow
+@pytest.mark.may_skip
 def test_a_node_recovers_from_a_full_disk(tmp_path: Path, small_disk: Path) -> None:
     command = build(PROGRAMS["ledger"][0], tmp_path)
     filler = small_disk / "filler"
@@ -161,6 +162,7 @@ def test_a_node_recovers_from_a_full_disk(tmp_path: Path, small_disk: Path) -> N
 
 
 @pytest.mark.slow
+@pytest.mark.may_skip
 def test_a_node_that_is_started_on_a_full_disk(tmp_path: Path, small_disk: Path) -> None:
     command = build(PROGRAMS["ledger"][0], tmp_path)
     server = Server(command, tmp_path, small_disk / "data")

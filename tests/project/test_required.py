@@ -8,29 +8,15 @@ import sys
 from pathlib import Path
 
 import pytest
-from postgres_server import MISSING
-from required import must_run
-
-ETCD = "Skipped: no `etcd` on this machine"
+from required import forbids_skips
 
 
 @pytest.mark.parametrize(
-    ("reason", "ci", "user", "expected"),
-    [
-        (ETCD, "true", 0, True),
-        (ETCD, "", 0, False),
-        (ETCD, "false", 0, False),
-        (ETCD, "true", 1000, False),
-        ("Skipped: no network namespaces here: ip netns add: not permitted", "1", 0, True),
-        ("Skipped: the command `ip` is missing (iproute2)", "1", 0, True),
-        (f"Skipped: {MISSING}", "1", 0, True),
-        ("Skipped: the port below is taken", "true", 0, False),
-    ],
+    ("ci", "user", "expected"),
+    [("true", 0, True), ("1", 0, True), ("", 0, False), ("false", 0, False), ("true", 1000, False)],
 )
-def test_skips_that_hide_tests_are_distinguished(
-    reason: str, ci: str, user: int, expected: bool
-) -> None:
-    assert must_run(reason, {"CI": ci}, user) == expected
+def test_only_root_under_ci_must_not_skip(ci, user, expected):
+    assert forbids_skips({"CI": ci}, user) == expected
 
 
 @pytest.mark.slow
@@ -40,20 +26,26 @@ def test_skipping_a_required_test_fails(tmp_path: Path, ci: str) -> None:
         "import pytest\n"
         "@pytest.fixture\ndef member(): pytest.skip('no `etcd` here')\n"
         "def test_a(member): pass\n"
-        "@pytest.mark.skipif(True, reason='no network namespaces here')\ndef test_b(): pass\n"
-        "def test_c(): pytest.skip('the port is taken')\n"
+        "@pytest.mark.skipif(True, reason='any words')\ndef test_b(): pass\n"
+        "@pytest.mark.may_skip\ndef test_c(): pytest.skip('no IPv6')\n"
+        "@pytest.mark.xfail\ndef test_d(): assert False\n"
     )
+    (tmp_path / "test_module.py").write_text("import pytest\npytest.importorskip('absent')\n")
     tests = str(Path(__file__).resolve().parents[1])
     alone = {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTHONPATH": tests}
     environment = {**os.environ, **alone, "CI": ci}
     command = [sys.executable, "-m", "pytest", "-p", "required", "-p", "no:cacheprovider", "-q"]
+    command.append("--continue-on-collection-errors")
     done = subprocess.run(
         command, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=60
     )
     strict = bool(ci) and os.geteuid() == 0
     assert done.returncode == strict, done.stdout
+    assert "skipped 1: no IPv6\n  test_it.py::test_c\n" in done.stdout
     if strict:
         assert "root under CI has to run this test" in done.stdout
-        assert "1 skipped, 2 errors" in done.stdout
+        assert "1 skipped, 1 xfailed, 3 errors" in done.stdout
     else:
         assert "skipped 1: no `etcd` here" in done.stdout
+        assert "skipped 1: any words\n  test_it.py::test_b\n" in done.stdout
+        assert "'absent'\n  test_module.py\n" in done.stdout
