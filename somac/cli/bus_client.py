@@ -32,8 +32,8 @@ class NodeEndpoint:
     address: str
     secret_file: str | None = None
     tls: Tls = (None, None, None)
-    database: str | None = field(default=None, repr=False)
-    """The URL of the node's PostgreSQL database, with which commands over HTTP are signed."""
+    database: list[str] | None = field(default=None, repr=False)
+    """The URLs of the node's PostgreSQL databases. The first has the key that signs commands."""
 
 
 def with_bus(

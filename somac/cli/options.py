@@ -23,13 +23,12 @@ TlsKey = Annotated[str | None, typer.Option(metavar="FILE", help="The certificat
 TlsCa = Annotated[
     str | None, typer.Option(metavar="FILE", help="The cluster's certificate authority.")
 ]
-Database = Annotated[
-    str | None,
-    typer.Option(metavar="URL", help="The node's PostgreSQL database (or SOMA_DATABASE_URL)."),
-]
 Databases = Annotated[
     list[str] | None,
-    typer.Option(metavar="URL", help="PostgreSQL database; repeat for each shard, in order."),
+    typer.Option(
+        metavar="URL",
+        help="PostgreSQL database (or SOMA_DATABASE_URL); repeat for each shard, in order.",
+    ),
 ]
 KeyFile = Annotated[Path | None, typer.Option(metavar="FILE", help="Key of [encrypted] slots.")]
 HttpAddress = Annotated[str, typer.Argument(metavar="HOST:PORT", help="A node's HTTP address.")]
@@ -61,7 +60,7 @@ def _endpoint(
     tls_cert: TlsCert = None,
     tls_key: TlsKey = None,
     tls_ca: TlsCa = None,
-    database: Database = None,
+    database: Databases = None,
 ) -> NodeEndpoint:
     return NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca), database)
 
