@@ -16,6 +16,7 @@ from ..check import check
 from ..check.context import CheckContext
 from ..check.traps.changes import silent_changes
 from ..check.traps.passes import find_traps
+from ..check.traps.propagation import check_propagation
 from ..check.traps.synonyms import check_synonyms
 from ..formatter import format_text
 from ..frontend import limits
@@ -55,7 +56,7 @@ def upgrade(path: str, accept_changes: bool = False) -> tuple[Fix, ...]:
         fixes.append(Fix("edition", f'set edition = "{reached}" in {MANIFEST}', 1, ()))
     if original != reached == LATEST:
         print_stderr(_UNLOCATED)
-    return (*fixes, *(_replace_synonyms(mains) if reached == LATEST else ()))
+    return (*fixes, *(_fix_warnings(mains) if reached == LATEST else ()))
 
 
 def programs_with_migrations(path: str) -> dict[Path, Program]:
@@ -113,8 +114,12 @@ def _upgrade_to(edition: str, mains: list[Path], accept_changes: bool) -> list[F
     return [fix for fixes in found.values() for fix in fixes]
 
 
-def _replace_synonyms(mains: list[Path]) -> list[Fix]:
-    """Rewrite deprecated spellings, one level of nesting at a time, while that adds no error."""
+def _fixable(context: CheckContext) -> list[Diagnostic]:
+    return [*check_synonyms(context), *check_propagation(context)]
+
+
+def _fix_warnings(mains: list[Path]) -> list[Fix]:
+    """Apply the fixes of warnings, one level of nesting at a time, while that adds no error."""
     texts: Texts = {}
     applied: list[Fix] = []
     for _ in range(limits.NESTING):
@@ -122,7 +127,7 @@ def _replace_synonyms(mains: list[Path]) -> list[Fix]:
             fix_of(one)
             for main in mains
             if (program := _load(main, texts, LATEST).program) is not None
-            for one in check_synonyms(CheckContext(program, load_manifest(main)[0]))
+            for one in _fixable(CheckContext(program, load_manifest(main)[0]))
             if one.edits
         )
         count = len(applied)

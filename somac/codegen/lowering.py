@@ -1723,8 +1723,12 @@ class RoutineLowering:
         with self.out.suite(f"except FAILURES as {error}:"):
             if mark:
                 self.out.add(f"{self._savepoints()}.rollback({mark})")
-            self.deliver(PyExpr(f"ops.failed({error})", k.MAP), dest)
+            failed = "self.soma_caught" if self._tracks_failures() else "ops.failed"
+            self.deliver(PyExpr(f"{failed}({error})", k.MAP), dest)
         return dest.kind == "return"
+
+    def _tracks_failures(self) -> bool:
+        return self.routines.passes_failures and not self.routine.source.is_test
 
     def _savepoints(self) -> str:
         return "self"
@@ -1735,7 +1739,11 @@ class RoutineLowering:
         name = self.temp("outcome")
         self.out.add(f"{name} = {value.text}")
         with self.out.suite(f"if {self.use('ops')}.propagates({name}):"):
-            self.deliver(PyExpr(name), RETURN)
+            # A result type with a field `error` declares the failure to be data.
+            declarations = self.types.declarations
+            fields = declarations.fields(declarations.result(self.routine.source)) or {}
+            fails = self._tracks_failures() and "error" not in fields
+            self.deliver(PyExpr(f"self.soma_passed_on({name})" if fails else name), RETURN)
         return PyExpr(f"ops.unwrap({name})")
 
     # --- lambdas ---

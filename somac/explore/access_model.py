@@ -11,6 +11,7 @@ from somart.errors import FINAL, INTERNAL, SomaError
 from somart.policies.slot_policy import Denial, Forbidden
 from somart.storage.interface import TableHandle
 from somart.storage.rows import Key
+from somart.txn.caught_failures import unless_failed
 from somart.txn.job_outbox import Job, decode_job
 from somart.txn.transaction import CURRENT, drive
 from somart.validation.request_type import request_value
@@ -105,7 +106,7 @@ class AccessModel:
             info, given = entry.info, iter(call.event.args)
             request = request_value(VIA, {"method": "POST", **fields_of(call.caller)})
             args = [request if name in info.requests else next(given) for name in info.params]
-            result = drive(entry.body(*args), "the explored program")
+            result = unless_failed(drive(entry.body(*args), "the explored program"))
             observed["response"] = type(result) is Steps or repr(result)
             return result
 

@@ -38,6 +38,7 @@ from somart.executor.enforced_rules import checked
 from somart.storage.interface import TransactionReader
 from somart.storage.rows import Key, TableEntry, is_reserved_key
 from somart.storage.table_writes import TableWrites
+from somart.txn.caught_failures import unless_failed
 from somart.txn.transaction import CURRENT, Transaction, drive
 from somart.values import Variant
 from somart.values.each_steps import Steps
@@ -380,7 +381,7 @@ class ModelWorld:
         committed: Committed = {}
 
         def ended(result: Any) -> Any:
-            result = drive(result, "the explored program")
+            result = unless_failed(drive(result, "the explored program"))
             if self.monitor.conditions:
                 self.monitor.check(committed)
             return result

@@ -65,6 +65,8 @@ class Behaviours:
         """Strings have all escapes, `{{` and format specifiers, and `return` always returns."""
         self.optional_chaining = since_2028
         """`x?.name` skips `()`."""
+        self.passed_failures = since_2028
+        """A caught failure that `?` passes out of a call fails that call."""
         self.bool_conditions = since_2028
         """A condition must be a Bool."""
         self.total_matches = since_2028

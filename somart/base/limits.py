@@ -13,6 +13,9 @@ COMMIT_RUNS = 100
 CONFLICT_PAUSE_SECONDS = 0.05
 """Maximum backoff before such a run: a few consensus rounds, and short for a waiting client."""
 
+CAUGHT_TRACEBACKS = 100
+"""The errors caught by `try` whose tracebacks a transaction keeps, as each holds its frames."""
+
 FETCH_RESTARTS = 1_000
 """Restarts of a run that needs remote data in code that cannot wait, one for each read."""
 

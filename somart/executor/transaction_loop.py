@@ -30,6 +30,7 @@ from ..storage.interface import (
     TransactionReader,
 )
 from ..txn.call_metrics import CallMetrics
+from ..txn.caught_failures import unless_failed
 from ..txn.cell import Cell, handler_info
 from ..txn.host import Host
 from ..txn.loop_extension import Execution, LoopExtension
@@ -226,6 +227,8 @@ class TransactionLoop:
         try:
             try:
                 result = drive(body(*args), "a memory-only handler")
+                if transaction.caught:
+                    unless_failed(result)
                 if self._extensions:
                     drive(self._before_commit(transaction), "a rule")
             except (NotFetched, NeedsTask):
@@ -299,6 +302,8 @@ class TransactionLoop:
                     await fetch(wanted)
                 result = body(*args)
                 result = await result if isawaitable(result) else result
+                if transaction.caught:
+                    unless_failed(result)
                 await self._before_commit(transaction)
                 return result
             except NotFetched as missing:

@@ -10,6 +10,7 @@ from typing import Any
 from ..model.normalizer import Convert
 from ..model.program_spec import HandlerInfo
 from ..model.stored_types import parse_type
+from ..txn.caught_failures import unless_failed
 from ..validation.codecs import Codecs
 from ..validation.results import checked_result, pruned_body, with_body
 from ..values import Value, Variant
@@ -39,6 +40,8 @@ def encoding_result(method: Body, info: HandlerInfo, codecs: Codecs) -> Body:
         steps.append(partial(with_body, convert=partial(_under_result, wrapped)))
     if codecs.to_wire.is_needed:
         steps.append(codecs.to_wire)
+    if codecs.types.has.passed_failures:
+        steps.insert(0, unless_failed)  # before anything copies the result
     return _followed_by(method, steps, info.steps) if steps else method
 
 

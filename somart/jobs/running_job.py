@@ -22,6 +22,7 @@ from ..executor.job_binding import arguments_for, find_handler
 from ..model.error_location import trace_lines
 from ..model.retry_policy import DEFAULT, FAILED
 from ..txn.call_metrics import is_rejection
+from ..txn.caught_failures import unless_failed
 from ..txn.job_outbox import CALL, CANCELLED_LATE, Job, job_id_of
 from ..txn.job_status import record_end, status_row
 from ..txn.transaction import CURRENT, fetched, prefetch
@@ -183,7 +184,7 @@ class RunningJob:
             args = arguments_for(self._app, job, info)
             if not await fetched(remove):
                 return None
-            result = await resolved(method(*args))
+            result = unless_failed(await resolved(method(*args)))
             if job.stage == CALL and self._app.spec.strict_job_status:
                 check_result(result, self._transaction.is_error)
             if job.unique and job.stage == CALL:

@@ -21,6 +21,7 @@ from ..model.error_location import trace_lines
 from ..model.program_spec import TimerInfo
 from ..storage.hints import hinted
 from ..storage.interface import TRANSIENT
+from ..txn.caught_failures import unless_failed
 from ..txn.transaction import fetched
 from ..values import Value
 from ..values.each_steps import Steps
@@ -328,7 +329,7 @@ async def _run_tick(app: App, timer: Timer, tick: Tick | None, log: Log) -> bool
     async def body() -> Value:
         await fetched(check_due)
         await fetched(_claim, timer, tick)
-        result = await resolved(block())
+        result = unless_failed(await resolved(block()))
         timer.due_times.record_run(timer, has_steps=type(result) is Steps and bool(result.items))
         return result
 

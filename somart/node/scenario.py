@@ -11,6 +11,7 @@ from .. import ops
 from ..context.call_context import PYTHON, SYSTEM, Identity, call_scope
 from ..errors import SomaError, type_error
 from ..executor.app import App
+from ..txn.caught_failures import as_helper
 from ..txn.cell import Cell
 from ..txn.program import ProgramSpec
 from ..validation.claims import check_guards, stated_request
@@ -109,7 +110,10 @@ class Scenario:
         info = cell.soma_handlers[name]
         check_guards(info, self._request)
         typed = self.portal.value.codecs.arguments(info, args)
-        return self._run(cell, name, getattr(cell, info.method), typed, Identity.of(self._request))
+        method = getattr(cell, info.method)
+        if info.inner or name.startswith("_"):
+            method = as_helper(method)
+        return self._run(cell, name, method, typed, Identity.of(self._request))
 
     def remote(self, target: Any) -> Any:
         """Return a proxy for a cell, slot or builtin, each of whose calls is a transaction."""

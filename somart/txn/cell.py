@@ -39,6 +39,7 @@ from ..storage.rows import Key, TableEntry
 from ..storage.value_codec import decode, storable
 from ..values import Value, text
 from ..values.response_marker import PROGRESS_STREAM, STREAM
+from .caught_failures import caught, passed_on
 from .entity_state_machine import Machine, MachineDecl
 from .event_hub import Event
 from .id_floors import IdFloor
@@ -316,6 +317,9 @@ class Cell:
         undone.
         """
         CURRENT.get().rollback(mark)
+
+    soma_caught = staticmethod(caught)
+    soma_passed_on = staticmethod(passed_on)
 
     # --- signals ---------------------------------------------------------------------------------
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Callable, Generator, Iterable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from contextvars import ContextVar
+from dataclasses import dataclass
 from functools import partial
 from itertools import islice
 from types import CoroutineType, coroutine
@@ -61,6 +62,15 @@ class TransactionHost(Protocol):
     def unlocked(self) -> AbstractAsyncContextManager[None]: ...
 
     def waiting(self) -> AbstractAsyncContextManager[None]: ...
+
+
+@dataclass(slots=True)
+class CaughtFailure:
+    """The result of a failed `try`, its error, and where `?` has last passed it on."""
+
+    outcome: object  # kept so that no other object gets its id
+    error: SomaError
+    passed_at: Mark | None = None
 
 
 class NeedsTask(Exception):
@@ -187,6 +197,7 @@ class Transaction(Overlay[TableHandle]):
     * `preemptible`: it is restarted if it computes for long (see `executor/time_slicer.py`).
     * `printed`: how many lines it has printed, less those that a preempted run printed for it.
     * `cause`: the external call that it belongs to.
+    * `caught`: the failures of its `try`s, by the id of their Maps (see `caught_failures.py`).
     * `entity`: the entity whose state it last accessed.
     * `policy_notes`: the verdicts and rows that row policies remember.
     """
@@ -195,6 +206,7 @@ class Transaction(Overlay[TableHandle]):
         "app",
         "batches",
         "caller",
+        "caught",
         "cause",
         "cursors",
         "entity",
@@ -250,6 +262,7 @@ class Transaction(Overlay[TableHandle]):
         self.inline = self.no_wait = self.has_fetched = self.unchecked = False
         self.trial = self.final = self.retryable = self.preemptible = False
         self.entity: str | None = None
+        self.caught: dict[int, CaughtFailure] | None = None
         self.policy_notes: dict[object, dict[Any, Any]] | None = None
 
     @property
@@ -415,7 +428,7 @@ class Transaction(Overlay[TableHandle]):
         """Discard all effects but keep what was read, so that the body can run again."""
         self.writes, self.journal, self.events = {}, [], []
         self.journaling = self.marked = False
-        self.cursors = self.session = self.policy_notes = None
+        self.cursors = self.session = self.policy_notes = self.caught = None
         self.abort()
 
 

@@ -139,6 +139,10 @@ def _propagations(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
             is_safe = not before[-1].isalnum() or before in ("return", "if", "in", "match")
             message = "this `?` propagates an error, and `?.` skips `()` in edition 2028"
             yield quiet(trap("A439", message, node, "write `(x?).name`", *edits * is_safe))
+        elif isinstance(node, n.Propagate) and not body.is_test:
+            fields = context.types.of(node.value).fields or {}
+            if fields.keys() == {"value", "error"}:
+                yield _change("fails the call if no caller handles this error", node)
 
 
 def _lenient_json(use: BuiltinUse) -> Iterator[Diagnostic]:

@@ -8,6 +8,7 @@ from ...frontend.diagnostics import Diagnostic, Severity
 from ..context import CheckContext
 from .calls import check_calls
 from .changes import check_changes
+from .propagation import check_propagation
 from .slot_kinds import check_slot_kinds
 from .statements import check_statements
 from .strings import check_strings
@@ -23,6 +24,7 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
         yield from check_statements(context, body)
         yield from () if body.native else check_calls(context, body)
     yield from check_slot_kinds(context)
+    yield from check_propagation(context)
     yield from check_changes(context)
 
 

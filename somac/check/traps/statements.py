@@ -30,7 +30,7 @@ def check_statements(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
         yield from _assignments(context.resolution.scopes(body), nodes)
     if n.IfExpr in kinds and not context.program.has.modern_syntax:
         yield from _returns(body, nodes)
-    for value in () if body.native else _discarded(body, nodes):
+    for value in () if body.native else discarded(body, nodes):
         if _has_no_effect(context, body, value):
             fix = "assign or return it: values are immutable; `let _ = …` discards it"
             yield trap("A428", "the result of this expression is not used", value, fix)
@@ -103,7 +103,8 @@ def _returns(body: Body, nodes: Sequence[n.Node]) -> Iterator[Diagnostic]:
             yield trap("A421", message, node, "use an `if` statement to return, or remove `return`")
 
 
-def _discarded(body: Body, nodes: Sequence[n.Node]) -> Iterator[n.Node]:
+def discarded(body: Body, nodes: Sequence[n.Node]) -> Iterator[n.Node]:
+    """Yield the expressions whose value is not used."""
     roots = [body.root] if body.kind in ("every", "after", "effect", "test") else []
     for node in nodes:
         if type(node) is n.Block:

@@ -1,0 +1,116 @@
+"""A failure that `?` passes on to the end of a call keeps its status and commits nothing."""
+
+import pytest
+from typed_programs import loaded, responses
+
+from somac.check import check
+from somac.cli.commands import invoke
+from somac.manifest import Manifest
+
+SHOP = """cell Shop {
+    memory { orders: Map<String, Int> [persistent] }
+    on _reserve(n: Int) -> Int { require n <= 5 else 409 "out of stock"  n }
+    on _attempt(n: Int) { try { _reserve(n) } }
+    on _pass(n: Int) { let reserved = try { _reserve(n) }?  return { reserved } }
+    on _plain(n: Int) { if n > 5 { return { error: "no" } }  return { value: n } }
+    on order(n: Int) %s [POST "/orders", status(201)] {
+        orders.set("a", n)
+        %s
+    }
+    on stored() -> Int [GET "/stored"] { orders.len }
+}
+"""
+
+
+def ordered(body, result="", edition="2028"):
+    """Return the responses to an order that is too large, to a count, and to a small order."""
+    calls = [("POST", "/orders", {"n": 9}), ("GET", "/stored", None), ("POST", "/orders", {"n": 1})]
+    return responses(SHOP % (result, body), calls, edition)
+
+
+def codes(body, result="", edition="2028"):
+    return [d.code for d in check(loaded(SHOP % (result, body), edition), Manifest())]
+
+
+@pytest.mark.parametrize("result", ["", "-> Map"])
+@pytest.mark.parametrize(
+    "body",
+    [
+        "let r = try { _reserve(n) }?  return { r }",
+        'let t = try { _reserve(n) }  orders.set("b", 1)  let r = t?  return { r }',
+        "let t = try { _reserve(n) }  let _ = try { 1 / (n - 9) }  let r = t?  return { r }",
+        "let r = _attempt(n)?  return { r }",
+        "let r = _pass(n)?  return { r }",
+        "_pass(n)",
+        "let r = _pass(n)  sleep(1)  return r",
+    ],
+)
+def test_the_response_is_that_of_the_uncaught_error(body, result):
+    failed, stored, succeeded = ordered(body, result)
+    assert (failed.status_code, failed.json()["error"]) == (409, "out of stock")
+    assert (stored.json(), succeeded.status_code) == ({"result": 0}, 201)
+    assert codes(body, result) == []
+
+
+@pytest.mark.parametrize(
+    ("body", "rows"),
+    [
+        ("try { _reserve(n) }", 1),
+        ("return { problem: _pass(n).error }", 1),
+        ('let r = _pass(n)  if r.error != () { orders.set("failed", 1) }  r', 2),
+        ("let _ = _pass(n)  n", 1),
+    ],
+)
+def test_a_handled_failure_commits(body, rows):
+    failed, stored, _ = ordered(body)
+    assert (failed.status_code, stored.json(), codes(body)) == (201, {"result": rows}, [])
+
+
+@pytest.mark.parametrize(
+    ("body", "edition"),
+    [
+        ("_pass(n)  n", "2028"),
+        ("let r = _pass(n)  return { r }", "2028"),
+        ("_plain(n)?", "2028"),
+        ("try { _reserve(n) }?", "2027"),
+        ("_pass(n)", None),
+    ],
+)
+def test_an_error_that_still_gives_a_success_gets_a_warning(body, edition):
+    assert ordered(body, edition=edition)[0].status_code == 201
+    assert codes(body, edition=edition) == ["A456"]
+
+
+def test_a_route_with_another_result_type_is_rejected():
+    assert codes("try { _reserve(n) }?", "-> Int") == ["A444"]
+
+
+@pytest.fixture
+def main(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    return tmp_path / "main.cell"
+
+
+def test_fix_passes_on_an_ignored_failure(main):
+    main.write_text(SHOP % ("", "_pass(n)  n"))
+    assert invoke(["fix", main.name]) == 0
+    assert "_pass(n)?" in main.read_text()
+
+
+def test_jobs_and_timers_fail_and_tests_see_what_callers_see(main, capsys):
+    background = """
+        later _ship(9) [tries 1, unique "k"]
+        _pass(n) }
+    on _ship(n: Int) -> Int { orders.set("job", 1)  try { _reserve(n) }? }
+    on _ship_failed(n: Int, why: Map) { orders.set("failed", 1) }
+    every 1h { orders.set("timer", 1)  try { _reserve(9) }?"""
+    scenario = """test "failures" {
+        assert _pass(9).error != ()
+        assert try { order(9) }.error != ()
+        order(1)
+        assert try { advance_clock(1h) }.error != ()
+        assert orders.keys == ["a", "failed"]
+    }"""
+    main.write_text(SHOP % ("", background) + scenario)
+    assert invoke(["test", main.name]) == 0, capsys.readouterr()
