@@ -15,6 +15,7 @@ class CodeLine(NamedTuple):
     depth: int
     text: str
     span: Span
+    raises: bool = False
 
 
 class Method(NamedTuple):
@@ -33,11 +34,12 @@ class CodeWriter:
     def __init__(self, span: Span) -> None:
         self.lines: list[CodeLine] = []
         self.depth = 0
+        self.awaits = self.assignments = 0  # these grow with each `await` and `:=` that is lowered
         self.span = span  # the span of the statement being lowered
 
-    def add(self, text: str) -> None:
+    def add(self, text: str, raises: bool = False) -> None:
         """Append a line with the current indentation and span."""
-        self.lines.append(CodeLine(self.depth, text, self.span))
+        self.lines.append(CodeLine(self.depth, text, self.span, raises))
 
     @contextmanager
     def suite(self, head: str) -> Iterator[None]:
@@ -61,4 +63,4 @@ class CodeWriter:
 
     def replay(self, lines: list[CodeLine]) -> None:
         """Append captured lines, indented by one more level."""
-        self.lines.extend(CodeLine(line.depth + 1, line.text, line.span) for line in lines)
+        self.lines.extend(line._replace(depth=line.depth + 1) for line in lines)

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import cached_property, partial
+from typing import assert_never
 
 from somart.errors import several_transactions
 
@@ -58,6 +59,7 @@ from .py_expr import (
     SUM,
     UNIT,
     Dest,
+    Form,
     PyExpr,
     into,
 )
@@ -214,12 +216,13 @@ class RoutineLowering:
         return self.fail(f"type_error({string(message)})")
 
     def awaited(self, text: str, waits: bool, kind: str = k.ANY) -> PyExpr:
-        return PyExpr(f"await {text}", kind, AWAIT) if waits else PyExpr(text, kind)
+        self.out.awaits += waits
+        return PyExpr(f"await {text}", kind, AWAIT, awaits=True) if waits else PyExpr(text, kind)
 
     def deliver(self, ex: PyExpr, dest: Dest) -> bool:
         """Emit code that sends a value to `dest`. Return True if that code diverges."""
         if ex.error:
-            self.out.add(f"raise {ex.error}")
+            self.out.add(f"raise {ex.error}", raises=True)
             return True
         if dest.kind == "drop":
             if not ex.pure:
@@ -276,7 +279,17 @@ class RoutineLowering:
     # --- dispatch ---
 
     def expr(self, node: n.Node) -> PyExpr:
-        ex, how = self._unconverted(node), self.types.conversion(node)
+        out = self.out
+        awaits, assignments = out.awaits, out.assignments
+        ex = self._converted(node, self._unconverted(node))
+        out.awaits += ex.awaits  # a substitute was lowered earlier
+        out.assignments += ex.assigns
+        if ex.constant or (awaits, assignments) == (out.awaits, out.assignments):
+            return ex
+        return ex._replace(awaits=out.awaits > awaits, assigns=out.assignments > assignments)
+
+    def _converted(self, node: n.Node, ex: PyExpr) -> PyExpr:
+        how = self.types.conversion(node)
         if ex.error:
             return ex
         if how is not None:
@@ -303,11 +316,46 @@ class RoutineLowering:
         return self.queries.lower(node) if node in self.queries else self.unplanned(node)
 
     def unplanned(self, node: n.Node) -> PyExpr:
-        rule = _EXPRESSIONS.get(type(node))
-        if rule is None:
-            return self.literal(node)
-        lowered: PyExpr = getattr(self, rule)(node)
-        return lowered
+        assert isinstance(node, n.Expr)
+        match node:
+            case n.Int() | n.Float() | n.Duration() | n.Percent() | n.Bool() | n.Unit():
+                return self.literal(node)
+            case n.Name():
+                return self.name(node)
+            case n.Str():
+                return self.string(node)
+            case n.Lambda():
+                return self.lambda_value(node)
+            case n.Call():
+                return self.call(node)
+            case n.Field():
+                return self.field(node)
+            case n.Method():
+                return self.method(node)
+            case n.Propagate():
+                return self.propagate(node)
+            case n.Record():
+                return self.record(node)
+            case n.ListLit():
+                return self.list_literal(node)
+            case n.Binary():
+                return self.binary_of(node)
+            case n.Unary():
+                return self.unary(node)
+            case n.Pipe():
+                return self.pipe(node)
+            case n.IfExpr():
+                return self.if_value(node)
+            case n.Match():
+                return self.match_value(node)
+            case n.Try():
+                return self.try_value(node)
+            case n.PythonCall():
+                return self.python_call(node)
+            case n.ForRows():
+                raise AssertionError("loading expands the `for` of a rule")
+            case _:
+                assert_never(node)
 
     def deliver_expr(self, node: n.Node, dest: Dest) -> bool:
         if self.types.conversion(node) is not None or node in self.queries:
@@ -350,14 +398,45 @@ class RoutineLowering:
         """Return whether the last line is an unconditional `raise`, making the rest unreachable."""
         last = self.out.lines[-1] if self.out.lines else None
         depth = self.out.depth
-        return last is not None and last.depth == depth and last.text.startswith("raise ")
+        return last is not None and last.depth == depth and last.raises
+
+    def _lowering_of(self, node: n.Stmt) -> Callable[..., bool]:
+        match node:
+            case n.Let():
+                return self._let
+            case n.Assign():
+                return self._assign
+            case n.Return():
+                return self._return
+            case n.If():
+                return self._if
+            case n.For():
+                return self._for
+            case n.While():
+                return self._while
+            case n.Each():
+                return self._each
+            case n.Break() | n.Continue():
+                return self._break
+            case n.Ensure():
+                return self._ensure
+            case n.Require():
+                return self._require
+            case n.Emit():
+                return self._emit
+            case n.Later():
+                return self._later
+            case n.ExprStmt():
+                return self._expression
+            case _:
+                assert_never(node)
 
     def statement(self, node: n.Stmt, dest: Dest) -> bool:
         """Lower a statement. Return True if it diverges."""
         self.out.span = _error_span(node)
         if node is self.first_recursion:
             self.poll()
-        ends: bool = getattr(self, _STATEMENTS[type(node)])(node, dest)
+        ends = self._lowering_of(node)(node, dest)
         if ends or isinstance(node, n.If | n.For | n.Each | n.ExprStmt | n.Return):
             return ends
         return self.deliver(UNIT, dest)
@@ -461,7 +540,7 @@ class RoutineLowering:
         if function := self.types.time_function(node):
             return self._time_arithmetic(function, node, left, right)
         ex = self.arithmetic(op, left, right)
-        if not ex.text.startswith("ops.") and left.kind not in (k.LIST,):
+        if ex.form is not Form.HELPER and left.kind != k.LIST:
             return PyExpr(f"{left.text} {op}= {right.text}", ex.kind, -1)
         return ex
 
@@ -744,10 +823,6 @@ class RoutineLowering:
         """Lower a `require` constraint. A variable must be truthy; other operands `== true`."""
         if isinstance(node, n.Not):
             return self.negated(self._constraint(node.operand))
-        if isinstance(node, n.AllOf | n.AnyOf):
-            word, level = (" and ", 2) if isinstance(node, n.AllOf) else (" or ", 1)
-            parts = [self._constraint(item).at(level + 1) for item in node.items]
-            return PyExpr(word.join(parts), k.BOOL, level)
         var = self.routine.scopes.var(node) if isinstance(node, n.Name) else None
         if var is not None and not self.types.declarations.has.bool_conditions:
             if self.kinds.variable(var) == k.BOOL:
@@ -763,6 +838,7 @@ class RoutineLowering:
         listed = "".join(f", {v.text}" for v in self.operands(node.args))
         suffix = "_async" if waits else ""
         call = f"self.emit{suffix}({string(node.name)}{listed})"
+        self.out.awaits += waits
         self.out.add(f"await {call}" if waits else call)
         return False
 
@@ -797,7 +873,7 @@ class RoutineLowering:
             return PyExpr(f"{order}.holds({left.text}, {string(node.op)}, {right.text})", k.BOOL)
         operate = self.compare if node.op in COMPARISONS else self.arithmetic
         ex = operate(node.op, left, right, node)
-        if ex.text.startswith("ops.") and ex.level == ATOM and ex.kind == k.ANY and node.op != "/":
+        if ex.form is Form.HELPER and ex.kind == k.ANY and node.op != "/":
             return ex._replace(static="Value")
         is_static = all(one.static == k.PYTHON_TYPES.get(one.kind) for one in (left, right))
         if is_static and ex.kind in SCALARS and ex.level < ATOM:
@@ -831,7 +907,9 @@ class RoutineLowering:
         helper = _NAMES[op]
         if left.kind in INTS and right.kind in INTS:
             helper = {"/": "int_div", "%": "int_mod"}[op]
-        return PyExpr(f"{self.use('ops')}.{helper}({left.text}, {right.text})", kind)
+        return PyExpr(
+            f"{self.use('ops')}.{helper}({left.text}, {right.text})", kind, form=Form.HELPER
+        )
 
     def _native(self, op: str, left: PyExpr, right: PyExpr, node: n.Binary | None) -> bool:
         kinds = {left.kind, right.kind}
@@ -1239,7 +1317,7 @@ class RoutineLowering:
     def after(self, values: Sequence[PyExpr], ex: PyExpr) -> PyExpr:
         """Evaluate `values` for their side effects, then return `ex`."""
         for value in values:
-            if not (value.pure or value.constant or _is_display(value.text)):
+            if not (value.pure or value.constant):
                 self.out.add(value.text)
         return ex
 
@@ -1454,7 +1532,7 @@ class RoutineLowering:
             self.substitutes[id(args[0])] = PyExpr(string(args[0].digits), k.STRING, pure=True)
         values = self.operands(args)
         if name == "len" and values[0].kind in (k.STRING, k.LIST, k.MAP):
-            return PyExpr(f"len({values[0].text})", k.NAT)
+            return PyExpr(f"len({values[0].text})", k.NAT, form=Form.LENGTH)
         if name == "to_string" and len(values) == 1:
             return PyExpr(self.string_of(values[0]), k.STRING)
         kind = self.kinds.builtin(self.routine, target, name, args)
@@ -1535,13 +1613,13 @@ class RoutineLowering:
         if name not in ("map", "filter") and self.routines.graph.returns(self.routine.source, body):
             return None  # each level of the recursion would pass through a C function
         source = self.expr(items)
-        if ":=" in source.text:  # Python forbids `:=` in a comprehension's iterable
+        if source.assigns:  # Python forbids `:=` in a comprehension's iterable
             source = self.spill(source, "items")
         with self.out.capture() as lines:
             outer, self.function = self.function, inner
             value = self.expr(body.body)
             self.function = outer
-        if lines or "await " in value.text:
+        if lines or value.awaits:
             return self._mapped(name, source, body, piped)
         over = source.at(1)
         if over == "[]":  # mypy would require an item type
@@ -1684,6 +1762,7 @@ class RoutineLowering:
             right = self.expr(node.right)
         if not lines and (right.kind != k.UNIT or right.pure):
             first = left.text if stable else f"({name} := {left.text})"
+            self.out.assignments += not stable
             text = f"{name} if {first} is not None else {right.at(OR)}"
             return PyExpr(text, kind, LOOSE)
         name = self.temp("value") if stable else name
@@ -1991,7 +2070,9 @@ class RoutineLowering:
         if isinstance(pattern, n.VariantPattern):
             isinstance_test = f"isinstance({context}, {self.use('Variant')})"
             return [isinstance_test, *self._variant_tests(pattern, entered)]
-        return []
+        if isinstance(pattern, n.Wildcard | n.Binding):
+            return []
+        assert_never(pattern)
 
     def _literal_test(self, value: n.Node, context: str, kind: str) -> str:
         if isinstance(value, n.Str):
@@ -2058,6 +2139,8 @@ class RoutineLowering:
                 found += self._bindings(inner, f"{entered}.items[{i}]")
             for name, inner in pattern.fields:
                 found += self._bindings(inner, f"{entered}.fields[{string(name)}]")
+        elif not isinstance(pattern, n.Wildcard | n.LiteralPattern | n.RangePattern):
+            assert_never(pattern)
         return found
 
 
@@ -2081,51 +2164,8 @@ def _error_span(node: n.Stmt) -> Span:
     return value.span
 
 
-_EXPRESSIONS: dict[type[n.Node], str] = {
-    n.Name: "name",
-    n.Str: "string",
-    n.Lambda: "lambda_value",
-    n.Call: "call",
-    n.Field: "field",
-    n.Method: "method",
-    n.Propagate: "propagate",
-    n.Record: "record",
-    n.ListLit: "list_literal",
-    n.Binary: "binary_of",
-    n.Unary: "unary",
-    n.Pipe: "pipe",
-    n.IfExpr: "if_value",
-    n.Match: "match_value",
-    n.Try: "try_value",
-    n.PythonCall: "python_call",
-}
-
-_STATEMENTS: dict[type[n.Node], str] = {
-    n.Let: "_let",
-    n.Assign: "_assign",
-    n.Return: "_return",
-    n.If: "_if",
-    n.For: "_for",
-    n.While: "_while",
-    n.Each: "_each",
-    n.Break: "_break",
-    n.Continue: "_break",
-    n.Ensure: "_ensure",
-    n.Require: "_require",
-    n.Emit: "_emit",
-    n.Later: "_later",
-    n.Cancel: "_later",
-    n.ExprStmt: "_expression",
-}
-
-
 def _is_string_call(text: str) -> bool:
     return text.startswith(("ops.text(", "str("))
-
-
-def _is_display(text: str) -> bool:
-    """Return whether `text` is a list, dict or string display without calls, and so is pure."""
-    return text.startswith(("[", "{", '"', 'f"')) and "(" not in text
 
 
 def needs_statements(node: n.Node) -> bool:

@@ -12,7 +12,7 @@ from ..resolve.call_syntax import calls
 from ..resolve.name_resolution import HandlerCall
 from ..resolve.scopes import Var
 from .collection_types import ANY, DECLARED, FLOAT, INT, INTS, MAP, NONE, UNIT
-from .literals import dict_of, literal, tuple_of, value_of
+from .literals import dict_of, literal, tuple_of
 from .python_types import PythonTypes
 from .routines import Routine
 from .type_facts import param_default
@@ -95,8 +95,3 @@ def _matches_type(kinds: TypeInference, routine: Routine, arg: n.Node, wanted: n
     if kind == UNIT:
         return wanted.optional
     return kind == declared or (kind in INTS and declared in (INT, FLOAT))
-
-
-def default_text(param: n.Param) -> str:
-    """Return a parameter's default value as a Python expression."""
-    return "None" if param.default is None else literal(value_of(param.default))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from enum import Enum, auto
 from typing import NamedTuple
 
 from . import type_inference as k
@@ -10,12 +11,21 @@ from . import type_inference as k
 LOOSE, OR, AND, NOT, COMPARE, SUM, PRODUCT, SIGN, AWAIT, ATOM = range(10)
 
 
+class Form(Enum):
+    """The outermost operation of an expression, where later decisions depend on it."""
+
+    OTHER = auto()
+    HELPER = auto()  # arithmetic by a function of `ops`, instead of Python's operator
+    LENGTH = auto()  # the builtin `len`, by Python's
+
+
 class PyExpr(NamedTuple):
     """A Python expression. A `constant` one may be moved past effects, and a `pure` one dropped.
 
     `error` is the exception of an expression that always raises. `inverse` is the negation of a
     condition, if Python has a simpler form than `not …`. `static` is the type that mypy gives it,
-    if that is known.
+    if that is known. `awaits` and `assigns` say whether it may contain an `await` or a `:=`;
+    `RoutineLowering.expr` sets them.
     """
 
     text: str
@@ -27,6 +37,9 @@ class PyExpr(NamedTuple):
     inverse: str = ""
     inverse_level: int = COMPARE
     static: str = ""
+    form: Form = Form.OTHER
+    awaits: bool = False
+    assigns: bool = False
 
     def at(self, level: int) -> str:
         """Return the source text, parenthesized if its precedence is lower than `level`."""

@@ -195,9 +195,10 @@ class QueryLowering:
 
     def _function(self, params: list[str], lower: Callable[[], PyExpr]) -> str:
         lowering, out = self._lowering, self._lowering.out
+        awaits = out.awaits
         with out.capture() as lines:
             value = lower()
-        waits = any("await " in text for text in (value.text, *(line.text for line in lines)))
+        waits = out.awaits > awaits
         if not (lines or waits or any("=" in one for one in params)):
             return f"lambda{' ' * bool(params)}{', '.join(params)}: {value.text}"
         name, kind = lowering.temp("operand"), lowering.use("Value")

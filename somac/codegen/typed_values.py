@@ -9,7 +9,7 @@ from ..resolve.runtime_types import runtime_type
 from ..typecheck.conversions import Action, Conversion
 from . import type_inference as k
 from .literals import string
-from .py_expr import PyExpr
+from .py_expr import Form, PyExpr
 
 SCALARS = frozenset({*k.INTS, k.FLOAT, k.STRING, k.BOOL})
 _HELPERS = {
@@ -60,5 +60,4 @@ def as_argument(ex: PyExpr, annotation: str, use: Use) -> str:
 
 def is_evident(node: n.Node, ex: PyExpr) -> bool:
     """Return whether mypy sees the proved scalar type of an expression, whatever is inside it."""
-    is_length = isinstance(node, n.Call) and ex.text.startswith("len(") and node.name == "len"
-    return ex.kind in SCALARS and (isinstance(node, n.Literal) or is_length)
+    return ex.kind in SCALARS and (isinstance(node, n.Literal) or ex.form is Form.LENGTH)

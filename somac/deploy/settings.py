@@ -8,6 +8,7 @@ import shlex
 from dataclasses import dataclass, replace
 
 from somart.base.limits import CACHE_LEAST
+from somart.base.units import SIZE_UNITS, format_exactly
 from somart.http.auth.secrets import variables_in
 from somart.protocols.wire.cluster_options import BUS_OFFSET, MAX_PORT
 
@@ -207,7 +208,4 @@ def _bytes(value: int | str | None) -> int:
 
 
 def _size(size: int) -> str:
-    for unit, power in (("Gi", 3), ("Mi", 2), ("Ki", 1)):
-        if size and size % 1024**power == 0:
-            return f"{size // 1024**power}{unit}"
-    return str(size) if size else ""
+    return format_exactly(size, SIZE_UNITS) if size else ""

@@ -22,7 +22,7 @@ from ..frontend.program import Program
 from .actions import ActionGenerator
 from .input_values import ValueGenerator
 from .program_state import Action, ActionResult, Look, ModelWorld, State
-from .timer_actions import STARTED, format_duration
+from .timer_actions import STARTED, trace_duration
 from .trace_step import RESTART, RESUMED, TraceEvent
 
 STOPS = (1, 2)
@@ -187,5 +187,5 @@ class FaultInjector(ActionGenerator):
             finally:
                 world.load_state(before)
 
-        description = f"{RESTART} after a pause of {format_duration(pause)}" if pause else RESTART
+        description = f"{RESTART} after a pause of {trace_duration(pause)}" if pause else RESTART
         return Action(TraceEvent(description, forgets=forgets), do)

@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from somart.base.units import TIME_UNITS, format_exactly
 from somart.context.call_context import CAUSE, call_scope
 from somart.executor.job_binding import arguments_for, find_handler
 from somart.jobs.failures import RequestFailed, check_result, error_of
@@ -192,7 +193,7 @@ class TimeActions:
                 return found
             return world.run(note, (), look)._replace(error=found.error)
 
-        rhythm = block.info.calendar or format_duration(block.info.milliseconds)
+        rhythm = block.info.calendar or trace_duration(block.info.milliseconds)
         description = f"`{block.info.kind} {rhythm}` of {block.cell.soma_name} runs"
         return Action(TraceEvent(description), do)
 
@@ -216,7 +217,7 @@ class TimeActions:
             return world.run(postpone, (), look)._replace(error=found.error)
 
         description = (
-            f"`after {format_duration(info.milliseconds)} in {info.state}` runs for {instance}"
+            f"`after {trace_duration(info.milliseconds)} in {info.state}` runs for {instance}"
         )
         return Action(TraceEvent(description), do)
 
@@ -262,7 +263,7 @@ class TimeActions:
             finally:
                 world.load_state(start)
 
-        return Action(TraceEvent(f"{format_duration(span)} pass", wait=span), do)
+        return Action(TraceEvent(f"{trace_duration(span)} pass", wait=span), do)
 
     def _catch_up(self, until: int) -> None:
         """Run each `every` timer that is due before `until`, once."""
@@ -414,9 +415,9 @@ def _uses_time_arithmetic(program: Program) -> bool:
     return any(is_clock(one) or (isinstance(one, n.Name) and one.name in names) for one in sides)
 
 
-def format_duration(milliseconds: int) -> str:
-    """Format a duration in the largest unit that divides it, as in `90 min`."""
-    for size, unit in ((86_400_000, "d"), (3_600_000, "h"), (60_000, "min"), (1000, "s")):
-        if milliseconds >= size and milliseconds % size == 0:
-            return f"{milliseconds // size} {unit}"
-    return f"{milliseconds / 1000:g} s"
+def trace_duration(milliseconds: int) -> str:
+    """Format a duration for a step of a trace, whose smallest unit is the second."""
+    is_whole = milliseconds > 0 and milliseconds % 1000 == 0
+    return (
+        format_exactly(milliseconds, TIME_UNITS, " ") if is_whole else f"{milliseconds / 1000:g} s"
+    )

@@ -15,6 +15,7 @@ from . import nodes as n
 from .nodes import Node
 
 N = TypeVar("N", bound=Node)
+R = TypeVar("R")
 
 _PLAIN = frozenset({"str", "int", "float", "bool", "None", "tuple", "Span"})
 _WORD = re.compile(r"\w+")
@@ -95,6 +96,18 @@ def rewrite(root: N, change: Callable[[Node], Node], nodes: Sequence[Node] = ())
         if new is not node:
             changed[id(node)] = new
     return cast(N, changed.get(id(root), root))
+
+
+def cached_by_class(select: Callable[[Node], R]) -> Callable[[Node], R]:
+    """Cache a function that looks only at the class of a node, so a long `match` costs a lookup."""
+    selected: dict[type[Node], R] = {}
+
+    def lookup(node: Node) -> R:
+        if type(node) not in selected:
+            selected[type(node)] = select(node)
+        return selected[type(node)]
+
+    return lookup
 
 
 def bound_names(node: Node) -> tuple[str, ...]:

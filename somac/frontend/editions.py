@@ -101,7 +101,7 @@ def bind_tightly(negation: n.Not) -> n.Constraint:
     while isinstance(first, n.Binary | n.Pipe) and first.span.start == negation.operand.span.start:
         chain.append(first)
         first = first.left
-    assert not isinstance(first, n.Not | n.AllOf | n.AnyOf)
+    assert not isinstance(first, n.Not)
     result: n.Expr = n.Unary("!", first, span=negation.span)
     for outer in reversed(chain):
         result = replace(outer, left=result)

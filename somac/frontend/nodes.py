@@ -536,15 +536,15 @@ class Not(Node):
     operand: Constraint
 
 
-class AllOf(Node):
-    items: tuple[Constraint, ...]
+Constraint = Not | Expr
 
+Eager = Literal | Unit | Name | Field | Method | Record | ListLit | Unary | Not | PythonCall
+"""The expressions that evaluate each of their operands once, and have no control flow."""
 
-class AnyOf(Node):
-    items: tuple[Constraint, ...]
-
-
-Constraint = Not | AllOf | AnyOf | Expr
+Code = Expr | Stmt | Block | Not
+"""What a body executes. Passes match on this and on `Pattern` up to an `assert_never`, so that mypy
+names each one that does not handle a new member.
+"""
 
 # --- declarations --------------------------------------------------------------------------------
 

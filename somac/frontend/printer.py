@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from typing import assert_never
 
 from . import nodes as n
 from .builtins import SETTING
@@ -34,6 +35,9 @@ def quoted(text: str) -> str:
 
 def is_name(text: str) -> bool:
     return _IDENTIFIER.fullmatch(text) is not None and text not in HARD_KEYWORDS
+
+
+_OPERATORS = n.Binary | n.Pipe | n.Unary | n.Field | n.Method | n.Propagate
 
 
 class ExpressionPrinter:
@@ -173,7 +177,9 @@ class ExpressionPrinter:
                 return f"try {{ {self.expr(body)} }}"
             case n.PythonCall(target, args):  # only for messages: it has no source form
                 return f"{target}({self.args(args)})"
-        raise AssertionError(f"not a primary: {type(expr).__name__}")
+        if isinstance(expr, _OPERATORS | n.Lambda | n.IfExpr | n.Match | n.Float | n.ForRows):
+            raise AssertionError(f"not a primary: {type(expr).__name__}")
+        assert_never(expr)
 
     def _entries(self, call: n.Call) -> list[str]:
         """Print the entries of a record literal."""
@@ -295,7 +301,9 @@ class ExpressionPrinter:
             case _:
                 return self._control(stmt)
 
-    def _control(self, stmt: n.Stmt) -> str:
+    def _control(
+        self, stmt: n.If | n.For | n.Each | n.Later | n.While | n.Break | n.Continue
+    ) -> str:
         match stmt:
             case n.If():
                 return self._if(stmt)
@@ -316,7 +324,8 @@ class ExpressionPrinter:
                 return "break"
             case n.Continue():
                 return "continue"
-        raise AssertionError(f"not a statement: {type(stmt).__name__}")
+            case _:
+                assert_never(stmt)
 
     def _option(self, option: n.Option) -> str:
         joint = " per " if option.word == "rate" else ".."
@@ -348,9 +357,6 @@ class ExpressionPrinter:
     def constraint(self, constraint: n.Constraint) -> str:
         if isinstance(constraint, n.Not):
             return f"!{self.constraint(constraint.operand)}"
-        if isinstance(constraint, n.AllOf | n.AnyOf):
-            joint = " && " if isinstance(constraint, n.AllOf) else " || "
-            return joint.join(self.constraint(item) for item in constraint.items)
         text = self.expr(constraint)
         return f"({text})" if text.startswith("!") else text
 
@@ -424,7 +430,8 @@ def pattern_text(pattern: n.Pattern) -> str:
                 inside = ", ".join(filter(None, (_fields(fields), ".." if rest else "")))
                 return f"{full} {{ {inside} }}" if inside else f"{full} {{}}"
             return full
-    raise AssertionError(f"not a pattern: {type(pattern).__name__}")
+        case _:
+            assert_never(pattern)
 
 
 def _fields(fields: tuple[tuple[str, n.Pattern], ...]) -> str:

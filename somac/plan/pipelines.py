@@ -216,7 +216,7 @@ class _Demands:
             return False
         return all(self._is_plain_write(var, one) for one in flow.writes[var]) and all(
             isinstance(use, n.Name)
-            and not isinstance(flow.parent(use), n.Require | n.Not | n.AllOf | n.AnyOf)
+            and not isinstance(flow.parent(use), n.Require | n.Not)
             and flow.is_undisturbed(var, use)
             and (not flow.repeaters(var, use) or self._is_lookup(var, use))
             for use in flow.uses[var]

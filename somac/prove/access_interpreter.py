@@ -212,7 +212,7 @@ class AccessInterpreter(Interpreter):
         is_derived = not any(t.has_role(x, "column") or t.has_role(x, "unknown") for x in terms)
         return value in self._inputs or (is_derived and set(value.cases) <= set(v.SCALARS))
 
-    def _statement(self, node: n.Node) -> Value:
+    def _statement(self, node: n.Stmt) -> Value:
         result = super()._statement(node)
         if type(node) is n.Later and self.run.alive is not t.FALSE:
             bodies = _job_bodies(self.context, self.frame.body, node)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Sequence
 from fractions import Fraction
+from typing import assert_never
 
 from ..frontend import nodes as n
 from ..frontend.slot_operations import HIDDEN_FIELDS
@@ -28,6 +29,9 @@ from .operators import Operators, first_of
 from .patterns import matches
 from .terms import FALSE, TRUE, Term
 from .values import BOOL, INT, LIST, MAP, NOTHING, NULL, OTHER, STRING, UNIT, Value, choice
+
+_Number = n.Int | n.Duration | n.Float | n.Percent
+_Constructor = _Number | n.Bool | n.Unit | n.ListLit | n.Record | n.Lambda | n.PythonCall
 
 
 class Interpreter:
@@ -213,6 +217,8 @@ class Interpreter:
         return converted(self.run, self.context.program, node, value)
 
     def _unconverted(self, node: n.Node) -> Value:
+        if not isinstance(node, n.Code):
+            raise Unmodelled("this construct", node)
         match node:
             case n.Name():
                 return self._name(node)
@@ -246,9 +252,11 @@ class Interpreter:
                 return self._try(node)
             case n.Propagate(value):
                 return self._propagate(self.value(value))
-        return self._construct(node) or self._statement(node)
+            case n.Pipe() | n.Unary() | n.ForRows() | n.Not():
+                raise Unmodelled("this construct", node)
+        return self._statement(node) if isinstance(node, n.Stmt) else self._construct(node)
 
-    def _construct(self, node: n.Node) -> Value | None:
+    def _construct(self, node: _Constructor) -> Value:
         match node:
             case n.Int(amount) | n.Duration(amount):
                 return v.of_int(amount)
@@ -256,7 +264,9 @@ class Interpreter:
                 return v.of_bool(t.boolean(truth))
             case n.Unit():
                 return NULL
-            case n.Float(amount) | n.Percent(amount) if math.isfinite(amount):
+            case n.Float(amount) | n.Percent(amount):
+                if not math.isfinite(amount):
+                    raise Unmodelled("this construct", node)
                 return v.of_fraction(v.FLOAT, Fraction(amount))
             case n.ListLit(items):
                 return v.of_elements([self.value(item) for item in items])
@@ -266,7 +276,8 @@ class Interpreter:
                 return self._lambda(node)
             case n.PythonCall():
                 return self.ops.opaque(TRUE, "the result of a Python function", node)
-        return None
+            case _:
+                assert_never(node)
 
     def _name(self, node: n.Name) -> Value:
         var = self.frame.scopes.var(node)
@@ -368,7 +379,7 @@ class Interpreter:
 
     # --- Statements -------------------------------------------------------------------------------
 
-    def _statement(self, node: n.Node) -> Value:
+    def _statement(self, node: n.Stmt) -> Value:
         match node:
             case n.Let(_, value):
                 self.bind(node, self.value(value))
@@ -392,8 +403,10 @@ class Interpreter:
                     self.call(receiver, values, node)
             case n.Later():
                 self.memory.later(node)
-            case _:
+            case n.Break() | n.Continue() | n.If() | n.ExprStmt():
                 raise Unmodelled("this construct", node)
+            case _:
+                assert_never(node)
         return NULL
 
     def _assign(self, node: n.Assign) -> None:
@@ -423,12 +436,6 @@ class Interpreter:
         match node:
             case n.Not(operand):
                 return t.not_(self._constraint(operand))
-            case n.AllOf(items) | n.AnyOf(items):
-                join = self._both if isinstance(node, n.AllOf) else self._either
-                found = self._constraint(items[0])
-                for item in items[1:]:
-                    found = join(found, lambda item=item: self._constraint(item))  # type: ignore
-                return found
             case n.Name() if self.frame.scopes.var(node) is not None:
                 return t.not_(self.ops.negation(self.value(node)))
         return self.ops.equal(self.value(node), v.of_bool(TRUE), node)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from typing import assert_never
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -64,6 +65,10 @@ class _Matcher:
                 parts = (*((str(at), one) for at, one in enumerate(pattern.items)), *pattern.fields)
                 is_named = t.eq(subject.atom, t.string(pattern.name))
                 return t.and_(subject.is_(v.VARIANT), is_named, *self._fields(parts, subject))
+            case n.ListPattern() | n.VariantPattern() | n.PrefixPattern():
+                pass  # not modelled
+            case _:
+                assert_never(pattern)
         gap = Gap("this pattern", pattern.span)
         for node in walk(pattern):
             self._bind(node, code.run.unknown(gap=gap))

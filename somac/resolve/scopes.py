@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import Protocol, assert_never
 
 from ..frontend import nodes as n
-from ..frontend.ast_walk import bound_names, children, walk
+from ..frontend.ast_walk import bound_names, cached_by_class, children, walk
 from .call_syntax import pipe_parts
 
 
@@ -202,7 +202,7 @@ class ScopeResolver:
     # --- Tree traversal ---------------------------------------------------------------------------
 
     def _visit(self, node: n.Node) -> None:
-        visitor = _VISITORS.get(type(node))
+        visitor = _visitor_for(node)
         if visitor is not None:
             visitor(self, node)
         else:
@@ -376,21 +376,53 @@ def _binds(node: n.Node) -> frozenset[str]:
     return frozenset(name for below in inner for name in bound_names(below))
 
 
-_VISITORS: dict[type[n.Node], Callable[..., None]] = {
-    n.Block: ScopeResolver._block,
-    n.Name: ScopeResolver._name,
-    n.Call: ScopeResolver._call,
-    n.Pipe: ScopeResolver._pipe,
-    n.Str: ScopeResolver._string,
-    n.Let: ScopeResolver._let,
-    n.Assign: ScopeResolver._assign,
-    n.If: ScopeResolver._if,
-    n.IfExpr: ScopeResolver._if,
-    n.For: ScopeResolver._for,
-    n.While: ScopeResolver._while,
-    n.Each: ScopeResolver._each,
-    n.Arm: ScopeResolver._arm,
-    n.Binding: ScopeResolver._binding,
-    n.PrefixPattern: ScopeResolver._prefix,
-    n.Lambda: ScopeResolver._lambda,
-}
+@cached_by_class
+def _visitor_for(node: n.Node) -> Callable[..., None] | None:
+    """Return the visitor of a node, or None if only its children can use or declare variables."""
+    if not isinstance(node, n.Code | n.Pattern | n.Arm):
+        return None
+    match node:
+        case n.Block():
+            return ScopeResolver._block
+        case n.Name():
+            return ScopeResolver._name
+        case n.Call():
+            return ScopeResolver._call
+        case n.Pipe():
+            return ScopeResolver._pipe
+        case n.Str():
+            return ScopeResolver._string
+        case n.Let():
+            return ScopeResolver._let
+        case n.Assign():
+            return ScopeResolver._assign
+        case n.If() | n.IfExpr():
+            return ScopeResolver._if
+        case n.For():
+            return ScopeResolver._for
+        case n.While():
+            return ScopeResolver._while
+        case n.Each():
+            return ScopeResolver._each
+        case n.Arm():
+            return ScopeResolver._arm
+        case n.Binding():
+            return ScopeResolver._binding
+        case n.PrefixPattern():
+            return ScopeResolver._prefix
+        case n.Lambda():
+            return ScopeResolver._lambda
+        case n.Int() | n.Float() | n.Duration() | n.Percent() | n.Bool() | n.Unit() | n.ListLit():
+            return None
+        case n.Field() | n.Method() | n.Record() | n.Binary() | n.Unary() | n.Not() | n.Match():
+            return None
+        case n.Try() | n.Propagate() | n.PythonCall() | n.ForRows() | n.ExprStmt() | n.Emit():
+            return None
+        case n.Return() | n.Break() | n.Continue() | n.Ensure() | n.Require() | n.Later():
+            return None
+        case n.Wildcard() | n.LiteralPattern() | n.RangePattern():
+            return None
+        case n.MapPattern() | n.ListPattern() | n.VariantPattern():
+            return None
+        case _:
+            assert_never(node)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import NamedTuple
+from typing import NamedTuple, assert_never
 
 from ..frontend import nodes as n
-from ..frontend.ast_walk import children, walk
+from ..frontend.ast_walk import cached_by_class, children, walk
 from ..frontend.limits import LOOP_PASSES, RETYPED_LOOPS, TYPE_SIZE, TYPED_DEPTH
 from ..resolve.scopes import Var
 from . import calls, members, operators, patterns
@@ -110,8 +110,8 @@ class BodyChecker:
                 facts.is_complete = False
                 return t.ANY
             self._depth += 1
-            rule = _RULES.get(type(node))
-            found = rule(self.context, node) if rule else _FLOW.get(type(node), _other)(self, node)
+            rule, takes_checker = _rule_for(node)
+            found = rule(self if takes_checker else self.context, node)
             self._depth -= 1
         if self._has.sound_inference and not found.dynamic and found.kind != "Unit":
             is_checked = found.absence and not self.context.body.is_test
@@ -585,46 +585,70 @@ def _other(checker: BodyChecker, node: n.Node) -> Type:
 
 _PATHS = (n.Field, n.Method, n.Call, n.Pipe)
 
-_RULES: dict[type[n.Node], Callable[..., Type]] = {
-    n.Binary: operators.binary,
-    n.Unary: operators.unary,
-    n.AllOf: lambda context, node: operators.logical(
-        context, node.items, True, by_truthiness=False
-    ),
-    n.AnyOf: lambda context, node: operators.logical(
-        context, node.items, False, by_truthiness=False
-    ),
-    n.Field: members.member,
-    n.Method: members.member,
-    n.Call: calls.call,
-    n.Pipe: calls.call,
-    n.Record: calls.record,
-    n.Later: calls.later,
-    n.Cancel: calls.later,
-    n.Emit: calls.emit,
-    n.ExprStmt: lambda context, node: context.infer(node.value),
-}
 
-_FLOW: dict[type[n.Node], Callable[..., Type]] = {
-    n.Name: BodyChecker._name,
-    n.ListLit: BodyChecker._list,
-    n.Not: BodyChecker._not,
-    n.Str: BodyChecker._string,
-    n.Let: BodyChecker._let,
-    n.Assign: BodyChecker._assign,
-    n.Block: BodyChecker._block,
-    n.If: BodyChecker._if,
-    n.IfExpr: BodyChecker._if,
-    n.Match: BodyChecker._match,
-    n.Require: BodyChecker._require,
-    n.Ensure: BodyChecker._ensure,
-    n.Try: BodyChecker._try,
-    n.Propagate: BodyChecker._propagate,
-    n.Return: BodyChecker._return,
-    n.For: BodyChecker._for,
-    n.While: BodyChecker._while,
-    n.Break: BodyChecker._jump,
-    n.Continue: BodyChecker._jump,
-    n.Each: BodyChecker._each,
-    n.Lambda: BodyChecker._lambda,
-}
+@cached_by_class
+def _rule_for(node: n.Node) -> tuple[Callable[..., Type], bool]:
+    """Return the rule that types a node, and whether it takes the checker or just its context."""
+    if not isinstance(node, n.Code):
+        return _other, True
+    match node:
+        case n.Binary():
+            return operators.binary, False
+        case n.Unary():
+            return operators.unary, False
+        case n.Field() | n.Method():
+            return members.member, False
+        case n.Call() | n.Pipe():
+            return calls.call, False
+        case n.Record():
+            return calls.record, False
+        case n.Later():
+            return calls.later, False
+        case n.Emit():
+            return calls.emit, False
+        case n.ExprStmt():
+            return lambda context, statement: context.infer(statement.value), False
+        case n.Name():
+            return BodyChecker._name, True
+        case n.ListLit():
+            return BodyChecker._list, True
+        case n.Not():
+            return BodyChecker._not, True
+        case n.Str():
+            return BodyChecker._string, True
+        case n.Let():
+            return BodyChecker._let, True
+        case n.Assign():
+            return BodyChecker._assign, True
+        case n.Block():
+            return BodyChecker._block, True
+        case n.If() | n.IfExpr():
+            return BodyChecker._if, True
+        case n.Match():
+            return BodyChecker._match, True
+        case n.Require():
+            return BodyChecker._require, True
+        case n.Ensure():
+            return BodyChecker._ensure, True
+        case n.Try():
+            return BodyChecker._try, True
+        case n.Propagate():
+            return BodyChecker._propagate, True
+        case n.Return():
+            return BodyChecker._return, True
+        case n.For():
+            return BodyChecker._for, True
+        case n.While():
+            return BodyChecker._while, True
+        case n.Break() | n.Continue():
+            return BodyChecker._jump, True
+        case n.Each():
+            return BodyChecker._each, True
+        case n.Lambda():
+            return BodyChecker._lambda, True
+        case n.Int() | n.Float() | n.Duration() | n.Percent() | n.Bool() | n.Unit():
+            return _other, True  # `infer` looks these up in `_LITERALS`
+        case n.PythonCall() | n.ForRows():
+            return _other, True
+        case _:
+            assert_never(node)

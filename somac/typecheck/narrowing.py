@@ -138,9 +138,6 @@ class Narrowing:
         match condition:
             case n.Not(operand) | n.Unary("!", operand):
                 self.assume(operand, not truth, depth + 1)
-            case n.AllOf(items) | n.AnyOf(items):
-                for item in items if truth == isinstance(condition, n.AllOf) else ():
-                    self.assume(item, truth, depth + 1)
             case n.Binary("&&" | "||" as op, left, right):
                 for item in (left, right) if truth == (op == "&&") else ():
                     self.assume(item, truth, depth + 1)

@@ -40,9 +40,7 @@ def binary(context: BodyContext, node: n.Binary) -> Type:
     return arithmetic(context, node, node.op, *operands)
 
 
-def logical(
-    context: BodyContext, items: tuple[n.Node, ...], proceeds_if: bool, by_truthiness: bool = True
-) -> Type:
+def logical(context: BodyContext, items: tuple[n.Node, ...], proceeds_if: bool) -> Type:
     """Type the operands of `&&` or `||`, each with what the earlier ones have shown."""
     context.infer(items[0])
     mark = context.flow.mark()
@@ -50,7 +48,7 @@ def logical(
         context.narrowing.assume(before, proceeds_if)
         context.infer(item)
     for item in items:
-        context.condition(item, by_truthiness)
+        context.condition(item, by_truthiness=True)
     context.flow.merge([{}, context.flow.undo(mark)])
     return t.BOOL
 

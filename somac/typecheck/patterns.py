@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import assert_never
 
 from ..frontend import nodes as n
 from . import model as t
@@ -11,7 +12,7 @@ from .model import Absence, Type
 from .operators import compare
 
 
-def bind(context: BodyContext, pattern: n.Node, subject: Type) -> None:
+def bind(context: BodyContext, pattern: n.Pattern, subject: Type) -> None:
     """Give the variables of a pattern their types, and report a pattern that can never match."""
     match pattern:
         case n.Binding():
@@ -42,6 +43,10 @@ def bind(context: BodyContext, pattern: n.Node, subject: Type) -> None:
                 bind(context, inner, parts.get(at, item))
             if rest is not None:
                 bind(context, rest, t.list_of(item))
+        case n.Wildcard():
+            pass
+        case _:
+            assert_never(pattern)
 
 
 def _declare(context: BodyContext, pattern: n.Node, kind: Type) -> None:

@@ -12,6 +12,7 @@ job that runs an ordinary handler is assumed to succeed, as all handlers are.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from typing import assert_never
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
@@ -199,12 +200,14 @@ class JobProgress:
         def again(part: n.Node) -> bool:
             return self._always_runs(part, wanted, body, seen)
 
+        if not isinstance(node, n.Code) or isinstance(node, n.Eager):
+            return any(again(part) for part in children(node))
         match node:
             case n.Block(statements):
                 for statement in statements:
                     if again(statement):
                         return True
-                    if any(isinstance(part, n.Return) for part in walk(statement)):
+                    if any(isinstance(part, n.Return | n.Propagate) for part in walk(statement)):
                         return False
                 return False
             case n.If(condition, then, otherwise) | n.IfExpr(condition, then, otherwise):
@@ -212,10 +215,32 @@ class JobProgress:
                 return again(condition) or both
             case n.Match(subject, arms):
                 return again(subject) or (_is_exhaustive(arms) and all(again(a.body) for a in arms))
-            case n.Lambda() | n.Try() | n.For() | n.While() | n.Each():
+            case n.Lambda() | n.Try() | n.For() | n.While() | n.Each() | n.ForRows():
                 return False
             case n.Binary(op, left) if op in ("&&", "||", "??"):
                 return again(left)
+            case (
+                n.Binary()
+                | n.Call()
+                | n.Pipe()
+                | n.Propagate()
+                | n.ExprStmt()
+                | n.Emit()
+                | n.Later()
+            ):
+                pass
+            case (
+                n.Let()
+                | n.Assign()
+                | n.Return()
+                | n.Break()
+                | n.Continue()
+                | n.Ensure()
+                | n.Require()
+            ):
+                pass
+            case _:
+                assert_never(node)
         if isinstance(node, n.Call) and body is not None:
             target = self.graph.resolution.call(body, node, node.name, node.args)
             if isinstance(target, HandlerCall) and id(target.body.root) not in seen:

@@ -123,8 +123,6 @@ def _parts(condition: n.Node) -> tuple[tuple[n.Node, ...], bool]:
     """Return the operands of a conjunction (with True) or of a disjunction (with False)."""
     if isinstance(condition, n.Binary) and condition.op in ("&&", "||"):
         return (condition.left, condition.right), condition.op == "&&"
-    if isinstance(condition, n.AllOf | n.AnyOf):
-        return condition.items, isinstance(condition, n.AllOf)
     return (), True
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
-from typing import NamedTuple
+from typing import NamedTuple, assert_never
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
@@ -110,7 +110,7 @@ class _TransitionCollector:
                 self.facts = self.facts.bound(statement.name, None)
         return left
 
-    def statement(self, node: n.Node) -> bool:
+    def statement(self, node: n.Stmt) -> bool:
         if isinstance(node, n.If):
             return self.branch(node)
         if isinstance(node, n.For):
@@ -133,8 +133,10 @@ class _TransitionCollector:
         elif isinstance(node, n.Emit):
             self.visit_all(node.args)
             self.facts = self.facts.empty()
-        else:
+        elif isinstance(node, n.Return | n.Break | n.Continue | n.Later | n.ExprStmt):
             self.visit_all(children(node))
+        else:
+            assert_never(node)
         leaves = isinstance(node, n.Return | n.Break | n.Continue)
         if leaves:
             self.last |= self.facts.latest
@@ -202,7 +204,10 @@ class _TransitionCollector:
             self.visit(node)
 
     def visit(self, node: n.Node) -> None:
-        if isinstance(node, n.IfExpr):
+        if not isinstance(node, n.Expr | n.Block):
+            if self.resolution.scopes(self.body).runs(node):  # An interpolation may stay text.
+                self.visit_all(children(node))
+        elif isinstance(node, n.IfExpr):
             self.branch(node)
         elif isinstance(node, n.Match):
             self.match(node)
@@ -215,8 +220,6 @@ class _TransitionCollector:
             self.call(node, node.name, node.args)
         elif isinstance(node, n.Pipe):
             self.pipe(node)
-        elif not self.resolution.scopes(self.body).runs(node):
-            return  # An interpolation that stays literal text.
         elif isinstance(node, n.Binary) and node.op in ("&&", "||", "??"):
             self.visit(node.left)
             before = self.facts
@@ -225,10 +228,12 @@ class _TransitionCollector:
             assumed = self.facts
             self.visit(node.right)
             self.facts = before if self.facts is assumed else self.facts.merged_with(before)
-        else:
+        elif isinstance(node, n.Eager | n.Binary | n.ForRows | n.Propagate):
             self.visit_all(children(node))
             if isinstance(node, n.Propagate):  # `e?` may exit here.
                 self.last |= self.facts.latest
+        else:
+            assert_never(node)
 
     def apart(self, node: n.Lambda | n.Try) -> None:
         """Visit code that runs later or only in part, and discard the facts afterwards."""

@@ -6,6 +6,8 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
+from somart.base.units import format_size
+
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import sections
@@ -102,14 +104,6 @@ def size_in_bytes(value: int | str) -> int | None:
     """Parse a size such as `8Gi` or `64M`. Return None if it is invalid."""
     found = _SIZE.fullmatch(str(value).strip())
     return int(found[1]) * _UNITS[found[2] or ""] if found else None
-
-
-def format_size(size: int) -> str:
-    """Format a size for reports, as in `8.00 GiB` or `12 B`."""
-    for unit, power in (("GiB", 3), ("MiB", 2), ("KiB", 1)):
-        if size >= 1024**power:
-            return f"{size / 1024**power:.2f} {unit}"
-    return f"{size} B"
 
 
 def peak_of(cell: n.Cell, resolution: Resolution) -> PeakMemory:

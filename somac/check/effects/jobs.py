@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from somart.base.units import TIME_UNITS, format_exactly
+
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.builtins import Effect
@@ -297,12 +299,12 @@ def check_job_timeouts(context: CheckContext) -> Iterator[Diagnostic]:
         longest, what = max(_timeouts(call.callee, context.effects), default=(0, ""))
         allowed = _timeout_of(call)
         if allowed is not None and allowed < longest:
+            outer, inner = (format_exactly(ms, TIME_UNITS) for ms in (allowed, longest))
             yield warning(
                 "W256",
-                f"the job timeout ({_duration(allowed)}) is shorter than the timeout of {what}"
-                f" ({_duration(longest)})",
+                f"the job timeout ({outer}) is shorter than the timeout of {what}" f" ({inner})",
                 call.node,
-                f"add the job option `timeout {_duration(longest)}`, or reduce the inner timeout",
+                f"add the job option `timeout {inner}`, or reduce the inner timeout",
             )
 
 
@@ -325,12 +327,6 @@ def _timeouts(job: Body, effects: ProgramEffects) -> Iterator[tuple[int, str]]:
         elif isinstance(given, n.Duration | n.Int):
             ms = given.value if isinstance(given, n.Int) else given.milliseconds
             yield ms, f"the `http_request` in '{one.body.name}'"
-
-
-def _duration(milliseconds: int) -> str:
-    """Return a duration as a literal in the largest unit that divides it."""
-    units = (("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1))
-    return next(f"{milliseconds // size}{unit}" for unit, size in units if not milliseconds % size)
 
 
 def advise_progress(context: CheckContext) -> Iterator[Diagnostic]:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
+from somart.base.units import format_duration
+
 from ...frontend import nodes as n
 from ...frontend.builtin_types import formatted_types, tuple_key
 from ...frontend.diagnostics import Diagnostic, Severity
@@ -14,8 +16,6 @@ from ...frontend.program import Program, sections
 from ...frontend.spelling import misspelt, nearest
 from ...resolve.scale_settings import REFERENCE
 from ...resolve.unique_fields import INDEXED, UNIQUE
-
-UNITS = (("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1))
 
 EVICTION = ("lru", "lfu", "fifo", "random")
 TIMES = ("ttl", "retain", "expire_existing")
@@ -329,14 +329,6 @@ def check_key_components(cell: n.Cell, program: Program) -> Iterator[Diagnostic]
                 yield Diagnostic(
                     "E107", Severity.ERROR, message, part.span, "invalid_type", fix=fix
                 )
-
-
-def format_duration(milliseconds: int) -> str:
-    """Format a duration in the largest unit in which it is at least 1: `30d`, `2556.75d`."""
-    for unit, size in UNITS:
-        if milliseconds >= size:
-            return f"{milliseconds / size:.12g}{unit}"
-    return f"{milliseconds}ms"
 
 
 def _invalid(code: str, slot: n.Slot, prop: n.Property, what: str, fix: str) -> Diagnostic:

@@ -12,6 +12,7 @@ from html import escape
 from typing import Any
 
 from ...base.build_certificate import CERTIFICATE
+from ...base.units import format_size
 from ...model.program_spec import CellEvidence
 from ...txn.cell import Cell
 from ...txn.program import ProgramSpec
@@ -62,14 +63,6 @@ def on_stored_data(line: dict[str, str], rules: list[dict[str, Any]]) -> dict[st
     if line["level"] != "ok" or all(one["state"] in ("holds", "validated") for one in rules):
         return line
     return {"level": "warn", "text": f"{line['text']} They assume valid stored data: see Rules."}
-
-
-def format_size(size: int) -> str:
-    """Format a byte count as `soma check` does."""
-    for unit, power in (("GiB", 3), ("MiB", 2), ("KiB", 1)):
-        if size >= 1024**power:
-            return f"{size / 1024**power:.2f} {unit}"
-    return f"{size} B"
 
 
 def _budget(evidence: CellEvidence) -> str:
