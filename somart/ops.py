@@ -13,6 +13,8 @@ from typing import Final, NoReturn, TypeVar
 
 from .base.log_escaping import masked
 from .errors import (
+    REQUIRE_FAILED,
+    TYPE,
     SomaError,
     as_soma_error,
     require_failed,
@@ -88,6 +90,7 @@ __all__ = [
     "tuple_lt",
     "uncallable",
     "unwrap",
+    "violated",
     "within",
     "within_async",
 ]
@@ -431,6 +434,13 @@ def succeeded(v: Value) -> Value:
 def failed(error: BaseException) -> Value:
     """Return the result Map of a failed `try`. Python errors get their Soma message."""
     return {"value": None, "error": str(as_soma_error(error))}
+
+
+def violated(error: BaseException) -> bool:
+    """Return False for an invariant that fails on its values. Raise a storage error or the like."""
+    if as_soma_error(error).kind not in (TYPE, REQUIRE_FAILED):
+        raise error
+    return False
 
 
 _NO_FIELDS: Final[dict[str, Value]] = {}

@@ -28,9 +28,9 @@ from .handlers.foreign_operators import check_confusable_syntax
 from .handlers.native_handlers import check_native
 from .handlers.python_handlers import check_python
 from .handlers.unused_expressions import check_stray
-from .http.exposure import check_exposure
 from .http.html_escaping import check_markup
 from .http.routes import check_routes, check_token_issuer, check_unauthenticated_writes
+from .legacy.exposure import check_exposure
 from .names.ambiguous_names import check_ambiguous_names
 from .names.duplicate_declarations import check_structure
 from .names.interpolations import check_interpolations

@@ -14,7 +14,7 @@ from ..autofix.edition_upgrade import upgrade_fixes, with_edition
 from ..autofix.migration_digests import digest_fixes
 from ..check import check
 from ..check.context import CheckContext
-from ..check.traps.changes import silent_changes
+from ..check.legacy.changes import silent_changes
 from ..check.traps.passes import find_traps
 from ..check.traps.propagation import check_propagation
 from ..check.traps.synonyms import check_synonyms

@@ -488,9 +488,9 @@ class CellLowering:
         out = CodeWriter(span)
         with out.suite("try:"):
             out.replay(list(method.body))
-        with out.suite("except FAILURES:"):
-            out.add("return False")
-        self._module.imports.add("FAILURES")
+        with out.suite("except FAILURES as soma_error:"):
+            out.add("return ops.violated(soma_error)")
+        self._module.imports.update(("FAILURES", "ops"))
         return method._replace(body=out.lines)
 
     def _timers(self) -> Iterator[Timer]:

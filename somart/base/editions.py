@@ -62,7 +62,7 @@ class Behaviours:
         self.deprecations = since_2028
         """Deprecated spellings get a warning."""
         self.modern_syntax = since_2028
-        """Strings have all escapes, `{{` and format specifiers, and `return` always returns."""
+        """Strings have all escapes and `{{`, and `return` always returns."""
         self.optional_chaining = since_2028
         """`x?.name` skips `()`."""
         self.passed_failures = since_2028

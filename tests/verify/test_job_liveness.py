@@ -111,6 +111,10 @@ def test_a_job_is_treated_as_a_fair_transition(handlers: tuple[str, ...]) -> Non
             ),
             "`pay` enqueues no job that changes the state",
         ),
+        (
+            (PAY, DONE.replace("{ transition", "{ answer?  transition"), FAILED),
+            "`charge_done` may not change the state",
+        ),
     ],
 )
 def test_a_permanently_stuck_order_is_found(handlers: tuple[str, ...], why: str) -> None:

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 
 from ...frontend.diagnostics import Diagnostic, Severity
 from ..context import CheckContext
+from ..legacy.changes import check_changes
 from .calls import check_calls
-from .changes import check_changes
 from .propagation import check_propagation
 from .slot_kinds import check_slot_kinds
 from .statements import check_statements

@@ -19,9 +19,9 @@ from ...typecheck import infer
 from ...typecheck.conversions import Action
 from ...typecheck.model import JSON_STRING, Type
 from ..context import CheckContext
+from ..traps.findings import BuiltinUse, builtin_uses, insert, quiet, trap
 from ..types.type_errors import dynamic_traps
 from .external_calls import changes_to_tests, check_job_responses
-from .findings import BuiltinUse, builtin_uses, insert, quiet, trap
 
 _REVIEW = "check that clients and stored data allow this"
 

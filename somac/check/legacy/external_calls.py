@@ -12,8 +12,8 @@ from ...resolve.call_syntax import calls
 from ...resolve.jobs import is_outside, job_calls, job_targets
 from ...resolve.name_resolution import HandlerCall
 from ..context import CheckContext
-from .findings import builtin_uses, quiet, trap
-from .statements import tails
+from ..traps.findings import builtin_uses, quiet, trap
+from ..traps.statements import tails
 
 _RESPONSES = ("http_request", "response")
 _BODIES = ("http_get", "http_post")

@@ -1,0 +1,1 @@
+"""The rules for older programs only: where the latest edition would change their meaning."""

@@ -1,0 +1,1 @@
+"""The analyses that only programs of older editions need."""
