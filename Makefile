@@ -107,6 +107,8 @@ soak: $(READY) ## run the long campaigns of fuzzers, simulations and faults
 	$(BIN)/python tests/soak/process_campaign.py $(MINUTES)
 	$(BIN)/python tests/soak/postgres_campaign.py $(MINUTES)
 	$(BIN)/python tests/soak/migration_campaign.py $(ROWS)
+	$(BIN)/python tests/soak/deploy_campaign.py --seed $(SEED) --deploys $(KILLS)
+	$(BIN)/python tests/soak/deploy_campaign.py --seed $(SEED) --deploys $(call part,3,$(KILLS)) --rows $(ROWS) --pauses
 	$(BIN)/python tests/soak/postgres_campaign.py $(MINUTES) --sharded
 	TEST_SEED=$(SEED) $(BIN)/python -m pytest -n auto --dist worksteal -m soak
 	$(BIN)/python tests/soak/overload.py 30

@@ -73,6 +73,12 @@ def cheap_subprocesses(tmp_path_factory):
     os.environ["PIP_COMPILE"] = "0"
 
 
+@pytest.fixture(scope="session", autouse=True)
+def short_grace_period():
+    """Let the deploys of tests complete in seconds instead of minutes."""
+    os.environ["SOMA_COMPLETE_AFTER"] = "3"
+
+
 @pytest.fixture(scope="session")
 def mypy_cache(tmp_path_factory, pytestconfig):
     """A cache that starts with the analysis of the libraries by `make lint`, if that has run."""

@@ -7,6 +7,8 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from somart.base.log_escaping import printable
+
 from .bus_client import NodeEndpoint, with_bus
 from .terminal import print_error, print_stdout
 
@@ -48,7 +50,7 @@ def run_admin_command(endpoint: NodeEndpoint, name: str, member: str = "") -> in
     from somart.protocols.wire.messages import Command, Done
 
     responses: list[Done] = []
-    seconds = LEAVE_SECONDS if name in ("leave", "recover") else RESPONSE_SECONDS
+    seconds = LEAVE_SECONDS if name in ("leave", "recover", "complete") else RESPONSE_SECONDS
     code = query_node(endpoint, Command(name, member), Done, responses, seconds)
     if code or not responses:
         return report_no_response(endpoint, code)
@@ -176,6 +178,18 @@ def _print_status(status: Mapping[str, Any]) -> None:
     _print_table([head, *map(row_of, status["members"])])
     if status.get("shards"):
         _print_shards(status)
+    if status.get("deploy", {}).get("phase"):
+        _print_deploy(status["deploy"])
+
+
+def _print_deploy(deploy: Mapping[str, Any]) -> None:
+    print_stdout(f"\ndeploy of version {deploy['version']}: {deploy['phase']}")
+    versions = (
+        f"version {version}: {', '.join(nodes) or 'no nodes'}"
+        for version, nodes in deploy["versions"].items()
+    )
+    for line in filter(None, (deploy["detail"], *versions, *deploy["work"])):
+        print_stdout(f"  {printable(line)}")
 
 
 def _print_shards(status: Mapping[str, Any]) -> None:

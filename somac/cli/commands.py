@@ -554,6 +554,22 @@ def cluster_status(endpoint: NodeEndpoint, json: Json = False) -> None:
     _done(show_status(endpoint, json))
 
 
+@cluster.command("complete")
+@connects_to_node
+def cluster_complete(
+    endpoint: NodeEndpoint,
+    force: Annotated[
+        bool, typer.Option("--force", help="Fence other versions that still run.")
+    ] = False,
+) -> None:
+    """Complete the deploy of the version that a node runs."""
+    from somart.protocols.wire.messages import COMPLETE, FORCE
+
+    from .cluster import run_admin_command
+
+    _done(run_admin_command(endpoint, COMPLETE, FORCE if force else ""))
+
+
 @cluster.command("remove")
 @connects_to_node
 def cluster_remove(
@@ -815,6 +831,9 @@ def migrate(
     ] = False,
     json: Json = False,
     key_file: KeyFile = None,
+    require_rolling: Annotated[
+        bool, typer.Option("--require-rolling", help="Fail if the deploy needs downtime.")
+    ] = False,
 ) -> None:
     """Check a schema migration against stored data."""
     from .migrate import Form, check_migration
@@ -825,4 +844,8 @@ def migrate(
     elif old.rpartition(":")[2].isdigit() and not Path(old).exists():
         source = connect(old)
     form: Form = "json" if json else "draft" if draft else "text"
-    _done(check_migration(source, new, form, key_file, check or draft))
+    _done(
+        check_migration(
+            source, new, form, key_file, check or draft or require_rolling, require_rolling
+        )
+    )

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
     from somart.backends.postgres.url import DatabaseUrl
 
+    from ..data.deploy_plan import DeployPlan
     from ..data.migration_check import MigrationFinding
     from .bus_client import NodeEndpoint
     from .compile_pipeline import CompilationUnit
@@ -28,16 +29,31 @@ _FITS = "compatible: the stored data fits this program"
 
 
 def check_migration(
-    old: Path | NodeEndpoint | DatabaseUrl, new: str, form: Form, key_file: Path | None, check: bool
+    old: Path | NodeEndpoint | DatabaseUrl,
+    new: str,
+    form: Form,
+    key_file: Path | None,
+    check: bool,
+    require_rolling: bool = False,
 ) -> int:
-    """Print the differences that affect stored data. Return 1 if any is a breaking change."""
+    """Print the differences that affect stored data. Return 1 if any is a breaking change.
+
+    With `require_rolling`, so is one that needs downtime.
+    """
     if not check and isinstance(old, Path) and _is_source(old):
         print_error("soma migrate does not apply changes: add --check to see what would change")
         return 2
-    return with_deep_stack(partial(_check, old, new, form, key_file))
+    return with_deep_stack(partial(_check, old, new, form, key_file, require_rolling))
 
 
-def _check(old: Path | NodeEndpoint | DatabaseUrl, new: str, form: Form, key: Path | None) -> int:
+def _check(
+    old: Path | NodeEndpoint | DatabaseUrl,
+    new: str,
+    form: Form,
+    key: Path | None,
+    require_rolling: bool,
+) -> int:
+    from ..data.deploy_plan import Deployed, plan_of
     from ..data.migration_check import compare
     from .compile_pipeline import compile_in_memory, read_runnable
 
@@ -45,23 +61,34 @@ def _check(old: Path | NodeEndpoint | DatabaseUrl, new: str, form: Form, key: Pa
     before, after = read_runnable(str(old)) if is_source else None, read_runnable(new)
     if after is None or (is_source and before is None):
         return 1
-    found: Sequence[MigrationFinding] | None
-    if before is None:
-        found = _try_on_data(old, after, key)
+    found: Sequence[MigrationFinding]
+    plan: DeployPlan | None
+    if before is not None:
+        deployed, spec = compile_in_memory(before), compile_in_memory(after)
+        found = compare(deployed, spec)
+        plan = plan_of(Deployed.from_source(deployed), spec, found)
+    elif (tried := _try_on_data(old, after, key)) is not None:
+        found, plan = tried
     else:
-        found = compare(compile_in_memory(before), compile_in_memory(after))
-    if found is None:
         return 1
+    if any(one.weight == "breaks" for one in found):
+        plan = None
     if form == "json":
-        # Data does not say whether the program that wrote it can run beside the new one.
         rolling = all(one.weight == "adds" for one in found) if is_source else None
-        report = {"findings": [asdict(one) for one in found], "rolling": rolling}
+        report = {
+            "findings": [asdict(one) for one in found],
+            "rolling": rolling,
+            "plan": plan and asdict(plan),
+        }
         print_stdout(json.dumps(report, indent=2))
     elif form == "draft":
         _print_drafts(found)
     else:
-        _print(found, _ROLLING if is_source else _FITS)
-    return 1 if any(one.weight == "breaks" for one in found) else 0
+        _print(found, plan, _ROLLING if is_source else _FITS)
+    if plan and plan.downtime and require_rolling:
+        print_error(f"the deploy needs downtime: {plan.downtime}")
+        return 1
+    return 0 if plan else 1
 
 
 def _is_source(path: Path) -> bool:
@@ -76,8 +103,8 @@ def _is_source(path: Path) -> bool:
 
 def _try_on_data(
     source: Path | NodeEndpoint | DatabaseUrl, unit: CompilationUnit, key: Path | None
-) -> list[MigrationFinding] | None:
-    """Return the findings on a copy of the data, or print an error and return None."""
+) -> tuple[list[MigrationFinding], DeployPlan | None] | None:
+    """Return the findings and plan for a copy of the data, or print an error and return None."""
     from tempfile import TemporaryDirectory
 
     import trio
@@ -92,6 +119,7 @@ def _try_on_data(
     from somart.node.database_checks import check_program
 
     from ..data.data_check import DataCheck
+    from ..data.deploy_plan import plan_of
     from ..data.migration_check import version_finding
     from ..verify.data_rules import with_rules
     from .compile_pipeline import compile_in_memory
@@ -114,9 +142,10 @@ def _try_on_data(
             engine.table(SCHEMA, SlotRules(persistent=True))  # also if the program keeps nothing
             with progress("examining a copy"), (spec.app_class or App)(spec, engine) as app:
                 check = DataCheck(app, partial(_assumptions, unit), tables, members)
-                return trio.run(check.findings)
+                deployed, findings = trio.run(check.deployed), trio.run(check.findings)
+                return findings, plan_of(deployed, spec, findings)
     except WrongVersion as error:
-        return [version_finding(error.message)]
+        return [version_finding(error.message)], None
     except (SomaError, OSError) as error:
         print_error(f"cannot check the migration: {error}")
         return None
@@ -148,14 +177,27 @@ def _print_drafts(found: Sequence[MigrationFinding]) -> None:
         print_stdout(f"{''.join(comments)}{draft}\n")
 
 
-def _print(found: Sequence[MigrationFinding], compatible: str) -> None:
+def _rows(count: int | None) -> str:
+    return "" if count is None else f" ({count} {'row' if count == 1 else 'rows'})"
+
+
+def _print_plan(plan: DeployPlan) -> None:
+    print_stdout("plan:")
+    for step in plan.steps:
+        print_stdout(f"  {step.action} {step.subject}{_rows(step.rows)}")
+    print_stdout(f"  rolling deploy: {f'no: {plan.downtime}' if plan.downtime else 'yes'}")
+    print_stdout(f"  rollback: {plan.rollback}")
+
+
+def _print(found: Sequence[MigrationFinding], plan: DeployPlan | None, compatible: str) -> None:
     from ..data.migration_check import DEPENDS_ON_DATA, NO_OLD_FORM, NOT_READY
 
     for one in found:
-        rows = "" if one.rows is None else f" ({one.rows} {'row' if one.rows == 1 else 'rows'})"
-        print_stdout(f"{_WORDS[one.weight]}: {one.text}{rows}")
+        print_stdout(f"{_WORDS[one.weight]}: {one.text}{_rows(one.rows)}")
         if one.hint:
             print_stdout(f"  = hint: {one.hint}")
+    if plan and (found or plan.steps or plan.downtime):
+        _print_plan(plan)
     weights = {one.weight for one in found}
     if "breaks" in weights:
         number = sum(one.weight == "breaks" for one in found)

@@ -263,7 +263,7 @@ def _open_app(spec: ProgramSpec) -> App:
     from somart.backends.postgres.url import VARIABLE
     from somart.backends.sqlite.engine import StandaloneEngine
     from somart.executor.app import App
-    from somart.schema.check import check_schema_blocking
+    from somart.schema.start import check_schema_blocking
 
     if os.environ.get(VARIABLE):
         sys.stderr.write(f"warning: `soma run` ignores {VARIABLE}, and uses {DATA_DIR}\n")

@@ -21,6 +21,7 @@ from somart.rules.constraint import Constraint
 from somart.rules.registry import Rules
 from somart.rules.status import Status, advance, listed_rows, problems
 from somart.schema.check import SchemaCheck
+from somart.schema.deploy_record import DeployTable
 from somart.schema.judge import Judge
 from somart.schema.model import (
     JOBS,
@@ -39,6 +40,7 @@ from somart.schema.type_changes import ORPHANS
 from somart.storage.hints import pages, yield_to_requests
 from somart.txn.job_outbox import decode_job
 
+from .deploy_plan import Deployed
 from .migration_check import MigrationFinding, finding_of, hold_findings, scale_findings
 
 if TYPE_CHECKING:
@@ -78,6 +80,17 @@ class DataCheck:
         if not any(one.weight == "breaks" for one in found):
             found += await self._of_rules()
         return sorted(found, key=lambda one: one.weight != "breaks")
+
+    async def deployed(self) -> Deployed:
+        """Describe the last completed version. Call it before `findings` migrates the copy."""
+        app, deploys = self._app, DeployTable(self._app.schema_tables[0])
+        hints = app.engine.hints()
+        schema = deploys.last_completed(hints) or await self._inferred_schema()
+        cells = app.migrations.cells if app.migrations else ()
+        started = {cell.cell.soma_path: cell.fence(hints)[0].started for cell in cells}
+        return Deployed(
+            schema, started, {name: await self._survey.size(name) for name in schema.tables}
+        )
 
     # --- schemas ----------------------------------------------------------------------------------
 

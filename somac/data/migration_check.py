@@ -9,16 +9,16 @@ enforces on the bus. This module does no I/O.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Literal
 
 from somart.cluster.membership.program_fingerprint import difference, digests_of
 from somart.errors import SomaError
 from somart.migrations.history import Fence, conflict, held_back, readiness_obstacle
 from somart.model.migration_spec import MigrationSpec
-from somart.model.slot_properties import JUDGED_BY_SCHEMA
+from somart.model.slot_properties import INDEXING, JUDGED_BY_SCHEMA
 from somart.model.stored_types import StoredField, StoredRecord, StoredSum, StoredTypes, parse_type
 from somart.schema.comparison import (
     Difference,
@@ -26,11 +26,11 @@ from somart.schema.comparison import (
     differences,
     drop_line,
     is_validated_later,
-    misread_rows,
+    unsafe_writes,
 )
 from somart.schema.job_changes import callbacks, positions
 from somart.schema.migrated import PendingMigrations
-from somart.schema.model import JOBS, SLOT, Schema, schema_of
+from somart.schema.model import JOBS, SLOT, Declaration, Schema, Table, schema_of
 from somart.schema.scale_changes import SEVERAL, STOP, scale_changes
 from somart.schema.type_changes import WIDENS
 from somart.storage.value_codec import decode
@@ -38,7 +38,6 @@ from somart.values import Variant
 from somart.values.json_codec import to_json
 
 if TYPE_CHECKING:
-    from somart.txn.entity_state_machine import MachineDecl
     from somart.txn.program import ProgramSpec
 
 Weight = Literal["breaks", "stop", "adds"]
@@ -79,7 +78,7 @@ def finding_of(
     if found.harm == WIDENS:
         return MigrationFinding("stop", f"{found.text}, which old nodes cannot read", STOP)
     if rows is None and is_validated_later(old, found):
-        return MigrationFinding("stop", found.text, _VALIDATED)
+        return MigrationFinding("adds", found.text, _VALIDATED)
     draft = draft_of(old, new, found)
     if found.is_legacy and rows is None:
         hint = f"{DEPENDS_ON_DATA} whether there are any; if so, {found.remedy}"
@@ -99,7 +98,7 @@ def compare(old: ProgramSpec, new: ProgramSpec) -> tuple[MigrationFinding, ...]:
     found = [*_schema_findings(before, after, new), *scale_findings(before, after, SEVERAL)]
     found += _compare_migrations(old, new)
     found += _new_constraints(before, after)
-    found += _compare_declarations(old, new, before, after)
+    found += declaration_findings(before, after)
     found += dict.fromkeys((*_additions(before, after), *_job_additions(before, after)))
     mismatch = difference(digests_of(old), digests_of(new))
     if mismatch is not None and all(one.weight == "adds" for one in found):
@@ -129,7 +128,7 @@ def _compare_migrations(old: ProgramSpec, new: ProgramSpec) -> Iterator[Migratio
                     "stop", f"{title} cannot fence nodes without an edition", advice
                 )
             else:
-                yield _rollout(title, migration, migration in held)
+                yield rollout_finding(title, migration, migration in held)
 
 
 def hold_findings(cell: str, held: Sequence[MigrationSpec]) -> Iterator[MigrationFinding]:
@@ -139,16 +138,16 @@ def hold_findings(cell: str, held: Sequence[MigrationSpec]) -> Iterator[Migratio
         yield MigrationFinding("stop", f"{NOT_READY}, because {text}", hint)
 
 
-def _rollout(title: str, migration: MigrationSpec, is_held: bool) -> MigrationFinding:
+def rollout_finding(title: str, migration: MigrationSpec, is_held: bool) -> MigrationFinding:
     if migration.rewrites:
-        text = f"{title} fences the old nodes, and runs before the new ones serve"
+        text = f"{title} runs once the old nodes have stopped, before the new ones serve"
         return MigrationFinding("stop", text, f"{DEPENDS_ON_DATA} whether every row converts")
     for slot in migration.irreversible:
-        effect = "writes may fail under [hold]" if is_held else "it fences the old nodes"
+        effect = "writes may fail under [hold]" if is_held else "old nodes must stop first"
         text = f"{title} has no way back for '{slot}', so {effect}"
         return MigrationFinding("stop", text, f"add `revert {slot}(row: …) {{ … }}`, or {STOP}")
     is_partial = migration.reverts or any(one.source != one.target for one in migration.conversions)
-    effect = "gets status 422" if is_held else "starts it early, which fences the old nodes"
+    effect = "gets status 422" if is_held else "gets status 503 until the deploy is complete"
     hint = f"{NO_OLD_FORM} {effect}" if is_partial else ""
     return MigrationFinding("adds", f"{title} will run; after that, there is no rollback", hint)
 
@@ -162,34 +161,34 @@ def _schema_findings(old: Schema, new: Schema, spec: ProgramSpec) -> Iterator[Mi
     for one in (one for one in found if one not in remaining):
         number = pending.covered[one.table][0]
         yield MigrationFinding("adds", f"{one.text}; migration {number} covers it")
-    reported = {one.table for one in found if not one.is_legacy}
-    for name in sorted({one.table for one in misread_rows(new, old)} - reported):
-        text = f"{new.tables[name]} admits rows that old nodes cannot read"
-        yield MigrationFinding("stop", text, STOP)
+    reported = {one.table for one in found if not (one.is_legacy or is_validated_later(old, one))}
+    yield from unreadable_findings(old, new, reported)
+
+
+def unreadable_findings(
+    old: Schema, new: Schema, reported: Container[str] = ()
+) -> Iterator[MigrationFinding]:
+    """Yield the slots to which the new version cannot write all its values beside the old one."""
+    for name in sorted({write.table for write in unsafe_writes(new, old)}):
+        if name not in reported:
+            text = f"{new.tables[name]} admits rows that old nodes cannot read"
+            yield MigrationFinding("stop", text, STOP)
 
 
 def _new_constraints(old: Schema, new: Schema) -> Iterator[MigrationFinding]:
     shared = (name for name, table in old.tables.items() if table.kept and name in new.tables)
     gained = (title for name in shared for title in new.tables[name].gained(old.tables[name]))
     for title in dict.fromkeys(gained):
-        yield MigrationFinding("stop", f"{title} is new or changed", _VALIDATED)
+        yield MigrationFinding("adds", f"{title} is new or changed", _VALIDATED)
 
 
-def _compare_declarations(
-    old: ProgramSpec, new: ProgramSpec, before: Schema, after: Schema
-) -> Iterator[MigrationFinding]:
-    declared = _declarations(new)
-    for name, was in _declarations(old).items():
-        if name in declared and before.tables[name].kept and after.tables[name].kept:
-            compare_with = _changed_machine if before.tables[name].states else _changed_properties
-            yield from compare_with(str(after.tables[name]), was, declared[name])
-
-
-def _declarations(spec: ProgramSpec) -> dict[str, Any]:
-    """Return the slots and state machines by their stored names."""
-    cells = (cell for cell in spec.all_cells if cell.soma_kind not in ("test", "type"))
-    groups = (group for cell in cells for group in (cell.soma_slots, cell.soma_machines))
-    return {decl.table: decl for group in groups for decl in group.values()}
+def declaration_findings(old: Schema, new: Schema) -> Iterator[MigrationFinding]:
+    """Yield the changes of slot properties, states and transitions."""
+    for name, was in (old.declarations or {}).items():
+        now = (new.declarations or {}).get(name)
+        if now is not None and old.tables[name].kept and (table := new.tables[name]).kept:
+            yield from _changed_properties(table, was, now)
+            yield from _changed_machine(old.tables[name], table, was, now)
 
 
 def scale_findings(old: Schema, new: Schema, members: int) -> Iterator[MigrationFinding]:
@@ -201,45 +200,34 @@ def scale_findings(old: Schema, new: Schema, members: int) -> Iterator[Migration
 # --- slots and state machines --------------------------------------------------------------------
 
 
-def _changed_properties(where: str, old: Any, new: Any) -> Iterator[MigrationFinding]:
-    before, after = _properties(old), _properties(new)
-    for prop in sorted(before ^ after):
-        verb = "removed" if prop in before else "new"
-        yield MigrationFinding("stop", f"{where}: [{prop}] is {verb}", STOP)
+def _changed_properties(
+    table: Table, old: Declaration, new: Declaration
+) -> Iterator[MigrationFinding]:
+    for prop in sorted({*old.properties} ^ {*new.properties}):
+        if prop.partition("(")[0] not in (*INDEXING, *JUDGED_BY_SCHEMA):
+            verb = "removed" if prop in old.properties else "new"
+            yield MigrationFinding("stop", f"{table}: [{prop}] is {verb}", STOP)
 
 
-def _properties(slot: Any) -> set[str]:
-    """Return a slot's properties. The fingerprint judges `unique`, whose fields may be renamed."""
-    return {
-        f"{prop.name}({', '.join(map(str, prop.args))})" if prop.args else prop.name
-        for prop in slot.props
-        if prop.name not in ("unique", *JUDGED_BY_SCHEMA)
-    }
+def _changed_machine(
+    before: Table, after: Table, old: Declaration, new: Declaration
+) -> Iterator[MigrationFinding]:
+    def shown(table: Table, ends: tuple[str, str]) -> str:
+        return " -> ".join(table.states.get(state, state) for state in ends)
 
-
-def _changed_machine(where: str, old: MachineDecl, new: MachineDecl) -> Iterator[MigrationFinding]:
-    known = set(map(old.stored, old.states))
-    for state in new.states:
-        if new.stored(state) not in known:
-            yield MigrationFinding("adds", f"{where}: state '{state}' is new")
-    before, after = (
-        {
-            (one.stored(a.source), one.stored(a.target)): f"{a.source} -> {a.target}"
-            for a in one.arrows
-        }
-        for one in (old, new)
-    )
-    for (source, target), transition in before.items():
-        if (source, target) not in after and {source, target} <= {
-            *map(new.stored, new.states),
-            "*",
-        }:
-            stuck = not any(one in (source, "*") for one, _ in after) and source != "*"
-            hint = f"instances in '{source}' could never leave that state" if stuck else ""
-            yield MigrationFinding("stop", f"{where}: {transition} is removed", hint or STOP)
-    for ends, transition in after.items():
-        if ends not in before:
-            yield MigrationFinding("adds", f"{where}: {transition} is new")
+    for stored, state in after.states.items():
+        if stored not in before.states:
+            yield MigrationFinding("adds", f"{after}: state '{state}' is new")
+    for ends in old.transitions:
+        if ends not in new.transitions and {*ends} <= {*after.states, "*"}:
+            can_leave = ends[0] == "*" or any(
+                source in (ends[0], "*") for source, _ in new.transitions
+            )
+            hint = STOP if can_leave else f"instances in '{ends[0]}' could never leave that state"
+            yield MigrationFinding("stop", f"{after}: {shown(before, ends)} is removed", hint)
+    for ends in new.transitions:
+        if ends not in old.transitions:
+            yield MigrationFinding("adds", f"{after}: {shown(after, ends)} is new")
 
 
 # --- additions -----------------------------------------------------------------------------------

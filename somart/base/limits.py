@@ -763,6 +763,9 @@ POSTGRES_PENDING_ROWS = 1_000
 POSTGRES_UNUSED_INDEX_SECONDS = 3_600
 """How long an index is kept after the last node that needs it, so that a rollback finds it."""
 
+POSTGRES_INDEX_RENEWAL_SECONDS = 120
+"""The time that other nodes get, after a start or an outage, to mark their indexes as used."""
+
 POSTGRES_BUFFERED_ROWS = 4_000
 """The rows of earlier pages that a transaction keeps for repeated reads."""
 
@@ -865,8 +868,27 @@ MIGRATION_WAIT_SHARE = 0.5
 """A step may compute for this share of its commit's latency, which requests that write have too."""
 
 MIGRATION_POLL_SECONDS = 1.0
-MIGRATION_ROLL_CALL_SECONDS = 4.0
-"""The interval at which a node reads the fences, and the time in which older nodes must answer."""
+MIGRATION_IDLE_POLL_SECONDS = 30.0
+"""How often a node reads a cell's fence during a deploy or migration, and otherwise."""
+
+MIGRATION_FIRST_POLL_SECONDS = 8.0
+"""How long a starting node tries to read the fences. A cluster may have no quorum yet."""
+
+DEPLOY_GRACE_SECONDS = 300.0
+"""The default of `[serve] complete_after`: time to notice a bad version and to roll it back."""
+
+DEPLOY_VANISHED_SECONDS = 10.0
+"""How long a version that needs downtime waits for nodes that were gone before it started."""
+
+DEPLOY_POLL_SECONDS = 1.0
+DEPLOY_IDLE_POLL_SECONDS = 5.0
+"""The intervals at which a node reads the state of a deploy, during one and otherwise."""
+
+DEPLOY_GAP_SECONDS = 4.0
+"""A longer gap between two polls restarts the grace period. It is shorter than a node's lease."""
+
+DEPLOY_RETRY_SECONDS = 30.0
+"""The pause before the rows that have blocked a completion are counted again."""
 
 MIGRATION_TAKEOVER_SECONDS = 3.0
 """How long a migration makes no progress before another node continues it."""

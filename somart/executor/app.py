@@ -49,6 +49,7 @@ from ..txn.sessions import SessionRegistry
 from ..txn.transaction import CURRENT, Transaction
 from ..values import Value
 from ..values.each_steps import Steps
+from .deploy_link import DeployLink
 from .each_runner import run_batches
 from .job_switch import JobSwitch
 from .node_events import NodeEvents
@@ -147,6 +148,7 @@ class App:
         """Whether this node may start jobs. `operator_actions.on_change` announces a change."""
         self.job_switch = JobSwitch()
         self.progress: ProgressStreams | None = None
+        self.deploy = DeployLink()
         self.migrations: Migrations | None = None
         self.rules: Rules | None = None
         self.policies: Policies | None = None
@@ -222,7 +224,7 @@ class App:
         if streaming := [cell for cell in self._every_cell(cells) if cell.soma_streams]:
             self.progress = ProgressStreams(self, self.loop, streaming)
         if fenced := [c for c in self._every_cell(cells) if c.soma_migrations is not None]:
-            self.migrations = Migrations(self, fenced)
+            self.migrations = Migrations(self, fenced, lambda: self.deploy.is_open)
             if self.migrations.guarded:
                 self.loop.attach(self.migrations)
         if any(map(self._has_constraints, self.cells.values())):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from ..errors import UNAVAILABLE, SomaError, invalid_value
@@ -34,7 +34,8 @@ class Migrations(LoopExtension):
 
     stage = Stage.ENCODE
 
-    def __init__(self, app: Host, cells: Iterable[Cell]) -> None:
+    def __init__(self, app: Host, cells: Iterable[Cell], is_deploying: Callable[[], bool]) -> None:
+        self._is_deploying = is_deploying
         types = RowTypes(app.spec)
         self._app = app
         self.cells = [CellMigrations(cell, types) for cell in cells]
@@ -51,6 +52,10 @@ class Migrations(LoopExtension):
                     self.guarded[table] = cell, ""
         self.transactions = 0
         self.status: dict[str, dict[str, Any]] = {}
+
+    def awaits_deploy(self, cell: CellMigrations) -> bool:
+        """Return whether another version may use a cell's rows, so that no migration may start."""
+        return cell.is_shared and self._is_deploying()
 
     def check_version(self) -> None:
         """Raise WrongVersion if data that only this node stores excludes the program."""
@@ -116,7 +121,7 @@ class Migrations(LoopExtension):
             raise WrongVersion(reader.rejection, UNAVAILABLE)
         writes: list[Write] = []
         for cell, changes in self._changes(transaction, reader).items():
-            writes += _stored_writes(cell, reader, changes)
+            writes += _stored_writes(cell, reader, changes, self.awaits_deploy(cell))
             writes += _previous_versions(cell, reader.fences[cell][0], transaction)
         for write in writes:
             transaction.write(*write)
@@ -145,6 +150,7 @@ def _stored_writes(
     cell: CellMigrations,
     reader: MigratingReader,
     changes: dict[tuple[Key, tuple[str, ...]], Changes],
+    awaits_deploy: bool = False,
 ) -> list[Write]:
     """Return the writes in the oldest form that is in use, or start the pending migrations."""
     fence, is_stored = reader.fences[cell]
@@ -163,6 +169,12 @@ def _stored_writes(
                 f"slot '{next(iter(changed))}' cannot store this value until migration"
                 f" {held[0].number} of {cell.cell.soma_name} starts, but it is marked [hold]:"
                 " the value has no exact old form"
+            )
+        if awaits_deploy:
+            raise SomaError(
+                f"slot '{next(iter(changed))}' cannot store this value until the deploy is complete"
+                " (`soma cluster complete`): the value has no exact old form",
+                UNAVAILABLE,
             )
         reader.fences[cell] = fence._replace(started=startable), False
         try:

@@ -6,7 +6,7 @@ import math
 from collections.abc import Callable
 from functools import partial
 from time import thread_time
-from typing import Any, NamedTuple, Protocol
+from typing import Any, Protocol
 
 import trio
 
@@ -16,7 +16,6 @@ from ..errors import UNAVAILABLE, SomaError
 from ..model.migration_spec import WrongVersion
 from ..storage.hints import hinted, yield_to_requests
 from ..storage.interface import TRANSIENT, Reader
-from ..storage.rows import TableEntry
 from ..txn.host import Host
 from ..txn.transaction import CURRENT, Transaction
 from .cell_migrations import CellMigrations
@@ -27,24 +26,12 @@ from .steps import CHECKING, PROGRESS, WAITING, MigrationStep, Progress, tables_
 
 Log = Callable[[str], None]
 
-_CALL = "call "
-"""The key prefix of the roll call for a version."""
-_UNKNOWN = "older nodes may be running"
-
 
 class MigrationHost(Host, Protocol):
     """An app with its migrations."""
 
     migrations: Migrations | None
     loops: LoopHealth
-
-
-class RollCall(NamedTuple):
-    """One round of asking for older nodes. `node` is the last one that has answered any round."""
-
-    token: str
-    answered: bool
-    node: str
 
 
 async def run_pending(app: MigrationHost, log: Log) -> None:
@@ -68,19 +55,16 @@ async def run_migrations(
     app: MigrationHost,
     log: Log,
     on_fenced: Callable[[SomaError], None],
-    is_alone: Callable[[], bool] = lambda: False,
     *,
     task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
 ) -> None:
     """Run the migrations until cancelled, or until this version is fenced.
 
     It reports its start once it has read the fences. Until then, it raises WrongVersion instead of
-    calling `on_fenced`. A node that `is_alone` in its cluster need not wait for a roll call.
+    calling `on_fenced`.
     """
     runners = _runners(app, log)
-    for runner in runners:
-        runner.is_alone = is_alone
-    with trio.move_on_after(2 * limits.MIGRATION_ROLL_CALL_SECONDS):
+    with trio.move_on_after(limits.MIGRATION_FIRST_POLL_SECONDS):
         for runner in runners:
             await runner.poll()
     task_status.started()
@@ -119,9 +103,6 @@ class CellRunner:
         self.progress: Progress | None = None
         self._changed = self._logged = -math.inf
         self._logged_as: object = None
-        self._open_call = "", 0.0
-        self._older = _UNKNOWN if cell.is_shared else ""
-        self.is_alone: Callable[[], bool] = lambda: False
         self._recheck = False
         self._seconds, self._size, self._has_run = 0.0, 0, False
         """The computing time and the rows of the current step, and whether it has run once."""
@@ -143,12 +124,16 @@ class CellRunner:
 
     async def watch(self) -> None:
         """Poll for as long as anything can change. Raises WrongVersion."""
+        polled = trio.current_time()
         while self._cell.is_shared or not self._is_finished:
             await trio.sleep(limits.MIGRATION_POLL_SECONDS)
-            await self.poll()
+            is_due = trio.current_time() - polled >= limits.MIGRATION_IDLE_POLL_SECONDS
+            if is_due or not self._is_finished or self._migrations.awaits_deploy(self._cell):
+                polled = trio.current_time()
+                await self.poll()
 
     async def poll(self) -> None:
-        """Read the fence and take part in the roll call."""
+        """Read the fence and the progress."""
         cell = self._cell
         try:
             (fence, is_stored), rows = await hinted(self._app.engine, self._read)
@@ -158,12 +143,6 @@ class CellRunner:
             progress = Progress(**rows[PROGRESS]) if PROGRESS in rows else None
             if self._fence is None or (cell.is_shared and not self._is_own(progress, fence)):
                 self._observe(fence, progress)
-            calls = {key: RollCall(**row) for key, row in rows.items() if key.startswith(_CALL)}
-            for key, call in calls.items():
-                if not call.answered and int(key.removeprefix(_CALL)) > cell.version:
-                    await self._write(key, RollCall(call.token, True, self._app.node or "a node"))
-            if cell.is_shared and fence.started < cell.version:
-                await self._call_roll(calls.get(f"{_CALL}{cell.version}"))
         except WrongVersion:
             raise
         except SomaError as error:
@@ -190,25 +169,6 @@ class CellRunner:
             self._cell.store(transaction, fence)
         return fence
 
-    async def _write(self, key: str, call: RollCall) -> None:
-        entry = call._asdict()
-        await self._transact(lambda one: one.write(self._cell.table, key, TableEntry(entry)))
-
-    async def _call_roll(self, call: RollCall | None) -> None:
-        """Ask again after an answer. Another node may have done that since the last poll."""
-        if self.is_alone():
-            self._older = ""
-            return
-        if call is None or call.answered:
-            call = RollCall(self._app.new_key(), False, "" if call is None else call.node)
-            await self._write(f"{_CALL}{self._cell.version}", call)
-        token, since = self._open_call
-        if call.token != token:
-            self._open_call = call.token, trio.current_time()
-            self._older = f"{call.node} runs an older version" if token and call.node else _UNKNOWN
-        elif trio.current_time() - since >= limits.MIGRATION_ROLL_CALL_SECONDS:
-            self._older = ""
-
     # --- working ----------------------------------------------------------------------------------
 
     async def work(self) -> None:
@@ -218,8 +178,11 @@ class CellRunner:
         size, busy_until = fewest, -math.inf
         seen = self._migrations.transactions
         # An earlier check may have tested another conversion, or have been followed by a rollback.
-        self._recheck = True
+        self._recheck, was_waiting = True, False
         while not self._is_finished:
+            is_waiting = self._migrations.awaits_deploy(self._cell)
+            # The previous version may have written rows since the check.
+            self._recheck, was_waiting = self._recheck or was_waiting > is_waiting, is_waiting
             if self._is_anothers_turn():
                 await trio.sleep(limits.MIGRATION_POLL_SECONDS)
                 continue
@@ -286,7 +249,7 @@ class CellRunner:
         pending = [one for n, one in self._cell.migrations.items() if n > self._fence.done]
         if pending[0].hold:
             return "it is marked [hold]"
-        return self._older if all(one.is_rolling or one.hold for one in pending) else ""
+        return "the deploy is not complete" * self._migrations.awaits_deploy(self._cell)
 
     async def step(self, size: int, may_start: bool) -> bool:
         """Make one step, and return whether another remains. Raises SomaError."""
@@ -309,8 +272,6 @@ class CellRunner:
             may_start = may_start and known in (None, fence.done)
             progress = step.run(self._name, self._size, may_start, self._recheck)
             fence = cell.fence(transaction)[0]
-            if progress is None:
-                transaction.write(cell.table, f"{_CALL}{fence.done}", None)
         written = sum(len(pending.data) for pending in transaction.writes.values())
         self._seconds = thread_time() - began + written * limits.MIGRATION_WRITE_SECONDS
         self._has_run = True

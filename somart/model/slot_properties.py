@@ -14,6 +14,8 @@ IMPLIES = {
     "replicated": ("persistent",),
 }
 EVICTION = ("lru", "lfu", "fifo", "random")
+INDEXING = ("unique", "indexed")
+"""The properties that declare an index. A rolling deploy may change them."""
 JUDGED_BY_SCHEMA = ("references", "expire_existing")
 """The properties whose text may differ between the nodes of a cluster."""
 

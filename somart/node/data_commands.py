@@ -1,4 +1,4 @@
-"""Passes `soma eval` and `soma import` on to their modules, which most built packages omit."""
+"""Runs the operator commands that can change data: `eval`, `import` and `cluster complete`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from ..errors import SomaError
-from ..protocols.wire.messages import EVAL, Command, Done, Status
+from ..protocols.wire.messages import COMPLETE, EVAL, FORCE, Command, Done, Status
 
 if TYPE_CHECKING:
     from ..executor.app import App
@@ -19,6 +19,10 @@ async def run_data_command(app: App, command: Command, log: Callable[[str], None
 
     run = evaluate if command.name == EVAL else import_rows
     try:
+        if command.name == COMPLETE:
+            if app.deploy.complete is None:
+                raise SomaError("the node is starting: try again")
+            return Done(await app.deploy.complete(command.member == FORCE))
         result: Done | Status = await run(app, command, log)
     except SomaError as error:
         return Done(str(error), True)

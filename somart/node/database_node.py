@@ -16,8 +16,9 @@ import trio
 from ..backends.placement import distribution_of
 from ..backends.postgres.leadership import Leadership
 from ..backends.sqlite.encryption import load_key
-from ..errors import SomaError
-from ..executor.admin.error_stats import encode_report, report_of
+from ..errors import UNAVAILABLE, SomaError
+from ..executor.admin.error_stats import encode_report, report_of, reported_version
+from ..executor.deploy_link import Peer
 from ..executor.node_events import build_of
 from ..http.auth.credentials import Credentials, credentials_of, needs_sessions
 from ..http.dashboard.signed_commands import SignedCommands
@@ -26,6 +27,7 @@ from ..jobs.job_commands import JOB_COMMANDS, run_job_command
 from ..jobs.lease_policy import LeasePolicy
 from ..protocols.cluster_phase import DISTRIBUTED, PARTITIONED, SINGLE
 from ..protocols.wire.messages import DATA_COMMANDS, PURGE_STEPS, Command, Done, Status
+from ..schema.check import identify
 from .backend_interface import StartupError, port_of
 from .data_commands import run_data_command
 from .database_checks import check_program, local_slots, per_process_warnings, require_driver
@@ -153,6 +155,8 @@ class DatabaseNode:
         """Let handlers run during the block. Only a member is listed, and may become the leader."""
         self._app, leadership = app, self._leadership
         app.node = leadership.me.name
+        identify(app)  # before the first heartbeat
+        app.deploy.census, app.deploy.build_indexes = self._census, self.store.build_indexes
         self.store.node.loops = leadership.loops = app.loops
         app.loops.is_partial_outage = self.store.has_failed_shard
         for warning in per_process_warnings(self._spec, self.store.tables):
@@ -173,6 +177,13 @@ class DatabaseNode:
             finally:
                 if is_member:
                     await leadership.leave()
+
+    async def _census(self) -> list[Peer]:
+        """Raises SomaError unless this node's own heartbeats arrive, as the others' could not."""
+        others = await self._leadership.others()
+        if problem := self._leadership.failure or "a shard is down" * self.store.has_failed_shard():
+            raise SomaError(problem, UNAVAILABLE)
+        return [Peer(name, reported_version(report), is_alive) for name, report, is_alive in others]
 
     def _on_cluster_event(self, line: str) -> None:
         self._log(line)

@@ -18,7 +18,7 @@ from ..errors import SomaError
 from ..executor.app import App
 from ..executor.job_switch import JobSwitch
 from ..http.log_format import split_level
-from ..schema.check import check_schema_once
+from ..schema.start import check_schema_once
 from .options import database_of, key_file_of, limits_of, warn_of_empty_url
 from .startup import BackgroundWork, check_certificate, create_app
 
@@ -93,11 +93,12 @@ async def loaded_app(
         unverified = os.environ.get("SOMA_UNVERIFIED") == "1"
         check_certificate(spec, unverified, "set SOMA_UNVERIFIED=1", log_line)
     async with _open_app(spec, storage, timers) as app:
-        await check_schema_once(app, log_line)
+        deploy = await check_schema_once(app, log_line)
         if timers and app.outboxes:
             _apply_job_switch(app)
         async with trio.open_nursery() as nursery:
             work = BackgroundWork(app, log_line, LOG.error, nursery)
+            work.deploy = deploy
             yield app, work
             work.stop()
 

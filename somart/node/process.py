@@ -26,7 +26,8 @@ from ..http.server import HttpServer
 from ..protocols.wire.transport_security import (
     BusSecurityError,
 )
-from ..schema.check import SchemaMismatch, check_schema
+from ..schema.check import SchemaMismatch
+from ..schema.start import check_schema
 from ..storage.interface import AnyStore
 from .backend_interface import Listeners, NodeBackend, StartupError, port_of
 from .embedded_backend import EmbeddedBackend
@@ -305,7 +306,7 @@ class ServerNode:
                 waiting.cancel_scope.cancel()
 
             waiting.start_soon(give_up)
-            await check_schema(site.app, self._log.line, nursery)
+            work.deploy = await check_schema(site.app, self._log.line, nursery)
             await self._start_work(work, site, nursery, stopper)
             waiting.cancel_scope.cancel()
             return True
@@ -335,7 +336,7 @@ class ServerNode:
             members: Any = self._backend.status_source().status()["members"]
             return self._options.database is None and len(members) == 1
 
-        await work.start(grace, backend.gate(), on_fenced, backend.job_ownership(), is_alone)
+        await work.start(grace, backend.gate(), on_fenced, backend.job_ownership())
         if self._worker is not None:
             site.pages.metrics = self._worker.metrics.combined
             nursery.start_soon(self._worker.run, site.metrics)

@@ -18,6 +18,7 @@ from ..jobs.maintenance import sweep
 from ..jobs.timers import TimerGate, run_timers
 from ..migrations.runner import run_migrations
 from ..model.error_location import trace_lines
+from ..schema.deploy import Deploy
 from ..schema.validation import Validation
 from ..txn.program import served_cell
 from ..validation.handler_signature import start_hook
@@ -61,6 +62,8 @@ class BackgroundWork:
         self._app = app
         self._log = log
         self._nursery = nursery
+        self.deploy: Deploy
+        """The result of the schema check."""
         self._jobs: JobDispatcher | None = None
         self._scope = trio.CancelScope()
 
@@ -70,13 +73,13 @@ class BackgroundWork:
         gate: TimerGate | None,
         on_fenced: Callable[[SomaError], None],
         job_owner: JobOwnership | None = None,
-        is_alone: Callable[[], bool] = lambda: False,
     ) -> None:
         """Start the migrations, run the start hook, and then start the jobs and timers."""
         app, log = self._app, self._log
         tasks: trio.Nursery = await self._nursery.start(self._run_until_stopped)
-        if app.migrations is not None:  # the hook's writes depend on whether older nodes run
-            await tasks.start(run_migrations, app, log, on_fenced, is_alone)
+        await self.deploy.build_indexes()
+        if app.migrations is not None:
+            await tasks.start(run_migrations, app, log, on_fenced)
         with suppress(SomaError):  # skip the startup event if the disk is full
             for cell in app.top_level[:1]:
                 await app.run(cell, False, app.node_events.begin)
@@ -92,6 +95,7 @@ class BackgroundWork:
     async def start_passive(self) -> None:
         """Run the start hook and expire entries, but leave all other work to other processes."""
         tasks: trio.Nursery = await self._nursery.start(self._run_until_stopped)
+        await self.deploy.build_indexes()
         await self._start_program(tasks)
         tasks.start_soon(sweep, self._app)
 
@@ -111,6 +115,7 @@ class BackgroundWork:
         """Run the start hook, and then validate the constraints, which may need its writes."""
         validation = self._app.rules and Validation(self._app, self._log)
         await self._run_start_hook(tasks)
+        await tasks.start(self.deploy.watch)  # a version that cannot start must not complete
         if validation:
             tasks.start_soon(validation.run)
 

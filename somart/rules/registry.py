@@ -52,6 +52,7 @@ class Rules(LoopExtension):
         self.invariants: dict[TableHandle, list[tuple[Constraint, Condition]]] = {}
         """The parts of the invariants that apply to each slot."""
         self._unique: list[Constraint] = []
+        self._by_type: dict[TypeName, list[Constraint]] = {}
         self._cascades: Cascades | None = None
         for cell in app.cells.values():
             for rule in cell.soma_rules:
@@ -114,7 +115,13 @@ class Rules(LoopExtension):
         """Add the constraint that the rows of a slot have a type."""
         sources = self.sources[table]
         check = TypeCheck(sources, self._app.codecs, row)
-        self._add(f"type {row.text} of '{sources[0].name}'", meaning, [check], sources)
+        constraint = self._add(f"type {row.text} of '{sources[0].name}'", meaning, [check], sources)
+        for part in self._app.spec.types.reachable(row):
+            self._by_type.setdefault(part, []).append(constraint)
+        self._app.codecs.is_suspect = self._may_be_violated
+
+    def _may_be_violated(self, declared: TypeName) -> bool:
+        return any(constraint.is_suspect for constraint in self._by_type.get(declared, ()))
 
     def add_assumptions(self, proofs: Mapping[str, Any]) -> None:
         """Add what the proofs of rules assume about stored data, by the names of the rules."""

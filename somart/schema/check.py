@@ -2,29 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
-from contextlib import suppress
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from functools import cached_property, partial
 from hashlib import sha256
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from ..backends.sqlite.database import DATABASE
-from ..base import limits
 from ..errors import SomaError
 from ..executor.schema_tables import is_shared
 from ..jobs.transactions import transact
-from ..model.migration_spec import WrongVersion
 from ..storage.hints import checkpoint
-from ..storage.interface import NotFetched, TableHandle
+from ..storage.interface import NotFetched, Reader, TableHandle
 from ..storage.rows import TableEntry
 from ..txn.transaction import CURRENT, fetched
+from .deploy_record import DEPLOY, DeployRecord, DeployTable, version_id
 from .lifetimes import PENDING, Lifetimes
 from .migrated import PendingMigrations
 from .model import DIGEST, KEY, Schema, SchemaRecord, decode_record, digest_of, schema_of, to_json
 
 if TYPE_CHECKING:
-    import trio
 
     from ..executor.app import App
     from .judge import Verdict
@@ -36,8 +33,17 @@ T = TypeVar("T")
 
 _UNSETTLED = "?"
 """Ends the stored digest as long as the record has earlier schemas, which each start examines."""
-_ANNOUNCING = "announcing"
-"""Replaces the stored digest while a program has announced a schema that is not recorded."""
+
+Verdicts = list[tuple[SchemaRecord, "Verdict"]]
+
+
+class _Stored(NamedTuple):
+    """The record and the digest in each table, and the open versions with their schemas."""
+
+    records: list[str | None]
+    digests: list[str | None]
+    deploy: DeployRecord
+    schemas: dict[str, Schema]
 
 
 class SchemaMismatch(SomaError):
@@ -47,6 +53,26 @@ class SchemaMismatch(SomaError):
         lines = "".join(f"\n  {finding}" for finding in findings)
         afresh = "nothing was changed; in development, --fresh archives the stored data"
         super().__init__(f"the stored data is incompatible with this program:{lines}\n{afresh}")
+        self.findings = findings
+
+
+def identify(app: App) -> tuple[Schema, str, str, str]:
+    """Name an app's version for its peers. Return its schema, digest, mark and that name.
+
+    The mark is the stored digest, which also covers the validations and the declarations.
+    """
+    rules = sorted(one.digest for one in app.rules.constraints) if app.rules else ()
+    schema = replace(schema_of(app.spec), rules=(*rules,))
+    digest = digest_of(schema)
+    mark = f"{digest}+{sha256(to_json([rules, schema.declarations]).encode()).hexdigest()[:16]}"
+    held = (
+        f"{cell.soma_path}.{migration.number}"
+        for cell in app.spec.all_cells
+        for migration in cell.soma_migrations or ()
+        if migration.hold
+    )
+    app.deploy.version = version_id(mark, sorted(held))
+    return schema, digest, mark, app.deploy.version
 
 
 class SchemaCheck:
@@ -55,28 +81,26 @@ class SchemaCheck:
     def __init__(self, app: App, log: Log) -> None:
         self._app = app
         self._log = log
-        rules = sorted(one.digest for one in app.rules.constraints) if app.rules else ()
-        self._schema = replace(schema_of(app.spec), rules=(*rules,))
-        self._digest = digest_of(self._schema)
-        self._mark = f"{self._digest}+{sha256(''.join(rules).encode()).hexdigest()[:16]}"
-        """The stored digest, which also covers the validations."""
+        self.schema, self._digest, self._mark, self.version = identify(app)
         self._tables = [table for table in app.schema_tables if table.durable or table.strong]
         self._warned: set[str] = set()
+        self.is_shared = any(map(is_shared, self._tables))
+        self.deploys = DeployTable(app.schema_tables[0])
 
     @cached_property
-    def _versions(self) -> OtherVersions | None:
+    def versions(self) -> OtherVersions | None:
         """The part of a program with an edition that deals with its other versions."""
         if self._app.migrations is None and self._app.added_fields is None:
             return None
         from .other_versions import OtherVersions
 
-        return self._app.loop.attached(OtherVersions) or OtherVersions(self._app, self._schema)
+        return self._app.loop.attached(OtherVersions) or OtherVersions(self._app, self.schema)
 
     def watch_other_versions(self) -> None:
         """Make transactions respect the other versions, if any has written or may write."""
-        app, versions = self._app, self._versions
+        app, versions = self._app, self.versions
         if versions is not None and self._tables and not app.loop.attached(type(versions)):
-            is_replicated = app.engine.has_remote_tables or self._schema.scales
+            is_replicated = app.engine.has_remote_tables or self.schema.scales
             if is_replicated or versions.fields.may_exist(app.engine.hints()):
                 app.loop.attach(versions)
 
@@ -90,10 +114,10 @@ class SchemaCheck:
         app = self._app
         if app.migrations is None:
             return None
-        found = (await self._transact(app.migrations.read_fences)).items()
+        found = (await self.transact(app.migrations.read_fences)).items()
         fences = {one.cell.soma_path: fence for one, (fence, _) in found}
         unrecorded = [one.cell.soma_path for one, (_, lacks_digests) in found if lacks_digests]
-        return PendingMigrations(app.spec, self._schema, fences, unrecorded)
+        return PendingMigrations(app.spec, self.schema, fences, unrecorded)
 
     def _hinted(self, key: str) -> list[str | None]:
         """Return this node's latest value of a key in each table, or None if it knows none."""
@@ -106,7 +130,7 @@ class SchemaCheck:
     @property
     def is_settled(self) -> bool:
         """Whether the data is known to fit, so that there is nothing to check."""
-        is_own = not (any(map(is_shared, self._tables)) or self.must_migrate)
+        is_own = not (self.is_shared or self.must_migrate)
         is_own = is_own and not any(self._hinted(PENDING))
         return is_own and all(found == self._mark for found in self._hinted(DIGEST))
 
@@ -114,6 +138,9 @@ class SchemaCheck:
     def ran_last(self) -> bool:
         """Whether this node knows the program as the last one that has started."""
         if self.must_migrate or any(self._hinted(PENDING)):
+            return False
+        deploy: Any = self._hinted(DEPLOY)[0] if self.is_shared else None
+        if deploy and deploy["versions"] != [self.version]:
             return False
         return all((found or "").startswith(self._digest) for found in self._hinted(DIGEST))
 
@@ -126,7 +153,7 @@ class SchemaCheck:
         """Record the schema without an event loop if there is none yet, and return whether so."""
         if any(self._hinted(KEY)) or self.must_migrate:
             return False
-        record = SchemaRecord().followed_by(self._schema, self._digest, [], [])
+        record = SchemaRecord().followed_by(self.schema, self._digest, [], [])
         with self._app.transaction():
             for table in self._tables:
                 self._write(table, record)
@@ -142,7 +169,7 @@ class SchemaCheck:
             return
         from .survey import abandoned_rows
 
-        found = abandoned_rows(folder, self._schema)
+        found = abandoned_rows(folder, self.schema)
         if found and self._app.spec.has.enforced_schema:
             raise SchemaMismatch(found)
         self._warn(list(map(str, found)))
@@ -152,72 +179,145 @@ class SchemaCheck:
         for stored in filter(None, self._hinted(KEY)):
             self._warn(decode_record(stored).warnings)
 
-    async def run(self) -> None:
-        """Check and record the schema. Raises SchemaMismatch, or SomaError if the store fails."""
+    async def join(self) -> None:
+        """Check and record the schema, without any effect on what other nodes may do.
+
+        Raises SchemaMismatch, or SomaError if the store fails.
+        """
         while self._tables and not await self._attempt():
             pass  # another node has recorded its schema meanwhile
         self.watch_other_versions()
+
+    async def rewrite_rows(self) -> None:
+        """Run the offline migrations, and apply the changes of `ttl`. Raises SomaError."""
         if self.must_migrate:
             from ..migrations.runner import run_offline
 
             await run_offline(self._app, self._log)
         for table in self._tables:
-            while await self._transact(Lifetimes(self._app, table).step):
+            while await self.transact(Lifetimes(self._app, table).step):
                 await checkpoint()
 
+    def deploy_record(self, reader: Reader) -> DeployRecord:
+        """Return the stored record, with any version that an earlier Soma has started."""
+        deploy, entry = self.deploys.record(reader), reader.get(self._tables[0], DIGEST)
+        if entry is None or (mark := entry.value.removesuffix(_UNSETTLED)) == deploy.mark:
+            return deploy
+        return deploy.joined_by(version_id(mark))
+
+    def _is_recorded(self) -> bool:
+        is_sole = not self.is_shared or self.deploys.record(CURRENT.get()).versions == [
+            self.version
+        ]
+        return set(self._read(DIGEST)) <= {self._mark} and is_sole
+
+    def _stored(self) -> _Stored:
+        transaction = CURRENT.get()
+        deploy = self.deploy_record(transaction) if self.is_shared else DeployRecord()
+        schemas = self.deploys.schemas(transaction, deploy.versions)
+        return _Stored(self._read(KEY), self._read(DIGEST), deploy, schemas)
+
     async def _attempt(self) -> bool:
-        if set(await self._transact(partial(self._read, DIGEST))) <= {self._mark}:
+        if await self.transact(self._is_recorded):
             return True
-        stored = await self._transact(partial(self._read, KEY))
-        verdicts = await self._accepted(stored)
-        if any(verdict.contested for _, verdict in verdicts) and self._versions is not None:
-            verdicts = await self._accepted_once_announced(stored, verdicts[0][0])
-        records = []
-        for record, verdict in verdicts:
+        stored = await self.transact(self._stored)
+        deploy = stored.deploy.joined_by(self.version)
+        verdicts = await self._accepted(stored.records, has_other_writers=deploy.is_open)
+        before = verdicts[0][0]
+        if not stored.deploy.is_open:
+            deploy = deploy._replace(accepted=before.accepted)
+
+        def store() -> None:
+            if self.versions is not None and before.accepted:
+                self.versions.fields.record(CURRENT.get(), before, self._digest in before.accepted)
+            if self.versions is not None and deploy.is_open:
+                self.versions.repeat_announcement(stored.schemas[deploy.versions[0]])
+            self._store(stored, verdicts)
+            if self.is_shared:
+                self.deploys.store(CURRENT.get(), deploy._replace(mark=self._mark))
+                for version, schema in {**stored.schemas, self.version: self.schema}.items():
+                    self.deploys.store_schema(CURRENT.get(), version, schema)
+
+        return await self._change(stored, store)
+
+    def _store(self, stored: _Stored, verdicts: Verdicts) -> None:
+        for table, before, digest, (record, verdict) in zip(
+            self._tables, stored.records, stored.digests, verdicts, strict=True
+        ):
             warnings = list(dict.fromkeys(map(str, verdict.tolerated)))
             self._warn(warnings)
-            retained = verdict.unsettled
-            records.append(record.followed_by(self._schema, self._digest, retained, warnings))
-
-        def store() -> bool:
-            if self._read(KEY) != stored:
-                return False
-            self._read(PENDING)  # before any write, since a missing row repeats this function
-            self._tell_other_versions(verdicts[0][0])
-            is_marked = _ANNOUNCING in self._read(DIGEST)
-            for table, before, record in zip(self._tables, stored, records, strict=True):
-                if last := before or stored[0]:  # restored data may have only the shared record
-                    self._follow_constraints(table, decode_record(last).schemas[0])
-                if to_json(record) != before or is_marked:
-                    self._write(table, record)
-            for pair in (pair for _, verdict in verdicts for pair in verdict.overtaken):
+            after = record.followed_by(self.schema, self._digest, verdict.unsettled, warnings)
+            for last in record.schemas[:1]:
+                self._forget_validations(table, last)
+                if not is_shared(table):
+                    Lifetimes(self._app, table).plan(last, self.schema)
+            if to_json(after) != before or not (digest or "").startswith(self._mark):
+                self._write(table, after)
+            for pair in verdict.overtaken:
                 self._advance(*pair)
+
+    async def complete(self, seen: DeployRecord) -> bool:
+        """Fence the other versions. Return False if a node has started since `seen` was read.
+
+        Raises SchemaMismatch if they have written rows that do not fit, and then fences nobody.
+        """
+        stored = await self.transact(self._stored)
+        if stored.deploy != seen:
+            return False
+        verdicts = await self._accepted(stored.records, accepted=seen.accepted)
+        if any(verdict.contested for _, verdict in verdicts):
+            # Examine the rows again, once no other node can add one that does not fit.
+            if not await self._change(stored, partial(self._fence, stored, self.version)):
+                return False
+            stored = await self.transact(self._stored)
+            if stored.deploy.completing != self.version:
+                return False
+            try:
+                verdicts = await self._accepted(stored.records, accepted=seen.accepted)
+            except SchemaMismatch:
+                await self._change(stored, partial(self._fence, stored, ""))
+                raise
+        return await self._change(stored, partial(self._conclude, stored, verdicts))
+
+    async def _change(self, stored: _Stored, write: Callable[[], None]) -> bool:
+        """Call `write` in a transaction if the records are still `stored`, and return whether."""
+
+        def body() -> bool:
+            if self._stored() != stored:
+                return False
+            transaction = CURRENT.get()
+            mark = transaction.savepoint()
+            try:
+                write()
+            except NotFetched:  # the repetition must not see these writes
+                transaction.rollback(mark)
+                raise
             return True
 
-        return bool(await self._transact(store))
+        return await self.transact(body)
 
-    async def _accepted(self, stored: list[str | None]) -> list[tuple[SchemaRecord, Verdict]]:
-        verdicts = await self._verdicts(stored)
-        if fatal := [finding for _, verdict in verdicts for finding in verdict.fatal]:
-            raise SchemaMismatch(fatal)
-        return verdicts
+    def _fence(self, stored: _Stored, completing: str) -> None:
+        """Hold all nodes to the schema of the `completing` version, or else of the first."""
+        deploy = stored.deploy
+        if self.versions is not None:
+            is_rollback = not completing or self._digest in deploy.accepted
+            self.versions.announce(stored.schemas[completing or deploy.versions[0]], is_rollback)
+        mark = (stored.digests[0] or "").removesuffix(_UNSETTLED)
+        self.deploys.store(CURRENT.get(), deploy._replace(completing=completing, mark=mark))
 
-    async def _accepted_once_announced(
-        self, stored: list[str | None], before: SchemaRecord
-    ) -> list[tuple[SchemaRecord, Verdict]]:
-        """Examine the rows again, once no other node can add one that does not fit."""
-
-        def announce(schema: Schema, is_rollback: bool) -> None:
-            if self._versions is not None and self._read(KEY) == stored:
-                self._versions.announce(schema, is_rollback)
-                CURRENT.get().write(self._tables[0], DIGEST, TableEntry(_ANNOUNCING))
-
-        await self._transact(partial(announce, self._schema, self._digest in before.accepted))
-        try:
-            return await self._accepted(stored)
-        except SchemaMismatch:
-            await self._transact(partial(announce, before.schemas[0], True))
-            raise
+    def _conclude(self, stored: _Stored, verdicts: Verdicts) -> None:
+        transaction, table = CURRENT.get(), self._tables[0]
+        self._fence(stored, self.version)
+        self._store(stored, verdicts)
+        for version, schema in stored.schemas.items():
+            if version != self.version:
+                self._forget_validations(table, schema)
+                Lifetimes(self._app, table).plan(schema, self.schema)
+                self.deploys.store_schema(transaction, version, None)
+        accepted = [*verdicts[0][0].accepted, self._digest]
+        self.deploys.store(
+            transaction, DeployRecord([self.version], stored.deploy.serial, self._mark, accepted)
+        )
 
     def _warn(self, warnings: Collection[str]) -> None:
         for text in warnings:
@@ -225,7 +325,7 @@ class SchemaCheck:
                 self._warned.add(text)
                 self._log(f"warning: the stored data is incompatible with this program: {text}")
 
-    async def _transact(self, body: Callable[[], T]) -> T:
+    async def transact(self, body: Callable[[], T]) -> T:
         found: T = await transact(self._app, self._app.top_level[0], partial(fetched, body))
         return found
 
@@ -238,17 +338,10 @@ class SchemaCheck:
         CURRENT.get().write(table, KEY, TableEntry(to_json(record)))
         CURRENT.get().write(table, DIGEST, TableEntry(digest))
 
-    def _follow_constraints(self, table: TableHandle, old: Schema) -> None:
-        """Keep only the validations that both versions have, and note the changes of `ttl`."""
-        for key in sorted({*(old.rules or ())} ^ {*(self._schema.rules or ())}):
+    def _forget_validations(self, table: TableHandle, other: Schema) -> None:
+        """Keep only the validations that both versions have."""
+        for key in sorted({*(other.rules or ())} ^ {*(self.schema.rules or ())}):
             CURRENT.get().write(table, key, None)
-        Lifetimes(self._app, table).plan(old, self._schema)
-
-    def _tell_other_versions(self, before: SchemaRecord) -> None:
-        if self._versions is not None and before.accepted:
-            has_run = self._digest in before.accepted
-            self._versions.announce(self._schema, has_run, before.accepted[-1] != self._digest)
-            self._versions.fields.record(CURRENT.get(), before, has_run)
 
     def _advance(self, behind: str, ahead: str) -> None:
         transaction, tables = CURRENT.get(), self._app.counters
@@ -256,99 +349,27 @@ class SchemaCheck:
         highest = max((entry.value for entry in entries if entry is not None), default=0)
         transaction.write(tables[behind], "next_id", TableEntry(highest))
 
-    async def _verdicts(self, stored: list[str | None]) -> list[tuple[SchemaRecord, Verdict]]:
+    async def _accepted(
+        self,
+        stored: list[str | None],
+        has_other_writers: bool = False,
+        accepted: Sequence[str] = (),
+    ) -> Verdicts:
+        """Judge each record, the shared one as if only the `accepted` programs had started."""
         from .judge import Judge
 
-        judge = Judge(self._app, self._schema, await self.pending())
-        found = []
+        judge = Judge(self._app, self.schema, await self.pending(), has_other_writers)
+        verdicts = []
         for table, text in zip(self._tables, stored, strict=True):
             text = text or stored[0]  # a node without a record of its own has new or restored data
             record = (
-                SchemaRecord() if text is None else decode_record(text).recognizing(self._schema)
+                SchemaRecord() if text is None else decode_record(text).recognizing(self.schema)
             )
             scope = is_shared(table) if self._tables[1:] else None
-            found.append((record, await judge.verdict(record, self._digest, scope)))
-        return found
-
-
-async def check_schema(app: App, log: Log, nursery: trio.Nursery) -> None:
-    """Start the check in `nursery`, and return when the program may serve.
-
-    A failed check is repeated, as a cluster may have no quorum yet. Only a changed program with an
-    edition waits for that. A mismatch is raised as SchemaMismatch in the nursery.
-    """
-    import trio
-
-    check = SchemaCheck(app, log)
-    check.report_abandoned_data()
-    check.watch_other_versions()
-    if check.is_settled:
-        return
-    tried, done, is_known = trio.Event(), trio.Event(), check.ran_last
-
-    async def keep_trying() -> None:
-        while not done.is_set():
-            try:
-                await check.run()
-                done.set()
-            except (SchemaMismatch, WrongVersion):
-                raise
-            except SomaError as error:
-                if app.spec.has.enforced_schema and not (tried.is_set() or is_known):
-                    log(f"waiting to compare the program with the stored schema: {error}")
-                tried.set()
-                await trio.sleep(limits.SCHEMA_RETRY_SECONDS)
-        tried.set()
-
-    nursery.start_soon(keep_trying)
-    if not is_known:
-        await (done if app.spec.has.enforced_schema else tried).wait()
-    elif check.has_warnings:
-        with trio.move_on_after(limits.SCHEMA_RECHECK_SECONDS):
-            await tried.wait()
-        if not done.is_set():
-            check.repeat_warnings()
-
-
-def check_schema_blocking(app: App, log: Log) -> None:
-    """Check the schema of a standalone app without a running event loop. Raises SomaError."""
-    _compare_blocking(app, log)
-    if app.rules is not None:
-        from .validation import Validation
-
-        Validation(app, log).run_briefly()
-
-
-def _compare_blocking(app: App, log: Log) -> None:
-    check = SchemaCheck(app, log)
-    check.report_abandoned_data()
-    check.watch_other_versions()
-    if check.is_settled:
-        return
-    with suppress(SomaError):  # reading needs no room on the disk
-        if check.adopt():
-            return
-    import trio
-
-    trio.run(_run_once, check, app)
-
-
-async def check_schema_once(app: App, log: Log) -> None:
-    """Check the schema of an app that needs no quorum. Raises SomaError."""
-    check = SchemaCheck(app, log)
-    check.report_abandoned_data()
-    check.watch_other_versions()
-    if not check.is_settled:
-        await _run_once(check, app)
-
-
-async def _run_once(check: SchemaCheck, app: App) -> None:
-    import trio
-
-    try:
-        with trio.move_on_after(limits.SCHEMA_RECHECK_SECONDS if check.ran_last else float("inf")):
-            return await check.run()
-        check.repeat_warnings()
-    except SomaError as error:
-        if isinstance(error, SchemaMismatch) or app.spec.has.enforced_schema:
-            raise
+            judged = (
+                replace(record, accepted=(*accepted,)) if accepted and is_shared(table) else record
+            )
+            verdicts.append((record, await judge.verdict(judged, self._digest, scope)))
+        if fatal := [finding for _, verdict in verdicts for finding in verdict.fatal]:
+            raise SchemaMismatch(fatal)
+        return verdicts

@@ -99,6 +99,23 @@ def misread_rows(writer: Schema, reader: Schema) -> list[Difference]:
     return [one for one in found if one.harm == MISREADS and writer.tables[one.table].kind == SLOT]
 
 
+def unsafe_writes(new: Schema, old: Schema) -> list[Difference]:
+    """Return what a new version must not write to slots while the old one may have to read it."""
+    differing = (one for one in between_versions(new, old) if not one.is_legacy)
+    return [
+        difference
+        for difference in differing
+        if difference.harm in (MISREADS, CONSTRAINS) and new.tables[difference.table].kind == SLOT
+    ]
+
+
+def needs_downtime(old: Schema, new: Schema) -> bool:
+    """Return whether a new version cannot do all that it declares while the old one may run."""
+    common = old.tables.keys() & new.tables.keys()
+    has_other_ttl = any(old.tables[name].ttl != new.tables[name].ttl for name in common)
+    return has_other_ttl or bool(unsafe_writes(new, old))
+
+
 def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Difference]:
     after = new.tables.get(name)
     if after is None:

@@ -31,7 +31,14 @@ class Verdict(NamedTuple):
 class Judge:
     """Judges records for an app whose schema is `schema`."""
 
-    def __init__(self, app: App, schema: Schema, pending: PendingMigrations | None) -> None:
+    def __init__(
+        self,
+        app: App,
+        schema: Schema,
+        pending: PendingMigrations | None,
+        has_other_writers: bool = False,
+    ) -> None:
+        self._has_other_writers = has_other_writers
         self._app = app
         self._schema = schema
         self._pending = pending
@@ -45,8 +52,9 @@ class Judge:
         for old in record.schemas if pending is None else pending.in_use(record.schemas):
             found = [one for one in differences(old, self._schema) if self._is_in(one, shared)]
             found = [one for one in found if not is_validated_later(old, one)]
-            # After a rollback, nodes of the newer version may still fill what is empty now.
-            unsettled = {one.table for one in found if is_rollback}
+            # Nodes of another version may still fill what is empty now.
+            is_written = is_rollback or (self._has_other_writers and shared is not False)
+            unsettled = {one.table for one in found if is_written}
             if pending is not None:
                 unsettled.update(one.table for one in found if pending.covers(one))
                 found = pending.remaining(old, found, is_new=digest not in record.accepted)

@@ -26,7 +26,7 @@ SLOT, MACHINE, JOBS = "slot", "machine", "jobs"
 KEY, DIGEST = "schema", "digest"
 """The keys of the record and of its program's digest, which is all that most starts read."""
 _OMITTED = {"constrained", "partial", "wire", "formats", "strict", "unchecked_sums"}
-_OMITTED |= {"ttl", "expires_existing", "constraints", "rules"}
+_OMITTED |= {"ttl", "expires_existing", "constraints", "rules", "declarations"}
 """Members that are written only if they are set, so that a schema of 0.2.0 keeps its digest."""
 
 
@@ -96,12 +96,25 @@ class Scale:
 
 
 @dataclass(frozen=True)
+class Declaration:
+    """What decides how a table can be deployed, but not whether its rows fit.
+
+    `transitions` have the stored names of their states.
+    """
+
+    properties: tuple[str, ...] = ()
+    indexes: tuple[str, ...] = ()
+    transitions: tuple[tuple[str, str], ...] = ()
+
+
+@dataclass(frozen=True)
 class Schema:
     """The tables and handlers of a program by their stored names, and the types that they use.
 
     `handlers` is empty in a program without jobs. `migrations` has the number of the last
     migration of each cell that has any, and `steps` the steps of each of its migrations.
     `rules` are the keys of its validations. None means version 0.2.0, which recorded no `ttl`.
+    Versions before 0.4.0 recorded no `declarations`.
     """
 
     tables: Mapping[str, Table] = field(default_factory=dict)
@@ -113,6 +126,7 @@ class Schema:
     migrations: Mapping[str, int] = field(default_factory=dict)
     steps: Mapping[str, Mapping[int, tuple[str, ...]]] = field(default_factory=dict)
     rules: tuple[str, ...] | None = None
+    declarations: Mapping[str, Declaration] | None = None
 
     @property
     def has(self) -> Behaviours:
@@ -161,7 +175,32 @@ def schema_of(spec: ProgramSpec) -> Schema:
     paths = tuple(cell.soma_path for cell in cells)
     steps = {cell.soma_path: _steps(spec, cell) for cell in cells if cell.soma_migrations}
     last, scales = {path: max(own) for path, own in steps.items()}, dict(_scales(cells))
-    return Schema(tables, spec.types, handlers, paths, spec.edition, scales, last, steps, ())
+    return Schema(
+        tables,
+        spec.types,
+        handlers,
+        paths,
+        spec.edition,
+        scales,
+        last,
+        steps,
+        (),
+        dict(pair for cell in cells for pair in _declarations(cell)),
+    )
+
+
+def _declarations(cell: type[Cell]) -> Iterator[tuple[str, Declaration]]:
+    for slot in cell.soma_slots.values():
+        properties = (
+            f"{prop.name}({', '.join(map(str, prop.args))})" if prop.args else prop.name
+            for prop in slot.props
+        )
+        yield slot.table, Declaration((*sorted(properties),), (*sorted(map(str, slot.indexes)),))
+    for machine in cell.soma_machines.values():
+        ends = (
+            (machine.stored(edge.source), machine.stored(edge.target)) for edge in machine.arrows
+        )
+        yield machine.table, Declaration(transitions=(*dict.fromkeys(ends),))
 
 
 def _constraints(spec: ProgramSpec, cell: type[Cell]) -> Iterator[tuple[str, tuple[str, str]]]:
@@ -243,7 +282,7 @@ def _members(value: object) -> dict[str, object]:
 
 def digest_of(schema: Schema) -> str:
     """Return a short digest of a schema."""
-    return sha256(to_json(replace(schema, rules=None)).encode()).hexdigest()[:16]
+    return sha256(to_json(replace(schema, rules=None, declarations=None)).encode()).hexdigest()[:16]
 
 
 def released_digest_of(schema: Schema) -> str:
@@ -281,7 +320,12 @@ class SchemaRecord:
     ) -> SchemaRecord:
         """Return the record after a start. `unsettled` has the tables to keep of each schema."""
         earlier = [
-            replace(old, tables={name: old.tables[name] for name in sorted(names)}, steps={})
+            replace(
+                old,
+                tables={name: old.tables[name] for name in sorted(names)},
+                steps={},
+                declarations=None,
+            )
             for old, names in zip(self.schemas, unsettled, strict=True)
             if names
         ]

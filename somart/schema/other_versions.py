@@ -1,8 +1,8 @@
-"""Holds a running node to the schema of the version that has started last (design/schemas.md)."""
+"""Keeps a node from writing what another version would misread (design/schemas.md)."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -14,7 +14,8 @@ from ..storage.rows import Key, TableEntry
 from ..txn.loop_extension import LoopExtension, Stage
 from ..txn.transaction import CURRENT, Transaction, fetched
 from ..values import Value
-from .model import SLOT, Schema, SchemaRecord, decode_record, digest_of, to_json
+from .deploy_record import DeployTable
+from .model import SLOT, Schema, SchemaRecord, decode_record, to_json
 from .unknown_fields import UnknownFields
 
 if TYPE_CHECKING:
@@ -22,14 +23,18 @@ if TYPE_CHECKING:
     from .comparison import Difference
 
 _ANNOUNCEMENT = "announcement"
-"""The key of the last version's schema in the table of the stored schema."""
+"""The key of the last completed version's schema in the table of the stored schema."""
 _ANNOUNCED = "#announced"
 """The key, among the added fields, that tells cells without a fence of an announcement."""
+_FENCED = "another version of the program has been deployed, and forbids this write"
+_NOT_YET = "the previous version could not read this write, and the deploy is not complete"
 
 
 class OtherVersions(LoopExtension):
     """Rejects the writes that the other version forbids, and keeps the fields that only it knows.
 
+    During a deploy, the new version holds back for the `protected` ones. Its completion announces
+    its schema, which binds the others.
     Each transaction reads its cell's fence anyway, and learns of an announcement from that.
     """
 
@@ -46,17 +51,17 @@ class OtherVersions(LoopExtension):
         self._forbidden: list[Difference] = []
         self._closed: dict[str, str] = {}
         """Why this version cannot write some tables at all."""
-        self._announced, self._is_newest = 0, True
+        self.protected: Sequence[str] = ()
+        self._deploys = DeployTable(app.schema_tables[0])
+        self._announced = self._serial = 0
+        self._is_newest = self._is_admitted = True
         for cell in self._cells:
-            cell.on_announcement = self._load
+            cell.on_announcement = self.load
 
-    def announce(self, schema: Schema, is_rollback: bool, has_changed: bool = True) -> None:
+    def announce(self, schema: Schema, is_rollback: bool) -> None:
         """Make all nodes obey a schema once the current transaction has committed."""
         app, transaction, table = self._app, CURRENT.get(), self._app.schema_tables[0]
         before, record = transaction.get(table, _ANNOUNCEMENT), to_json(SchemaRecord((schema,)))
-        # Restored data may have an outdated announcement, also where no node shares it.
-        if before.value[0] == record if before else not (has_changed and is_shared(table)):
-            return
         fences = app.migrations.read_fences() if app.migrations else {}
         number = max(app.engine.clock(), 1 + (before.written if before else 0))
         for cell in self._cells:
@@ -65,23 +70,50 @@ class OtherVersions(LoopExtension):
             transaction.write(app.added_fields, _ANNOUNCED, TableEntry(number))
         transaction.write(table, _ANNOUNCEMENT, TableEntry([record, is_rollback], number))
 
-    def _load(self, reader: Reader) -> None:
-        from .comparison import between_versions, misread_rows
+    def repeat_announcement(self, default: Schema) -> None:
+        """Have all nodes learn of this version before their next write, without restricting any.
+
+        They must keep the fields that it adds. Soma 0.3 does so after what it takes for a rollback.
+        """
+        entry = CURRENT.get().get(self._app.schema_tables[0], _ANNOUNCEMENT)
+        self.announce(decode_record(entry.value[0]).schemas[0] if entry else default, True)
+
+    def load(self, reader: Reader) -> None:
+        """Learn of the other versions, unless the reader is older than what is known."""
+        from .comparison import between_versions, misread_rows, unsafe_writes
         from .type_changes import ORPHANS
 
-        entry = reader.get(self._app.schema_tables[0], _ANNOUNCEMENT)
-        if entry is None or entry.written <= self._announced:
+        own, version, table = self._schema, self._app.deploy.version, self._app.schema_tables[0]
+        entry, deploy = reader.get(table, _ANNOUNCEMENT), self._deploys.record(reader)
+        others = self._deploys.schemas(
+            reader, [name for name in deploy.versions if name != version]
+        )
+        announced = entry.written if entry else 0
+        if announced < self._announced or deploy.serial < self._serial:
             return
-        self._announced, (record, is_rollback) = entry.written, entry.value
-        own, other = self._schema, decode_record(record).schemas[0]
-        self._is_newest = not is_rollback and digest_of(own) == digest_of(other)
-        found = between_versions(own, other)
-        self._forbidden = [one for one in found if not (is_rollback and one.harm == ORPHANS)]
-        self._closed = dict(self._gains(other))
+        self._announced, self._serial = announced, deploy.serial
+        self._is_admitted = deploy.admits(version) or not is_shared(table)
+        self._is_newest = self._is_admitted and not (others or (entry and entry.value[1]))
+        if self._is_admitted or entry is None:
+            readers = (others[name] for name in self.protected if name in others)
+            self._forbidden = [write for old in readers for write in unsafe_writes(own, old)]
+            self._closed = {}
+        else:
+            record, is_rollback = entry.value
+            others[""] = other = decode_record(record).schemas[0]
+            differing = between_versions(own, other)
+            self._forbidden = [
+                one for one in differing if not (is_rollback and one.harm == ORPHANS)
+            ]
+            self._closed = dict(self._gains(other))
         self._app.loops.obstacles[self] = "another version forbids its writes" * bool(self._closed)
-        misread = misread_rows(other, own)
+        self._mark_unreadable(
+            [row for other in others.values() for row in misread_rows(other, own)]
+        )
+
+    def _mark_unreadable(self, misread: list[Difference]) -> None:
         for cell in self._cells:
-            cell.announced, cell.unreadable = entry.written, {}
+            cell.announced, cell.unreadable = self._announced, {}
             for name, slot in cell.slots.items():
                 if tests := [one for one in misread if one.table == slot.table.name]:
                     cell.unreadable[name] = partial(_unreadable, name, tests)
@@ -103,7 +135,7 @@ class OtherVersions(LoopExtension):
                 if self._is_newest:
                     continue
                 if problem := self._violation(transaction, table):
-                    reason = "another version of the program has started, and forbids this write"
+                    reason = _NOT_YET if self._is_admitted else _FENCED
                     raise SomaError(f"{reason}: {problem}", UNAVAILABLE)
             self.fields.keep(transaction, table)
 
@@ -117,7 +149,7 @@ class OtherVersions(LoopExtension):
         if fields is None or not (known and known.kind == SLOT and table.remote and fields.remote):
             return False
         if (entry := reader.get(fields, _ANNOUNCED)) and entry.value > self._announced:
-            self._load(reader)
+            self.load(reader)
         return True
 
     def _violation(self, transaction: Transaction, table: TableHandle) -> str:

@@ -58,7 +58,7 @@ class Survey:
             own = [one for one in found if one.table == name]
             tests = [(one, one.affects) for one in own if one.affects is not None]
             for one in (one for one in own if one.affects is None):
-                count = self._without_state if one.harm == CHANGES_STATES else self._size
+                count = self._without_state if one.harm == CHANGES_STATES else self.size
                 lifetime = one.lifetime
                 rows[one] = await (
                     count(name) if lifetime is None else self._outliving(name, lifetime)
@@ -92,7 +92,8 @@ class Survey:
             count += sum(outlives(entry, lifetime) for _, entry in page)
         return count
 
-    async def _size(self, name: str) -> int:
+    async def size(self, name: str) -> int:
+        """Count the rows and the records of a table."""
         return sum([await self._store.stored_rows(one) for one in (name, f"{name}#log")])
 
     async def _without_state(self, machine: str) -> int:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..base import limits
 from ..errors import SomaError
+from ..executor.schema_tables import is_shared
 from ..jobs.transactions import transact
 from ..rules.constraint import Constraint
 from ..rules.status import Status, advance, violations_text
@@ -62,6 +63,9 @@ class Validation:
             return False  # it still accepts writes that the proof takes to be rejected
         run = partial(transact, self._app, self._app.top_level[0])
         before = status = await hinted(self._app.engine, partial(self._load, one))
+        if self._app.deploy.is_open and is_shared(self._rules.table_of(one)) and not before.done:
+            self._observe(one, before)
+            return False  # another version may still write rows that violate it
         if not before.is_valid:
             # Reading and storing are separate, so that busy rows cannot fail the commit.
             status = await run(partial(self._advance, one, before))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import replace
 from functools import cached_property, partial
@@ -16,7 +17,7 @@ from ..model.wire_form import WireForm
 from ..storage.interface import TableHandle
 from ..storage.value_codec import decode
 from ..txn.transaction import CURRENT
-from ..values import Value
+from ..values import Value, equal
 from ..values.response_marker import as_data
 from . import declared_types as t
 from .constraints import ConstrainedType
@@ -40,6 +41,8 @@ class Codecs:
         self.normalizer = Normalizer(types)
         self.declared: dict[str, RecordType | SumType] = {}
         self._added = added
+        self.is_suspect: Callable[[TypeName], bool] = lambda _declared: False
+        """Whether stored rows may violate the constraints of a type."""
         self._by_text: dict[str, Type] = {}
         self._conversions: dict[str, Convert] = {}
         # Types may be recursive, so all exist before any gets its fields.
@@ -78,7 +81,7 @@ class Codecs:
     def _build(self, declared: TypeName) -> Type:
         found = self._unconstrained(declared._replace(optional=False))
         if declared.constraints:
-            found = ConstrainedType(found, declared.constraints)
+            found = ConstrainedType(found, declared.constraints, lambda: self.is_suspect(declared))
         return t.OptionalType(found) if declared.optional else found
 
     def _unconstrained(self, declared: TypeName) -> Type:
@@ -136,6 +139,10 @@ class Codecs:
         try:
             return convert(value)
         except TypeMismatch as error:
+            if not parse_type(declared).constraints:
+                with suppress(TypeMismatch):  # a stored row that predates a field's constraint
+                    if equal(self.of(declared).convert(value, t.RESULT), value):
+                        return value
             raise type_error(f"{what}: {error}") from None
 
     @cached_property

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from ..model.stored_types import Constraint
 from ..values import Value
 from ..values.markup import plain
-from .declared_types import WITHIN, Direction, Schema, Type
+from .declared_types import OUT, RESULT, WITHIN, Direction, Schema, Type
 from .mismatch import Problem, TypeMismatch, preview_value
 from .work_budget import spend
 
@@ -45,10 +45,16 @@ class _Rule(NamedTuple):
 
 
 class ConstrainedType(Type):
-    """The values of `inner` that satisfy all constraints."""
+    """The values of `inner` that satisfy all constraints.
 
-    def __init__(self, inner: Type, constraints: Sequence[Constraint]) -> None:
+    While it `is_suspect`, stored rows may violate them, and can be returned all the same.
+    """
+
+    def __init__(
+        self, inner: Type, constraints: Sequence[Constraint], is_suspect: Callable[[], bool] = bool
+    ) -> None:
         super().__init__(inner.name)
+        self._is_suspect = is_suspect
         self.inner = inner
         self.constraints = constraints
         self.optional, self.plain = inner.optional, inner.plain
@@ -73,7 +79,7 @@ class ConstrainedType(Type):
         if type(value) is not self.inner.exact or type(value) is float:
             tested = plain(value := self.inner.convert(value, direction))
         for holds in self._tests:
-            if not holds(tested):
+            if not holds(tested) and not (direction in (RESULT, OUT) and self._is_suspect()):
                 raise self._violation(tested)
         return value
 

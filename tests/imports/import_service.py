@@ -13,7 +13,7 @@ from somart import App
 from somart.backends.sqlite.engine import StandaloneEngine
 from somart.cluster.backup import standalone_backup
 from somart.executor.row_import import import_rows
-from somart.schema.check import check_schema_once
+from somart.schema.start import check_schema_once
 
 
 class Service:

@@ -10,7 +10,7 @@ from import_service import Service
 
 from somart import SomaError
 from somart.base import limits
-from somart.schema.check import check_schema_blocking
+from somart.schema.start import check_schema_blocking
 
 SOURCE = """
 cell type User {

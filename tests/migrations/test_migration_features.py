@@ -15,7 +15,7 @@ from somart import App, SomaError
 from somart.backends.sqlite.engine import StandaloneEngine
 from somart.jobs.transactions import commit
 from somart.migrations.runner import run_pending
-from somart.schema.check import check_schema_blocking
+from somart.schema.start import check_schema_blocking
 from somart.storage.rows import TableEntry
 from somart.txn.transaction import CURRENT
 

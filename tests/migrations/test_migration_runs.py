@@ -13,7 +13,7 @@ from migration_programs import NEW, OLD, corrected, new_user, old_user, one_quic
 from somart import App, SomaError
 from somart.backends.sqlite.engine import StandaloneEngine
 from somart.migrations.runner import CellRunner, run_migrations, run_pending
-from somart.schema.check import check_schema_blocking
+from somart.schema.start import check_schema_blocking
 from somart.values.slot_keys import escaped
 
 ROWS = 30

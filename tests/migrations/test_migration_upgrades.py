@@ -1,4 +1,4 @@
-"""Two versions on shared data: the roll call, the fence, and steps beside concurrent writes."""
+"""Two versions on shared data: the fence, and steps beside concurrent writes."""
 
 from __future__ import annotations
 
@@ -17,8 +17,6 @@ from remote_store import Network, RemoteStore
 
 from somart import App, SomaError
 from somart.backends.sqlite.engine import wall_clock
-from somart.base import limits
-from somart.executor.admin.node_overview import state_of
 from somart.jobs.transactions import commit
 from somart.migrations.runner import CellRunner, run_migrations, run_pending
 from somart.sim.trio_scheduler import deterministic_scheduling
@@ -87,54 +85,6 @@ def test_a_step_that_conflicts_with_requests_shrinks_until_it_commits():
             await runner.step(ROWS, may_start=True)
             nursery.cancel_scope.cancel()
         assert runner.progress.rows == ROWS // 2
-
-    in_virtual_time(scenario)
-
-
-@pytest.mark.slow
-def test_both_versions_serve_until_the_last_old_node_has_stopped():
-    async def scenario():
-        database = RemoteDatabase(wall_clock)
-        old, new = Node(OLD, database, 1), Node(NEW, database, 2)
-        async with trio.open_nursery() as nursery:
-
-            async def serve_new(task_status):
-                async with new.running():
-                    task_status.started()
-                    await until(new.is_done)
-
-            async with old.running():
-                await fill(old.app)
-                await nursery.start(serve_new)
-                await trio.sleep(5 * limits.MIGRATION_ROLL_CALL_SECONDS)
-                (shown,) = state_of(new.app, {}, None, stored=False)["migrations"]
-                assert shown["rollback"]
-                assert shown["text"].endswith("runs an older version")
-                await call(new.app, "register", "a", new_user(1), "secret")
-                assert await call(old.app, "one", "a") == old_user(1) | {"hash": "secret"}
-                await call(old.app, "put", "b", old_user(2))
-                assert await call(new.app, "hash_of", "b") == "h2"
-        assert await call(new.app, "one", "b") == new_user(2)
-        assert not old.fenced
-
-    in_virtual_time(scenario)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("delay", one_quick(0.5, 0.2, 0.8))
-def test_a_node_waits_although_another_always_sees_the_acknowledgements_first(delay):
-    async def scenario():
-        database = RemoteDatabase(wall_clock)
-        old, first, second = (Node(s, database, n) for n, s in enumerate((OLD, NEW, NEW)))
-        async with old.running():
-            await fill(old.app)
-            await trio.sleep(delay / 2)
-            async with first.running():
-                await trio.sleep(delay / 4)
-                async with second.running():
-                    await trio.sleep(5 * limits.MIGRATION_ROLL_CALL_SECONDS)
-                    assert second.app.migrations.status["Shop"]["text"].endswith("an older version")
-                    assert await call(old.app, "one", "u01") == old_user(1)
 
     in_virtual_time(scenario)
 

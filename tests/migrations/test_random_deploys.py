@@ -20,7 +20,7 @@ from somac.data.migration_check import compare
 from somart.backends.sqlite.engine import wall_clock
 from somart.migrations.runner import CellRunner
 from somart.model.migration_spec import WrongVersion
-from somart.schema.check import SchemaCheck
+from somart.schema.deploy import Deploy
 
 
 class Field(NamedTuple):
@@ -101,7 +101,7 @@ class Deployment:
         for seconds in (self.rng.uniform(0, 0.05), 1000):
             app = Node(version.source, self.database, self.rng.random()).app
             with trio.move_on_after(seconds):
-                await SchemaCheck(app, print).run()
+                await Deploy(app, print).prepare()
         return version, app
 
     async def write(self, version, app):

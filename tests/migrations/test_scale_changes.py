@@ -16,7 +16,7 @@ from somart import App
 from somart.backends.sqlite.engine import StandaloneEngine
 from somart.cluster.join_checks import BootError, prepare
 from somart.node.options import ServeOptions
-from somart.schema.check import SchemaCheck
+from somart.schema.deploy import Deploy
 
 pytestmark = pytest.mark.slow
 
@@ -53,7 +53,7 @@ async def start_and_add(folder, members, source, key):
     host = of_three(folder, members) if members else partial(standalone, folder / "n0")
     with trio.fail_after(30):
         async with host(spec_of(source)) as apps:
-            await SchemaCheck(apps[0], pytest.fail).run()
+            await Deploy(apps[0], pytest.fail).prepare()
             sizes = [await apps[0].invoke(name, f"add_{name}", [key]) for name in "AB"]
             await until(lambda: not (members and apps[0].engine.log.unflushed_keys()))
     return sizes

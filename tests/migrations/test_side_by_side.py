@@ -17,7 +17,9 @@ from somac.data.migration_check import compare
 from somart import SomaError
 from somart.backends.sqlite.engine import wall_clock
 from somart.migrations.runner import CellRunner
-from somart.schema.check import SchemaCheck, SchemaMismatch, check_schema_blocking
+from somart.schema.check import SchemaMismatch
+from somart.schema.deploy import Deploy
+from somart.schema.start import check_schema_blocking
 from somart.schema.survey import Survey
 
 
@@ -208,11 +210,11 @@ def test_a_node_is_not_ready_while_it_cannot_write_a_slot():
 
     async def scenario():
         old = Node(first, database, 1)
-        await SchemaCheck(old.app, print).run()
+        await Deploy(old.app, print).prepare()
         async with old.running():
-            await SchemaCheck(Node(second, database, 2).app, print).run()
+            await Deploy(Node(second, database, 2).app, print).prepare()
             await until(old.app.loops.unready)
-            await SchemaCheck(Node(first, database, 3).app, print).run()
+            await Deploy(Node(first, database, 3).app, print).prepare()
             await until(lambda: not old.app.loops.unready())
 
     in_virtual_time(scenario)
@@ -229,10 +231,10 @@ def test_a_row_that_is_written_during_the_check_prevents_the_start(monkeypatch):
         return found
 
     async def scenario():
-        await SchemaCheck(old, print).run()
+        await Deploy(old, print).prepare()
         monkeypatch.setattr(Survey, "findings", then_write)
         with pytest.raises(SchemaMismatch, match="1 row"):
-            await SchemaCheck(new, print).run()
+            await Deploy(new, print).prepare()
         await old.invoke("Shop", "put", ["b", {"email": None}])
 
     in_virtual_time(scenario)

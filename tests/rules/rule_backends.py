@@ -9,7 +9,7 @@ from engine_hosts import Calls, on_disk, on_postgres
 from schema_programs import compiled
 
 from somart import SomaError
-from somart.schema.check import SchemaCheck
+from somart.schema.deploy import Deploy
 from somart.schema.validation import Validation
 
 BACKENDS = [
@@ -64,7 +64,7 @@ class Backend:
         host = hosts.get(self.name) or on_postgres(self.urls, 1)
         async with host(spec) as apps, trio.open_nursery() as nursery:
             version = Version(apps)
-            await SchemaCheck(version.app, version.log.append).run()
+            await Deploy(version.app, version.log.append).prepare()
             nursery.start_soon(version.app.engine.maintain)
             yield version
             nursery.cancel_scope.cancel()

@@ -12,8 +12,9 @@ from somac.data.migration_check import compare
 from somart import App, SomaError, StandaloneEngine
 from somart.base import limits
 from somart.jobs.transactions import transact
-from somart.schema.check import SchemaMismatch, check_schema_blocking
+from somart.schema.check import SchemaMismatch
 from somart.schema.lifetimes import Lifetimes
+from somart.schema.start import check_schema_blocking
 from somart.storage.rows import TableEntry
 from somart.txn.transaction import CURRENT, fetched
 

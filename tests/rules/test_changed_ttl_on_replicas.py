@@ -12,7 +12,9 @@ from somart import App, StandaloneEngine
 from somart.backends.cluster_engine import ClusterEngine
 from somart.base import limits
 from somart.cluster.membership.program_fingerprint import difference, digests_of
-from somart.schema.check import SchemaCheck, SchemaMismatch, check_schema_blocking
+from somart.schema.check import SchemaCheck, SchemaMismatch
+from somart.schema.deploy import Deploy
+from somart.schema.start import check_schema_blocking
 from somart.sim.cluster_node import SimulatedMember
 
 pytestmark = pytest.mark.slow
@@ -62,7 +64,7 @@ class Deploys(Stage):
 
         async def check():
             with suppress(SchemaMismatch):
-                await SchemaCheck(machine.process.app, outcome.append).run()
+                await Deploy(machine.process.app, outcome.append).prepare()
                 return outcome.append("ready")
             outcome.append("rejected")
 

@@ -9,7 +9,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.backends.sqlite.engine import StandaloneEngine
-from somart.schema.check import check_schema_blocking
+from somart.schema.start import check_schema_blocking
 
 
 @cache

@@ -41,7 +41,10 @@ from processes import PACKAGE, Node, until
 BACKENDS = ("single", "raft", "postgres")
 CLIENTS = 4
 PATIENCE = 1800
-ENVIRONMENT = {"CONDUIT_SECRET": "a secret that is long enough for HS256"}
+ENVIRONMENT = {
+    "CONDUIT_SECRET": "a secret that is long enough for HS256",
+    "SOMA_COMPLETE_AFTER": "4",
+}
 MAX_PAUSE = 1.0
 PAGE = 200
 ANN = 10**9

@@ -27,7 +27,7 @@ from .committer import Committer
 from .connection import GUARD, Blocking, Pool, Statement, connect
 from .feed import Feed
 from .fetcher import Fetcher
-from .index_maintenance import LEGACY_NODES, IndexMaintenance
+from .index_maintenance import IndexMaintenance
 from .maintenance import Maintenance
 from .node_state import DatabaseClock, NodeState
 from .snapshots import Snapshots
@@ -65,7 +65,6 @@ class Database:
         self.committer = Committer(name, self.pool, self.fetcher, node, self.reload)
         self.snapshots = Snapshots([self.snapshot_pool])
         self.node = node
-        self._is_upgrading = False
         self._clock = node.clock if name == FIRST else DatabaseClock()
         self.feed = Feed(self.pool, self.tables, self._clock, self.committer, node.events)
         self.admission = Admission(self)
@@ -73,7 +72,6 @@ class Database:
     def open(self, connection: Blocking) -> None:
         """Register the tables in a database whose schema is installed. Raises SomaError."""
         register_tables(connection, self._stored())
-        self._is_upgrading = bool(connection.execute(LEGACY_NODES).rowcount)
         sent = time.monotonic()
         start = "select soma.now(), pg_current_snapshot()::text"
         ((now, self.feed.position),) = connection.execute(start)
@@ -103,12 +101,31 @@ class Database:
     def _stored(self) -> dict[str, PostgresTable]:
         return {name: table for name, table in self.tables.items() if table.ids is None}
 
-    def upgrade_problem(self) -> str:
-        """Return why requests are still left to the nodes of Soma 0.2, or ""."""
-        for table in self.tables.values() if self._is_upgrading else ():
-            if any(map(table.awaits, table.declared)):
-                return f"an index of '{table.name}' is being built"
-        return ""
+    async def build_indexes(self, report: Callable[[str], None]) -> None:
+        """Return once all declared indexes are complete. Writers get half of the time."""
+        indexes, started = (
+            IndexMaintenance(self.pool, self.tables, self.reload),
+            trio.current_time(),
+        )
+        while unbuilt := [
+            table
+            for table in self.tables.values()
+            for index in table.declared
+            if not table.has_complete(index)
+        ]:
+            began, has_more, problem = trio.current_time(), False, ""
+            try:
+                has_more = await indexes.build()
+            except SomaError as error:
+                problem = f" ({error})"
+            is_long = began - started > limits.POSTGRES_REFRESH_SECONDS
+            if is_long:
+                names = ", ".join(dict.fromkeys(f"'{table.name}'" for table in unbuilt))
+                report(f"an index of {names} is being built: {indexes.rows:,} rows so far{problem}")
+            is_stuck = problem or (is_long and not has_more)
+            await trio.sleep(
+                limits.POSTGRES_REFRESH_SECONDS if is_stuck else trio.current_time() - began
+            )
 
     def fence(self, committer: int, number: int) -> bool:
         """Return whether an earlier process's batch was applied; if not, it never will be."""

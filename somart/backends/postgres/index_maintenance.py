@@ -69,7 +69,9 @@ class IndexMaintenance:
         self._pool = pool
         self._tables = tables
         self._reload = reload
-        self._legacy_needed_at = trio.current_time()
+        self._legacy_needed_at = self._reachable_since = self._swept_at = trio.current_time()
+        self.rows = 0
+        """How many rows it has indexed."""
 
     async def build(self) -> bool:
         """Add the missing indexes, and index a page of rows for each one that lacks some."""
@@ -99,6 +101,7 @@ class IndexMaintenance:
                 writes.add(stored.id, encoded, index.entries(key, table.decode(key, *row)))
             advance = Statement(_ADVANCE, (stored.id, rows[-1][0] + b"\0" if rows else None))
             await connection.run(Statement(_WRITE, writes.arguments()), *[advance] * builds, COMMIT)
+        self.rows += len(rows)
         return bool(rows)
 
     async def drop_unused(self) -> bool:
@@ -111,6 +114,12 @@ class IndexMaintenance:
             await self._pool.execute(_DROP_LEGACY)
         used = byteas([table.index_id(one.text) for table in tables for one in table.declared])
         unused = await self._pool.execute(_UNUSED, used, grace)
+        now, renewal = trio.current_time(), limits.POSTGRES_INDEX_RENEWAL_SECONDS
+        if now - self._swept_at > renewal:
+            self._reachable_since = now
+        self._swept_at = now
+        if now - self._reachable_since < min(grace, renewal):
+            return False
         for index_id, table_id in unused:
             lock = Statement(_LOCK, ([table_lock(None) | table_id],))
             steps = (Statement(sql, (index_id,)) for sql in (_RETIRE, _DROP))

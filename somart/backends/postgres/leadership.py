@@ -98,6 +98,7 @@ where holder = $1::bigint or holder = 0 and renewed >= (select started from gone
 """
 _REPORT = "select report from soma.nodes where name = $1::text order by started desc limit 1"
 _REPORTS = "select id, name, report from soma.nodes where expires > soma.now() order by started, id"
+_OTHERS = "select name, report, expires > soma.now() from soma.nodes where id <> $1::bigint"
 _SECRET = "select value from soma.secrets where name = $1::text"
 
 
@@ -132,7 +133,7 @@ class Leadership:
         self._leads_until = 0.0
         self._elected = trio.Event()
         self._report = ""
-        self._failure = ""
+        self.failure = ""
 
     @property
     def held(self) -> Lease | None:
@@ -151,12 +152,12 @@ class Leadership:
             try:
                 await self.beat(report())
                 self.loops.succeeded(_LOOP)
-                self._failure = ""
+                self.failure = ""
             except SomaError as error:
                 self.loops.failed(_LOOP, error)
-                if not self._failure:
+                if not self.failure:
                     self._log(f"warning: cluster: cannot send a heartbeat: {error}")
-                self._failure = str(error)
+                self.failure = str(error)
 
     async def beat(self, report: str) -> None:
         """Send one heartbeat. Raises SomaError."""
@@ -195,6 +196,10 @@ class Leadership:
     async def live_reports(self) -> list[tuple[int, str, str]]:
         """Return the id, name and report of each live node, oldest first. Raises SomaError."""
         return [(row[0], row[1], row[2] or "") for row in await self._pool.execute(_REPORTS)]
+
+    async def others(self) -> list[tuple[str, str | None, bool]]:
+        """Return the name, report and liveness of each node that has not left."""
+        return [(row[0], row[1], row[2]) for row in await self._pool.execute(_OTHERS, self.me.id)]
 
     async def report_of(self, name: str, _address: str) -> str | None:
         """Return the last report of a node, or None if it cannot be read."""

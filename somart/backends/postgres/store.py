@@ -174,6 +174,10 @@ class DatabaseStore(StoreOf[S | NodeTable, R]):
             raise SomaError("a commit on PostgreSQL needs an event loop: call `invoke`, not `call`")
         return not if_fast and self.local.flush(ticket)
 
+    async def build_indexes(self, report: Callable[[str], None]) -> None:
+        """See `DeployLink.build_indexes`."""
+        await self.first.build_indexes(report)
+
     def reached_shards(self) -> list[str]:
         """Return the identities of the shards, present or joining, that this node can use."""
         return []
@@ -269,9 +273,7 @@ class PostgresStore(DatabaseStore[PostgresTable, PostgresReader]):
 
     def health_problem(self) -> str:
         """Return why the node cannot serve requests, or ""."""
-        return (
-            self.first.feed.problem or self.first.upgrade_problem() or self.local.health_problem()
-        )
+        return self.first.feed.problem or self.local.health_problem()
 
     def status(self) -> dict[str, object]:
         """Return what the store adds to a node's status."""

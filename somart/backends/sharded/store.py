@@ -5,7 +5,7 @@ See design/postgres.md.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 
@@ -124,6 +124,12 @@ class ShardedStore(DatabaseStore[ShardedTable, ShardedReader]):
         """See `Store.maintain`. The databases are maintained as long as the store is running."""
         await self.local.maintain()
 
+    async def build_indexes(self, report: Callable[[str], None]) -> None:
+        """See `DeployLink.build_indexes`. A shard that is down gets its indexes when it returns."""
+        async with trio.open_nursery() as nursery:
+            for name in self.databases.available(self.databases.placement.members):
+                nursery.start_soon(self.databases.shards[name].build_indexes, report)
+
     def close(self) -> None:
         """See `Store.close`."""
         self.databases.close()
@@ -136,7 +142,7 @@ class ShardedStore(DatabaseStore[ShardedTable, ShardedReader]):
         is_cut_off = not self.databases.available(self.databases.placement.members)
         if is_cut_off:
             return self.databases.first.problem
-        return self.first.upgrade_problem() or self.local.health_problem()
+        return self.local.health_problem()
 
     def reached_shards(self) -> list[str]:
         return self.databases.reached()

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from ...backends.placement import STRONG
-from ...model.slot_properties import JUDGED_BY_SCHEMA
+from ...model.slot_properties import INDEXING, JUDGED_BY_SCHEMA
 from ...model.stored_types import parse_type
 from ...protocols.wire.handshake import DIGESTS_MAX, Hello
 
@@ -37,6 +37,10 @@ as plaintext.
 """
 _MIGRATED = "migration of "
 """The name prefix of a slot's last migration. The fence decides who may use such a slot."""
+_PLAIN = " plain "
+"""Precedes a slot's digest without its `INDEXING` properties. That is in its `_MIGRATED` entry,
+which makes Soma 0.3 leave the comparison to the newer node.
+"""
 _NODE_LOCAL = frozenset({"ephemeral", "local"})
 
 
@@ -62,6 +66,7 @@ def _digests_of_cell(cell: type[Cell], former_types: Mapping[str, str]) -> dict[
     found = {
         f"scale of {path}": _digest([shards, scale.consistency, scale.replicas, scale.tolerance])
     }
+    plain = {}
     for slot in cell.soma_slots.values():
         compared = (prop for prop in slot.props if prop.name not in JUDGED_BY_SCHEMA)
         props = sorted([prop.name, *_arguments(slot, prop, former_types)] for prop in compared)
@@ -73,6 +78,9 @@ def _digests_of_cell(cell: type[Cell], former_types: Mapping[str, str]) -> dict[
                 r"\w+", lambda word: former_types.get(word[0], word[0]), slot.type_text
             )
             found[f"{sealed}slot {name} of {home}"] = _digest([declared, props])
+            if names.intersection(INDEXING):
+                others = [prop for prop in props if prop[0] not in INDEXING]
+                plain[f"{_MIGRATED}slot {name} of {home}"] = _digest([declared, others])
     for migration in cell.soma_migrations or ():
         targets = map(
             cell.soma_table, [s.target for s in migration.conversions] + migration.rekeyed
@@ -80,6 +88,7 @@ def _digests_of_cell(cell: type[Cell], former_types: Mapping[str, str]) -> dict[
         for table in (*targets, *(drop.tables(path)[0] for drop in migration.drops)):
             home, _, name = table.rpartition(".")
             found[f"{_MIGRATED}slot {name} of {home}"] = str(migration.number)
+    found |= {name: found.get(name, "") + _PLAIN + digest for name, digest in plain.items()}
     for machine in cell.soma_machines.values():
         home, _, name = machine.table.partition(".#machine.")
         lifecycle = f"lifecycle {name} of {home}"
@@ -112,6 +121,7 @@ def difference(mine: Mapping[str, str], theirs: Mapping[str, str]) -> str | None
     One may have slots, state machines, transitions and cells that the other lacks, which allows a
     rolling upgrade. Whatever both have must be identical.
     """
+    mine, theirs = _without_indexes(mine, theirs), _without_indexes(theirs, mine)
     mine, theirs = _without_migrated(mine, theirs), _without_migrated(theirs, mine)
     names = sorted({*mine, *theirs})
     found = [name for name in names if mine.get(name) != theirs.get(name)]
@@ -119,6 +129,20 @@ def difference(mine: Mapping[str, str], theirs: Mapping[str, str]) -> str | None
         return None
     more = f" and {len(found) - _SHOWN} more" if len(found) > _SHOWN else ""
     return "; ".join(_describe_mismatch(name, mine, theirs) for name in found[:_SHOWN]) + more
+
+
+def _without_indexes(digests: Mapping[str, str], others: Mapping[str, str]) -> dict[str, str]:
+    """Give the slots that differ between the programs their digests without `INDEXING`."""
+    compared = dict(digests)
+    for marker in (name for name, value in digests.items() if _PLAIN in value):
+        migration, _, plain = compared.pop(marker).partition(_PLAIN)
+        if migration:
+            compared[marker] = migration
+        slot = marker.removeprefix(_MIGRATED)
+        for name in digests.keys() & {slot, ENCRYPTED + slot}:
+            if digests[name] != others.get(name):
+                compared[name] = plain
+    return compared
 
 
 def _without_migrated(digests: Mapping[str, str], others: Mapping[str, str]) -> dict[str, str]:

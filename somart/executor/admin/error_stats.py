@@ -48,6 +48,7 @@ class NodeReport(NamedTuple):
     it has seen, as (owning cell, `Cell.handler`). A `sharded` node follows the placement of rows on
     PostgreSQL, so `soma reshard` may move them to the databases whose identities it `reaches`.
     `contact` tells its peers there how to connect (`peers/network.py`).
+    `version` names its schema in a deploy.
     """
 
     build: str
@@ -58,6 +59,7 @@ class NodeReport(NamedTuple):
     sharded: bool = False
     reaches: Sequence[str] = ()
     contact: str = ""
+    version: str = ""
 
 
 def report_of(app: App, build: str, unready: str | None) -> NodeReport:
@@ -68,7 +70,12 @@ def report_of(app: App, build: str, unready: str | None) -> NodeReport:
         if not tally.ill and is_timer(app, name) and _is_shared(app, app.cells[name.cell])
     }
     return NodeReport(
-        build, unready, list(_error_stats(app)), well, tuple(app.operator_actions.queues())
+        build,
+        unready,
+        list(_error_stats(app)),
+        well,
+        tuple(app.operator_actions.queues()),
+        version=app.deploy.version,
     )
 
 
@@ -98,9 +105,21 @@ def decode_report(text: str) -> NodeReport | None:
         well = {name: int(at) for name, at in sent["well"].items()}
         unready = None if sent["unready"] is None else str(sent["unready"])
         queues = tuple((str(cell), str(what)) for cell, what in sent.get("queues", ()))
-        return NodeReport(str(sent["build"]), unready, failures, well, queues)
+        return NodeReport(
+            str(sent["build"]),
+            unready,
+            failures,
+            well,
+            queues,
+            version=str(sent.get("version", "")),
+        )
     except (ValueError, TypeError, KeyError, AttributeError, OverflowError):
         return None
+
+
+def reported_version(text: str | None) -> str:
+    """Return the `version` in an encoded report, or "" if it has none."""
+    return report.version if (report := decode_report(text or "")) else ""
 
 
 def is_timer(app: App, name: HandlerName) -> bool:

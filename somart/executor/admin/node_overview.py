@@ -88,6 +88,7 @@ def state_of(
         "since": app.call_metrics.since,
         "verdict": _health_summary(cluster, unready, attention),
         "attention": attention,
+        "deploy": app.deploy.status,
         "migrations": migrations,
         "rules": rules,
         "lifecycles": lifecycles,
@@ -390,3 +391,15 @@ def _changes(
         found.append({"at": one.since, "what": what})
     found.sort(key=lambda item: -item["at"])
     return found[: limits.CHANGES_SHOWN]
+
+
+def deploy_status(app: App) -> dict[str, Any]:
+    """Return the state of the deploy, with a line for each migration or validation that remains."""
+    migrations = app.migrations.status.values() if app.migrations else ()
+    work = [f"migration {step['number']} of {step['cell']}: {step['text']}" for step in migrations]
+    for rule in app.rules.summaries() if app.rules else ():
+        if rule["state"] == "validating" and app.deploy.is_open:
+            work.append(f"{rule['title']}: stored rows are validated after completion")
+        elif rule["state"] in ("validating", "violated"):
+            work.append(f"{rule['title']}: {rule['text']}")
+    return {**app.deploy.status, "work": work}

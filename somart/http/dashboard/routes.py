@@ -18,7 +18,7 @@ import trio
 from ...errors import SomaError, as_soma_error
 from ...executor.admin.entity_view import describe_entity
 from ...executor.admin.error_stats import encode_report, report_of
-from ...executor.admin.node_overview import machine_summaries, read_briefly, state_of
+from ...executor.admin.node_overview import deploy_status, machine_summaries, read_briefly, state_of
 from ...executor.admin.slot_browser import browse
 from ...executor.node_events import build_of
 from ...executor.operator_actions import AGAIN, DROPPED, QUEUE, TIMER, manual_transition
@@ -232,7 +232,8 @@ class Dashboard:
                 raise RequestRejected(403, "this command must be signed", closes=False)
             self._authorize(COMMAND, request, local, sender)
         if wanted.name == STATUS:
-            return _json_response(to_json({"status": to_json(dict(self._cluster()))}))
+            status = {**self._cluster(), "deploy": deploy_status(self._app)}
+            return _json_response(to_json({"status": to_json(status)}))
         if wanted.name == LIST:
             self._audit("job list", request, sender, "all jobs")
         result = await self.commands.run(wanted)

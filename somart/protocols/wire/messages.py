@@ -502,7 +502,10 @@ EVAL = "eval"
 
 IMPORT = "import"
 """The command that stores rows. Its payload is an `ImportRequest` (`executor/row_import.py`)."""
-DATA_COMMANDS = (EVAL, IMPORT)
+
+COMPLETE, FORCE = "complete", "force"
+"""The command that completes a deploy, and the `member` with which it ignores other versions."""
+DATA_COMMANDS = (EVAL, IMPORT, COMPLETE)
 
 PURGE_STEPS = ("purge rows", "purge files")
 """The commands of a purge. Every node must finish the first before any begins the second."""

@@ -150,6 +150,14 @@ function problem(one) {
   dim(one.count === 1 ? since.replace("since", "at") : `${number(one.count)} times ${since}`)];
 }
 
+function deploy({ phase, version, detail, versions }) {
+  if (!phase || phase === "complete") return null;
+  return h("section", { "aria-label": "Deploy" }, h("h2", null, "Deploy"),
+    h("p", null, tag("warn", phase), " This node runs version ", code(version), ". ",
+      detail ? `${detail[0].toUpperCase()}${detail.slice(1)}.`.split("`").map((part, at) => at % 2 ? code(part) : part) : null),
+    Object.entries(versions).map(([name, nodes]) => h("p", null, code(name), " ", nodes.length ? nodes.join(", ") : dim("no nodes"))));
+}
+
 function migration(one) {
   const name = `Migration ${one.number} of ${one.cell}`;
   const text = one.phase === "failed" ? "stopped until the row is fixed" : one.text;
@@ -299,7 +307,7 @@ function draw() {
     ? h("ul", { class: "todo" }, attention.map(one => h("li", null, problem(one))))
     : h("p", { class: "dim" }, "Nothing."),
   state.unheard.length ? h("p", { class: "dim" }, `Errors on ${state.unheard.join(", ")} are unavailable.`) : null);
-  put("migrations", state.migrations.map(migration));
+  put("migrations", deploy(state.deploy), state.migrations.map(migration));
   put("rules", state.rules.length ? rules(state.rules) : null);
   put("lives", state.lifecycles.map(lifecycle));
   const columns = ["handler", "per s", "p50", "p99", "rows", "trips", "rejected", "failed"];

@@ -1,0 +1,127 @@
+"""What a deploy will do, and whether it can roll out and back (`soma migrate`). No I/O."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from somart.migrations.history import held_back
+from somart.model.migration_spec import MigrationSpec
+from somart.schema.model import Declaration, Schema, converted_tables, schema_of
+
+from .migration_check import (
+    MigrationFinding,
+    declaration_findings,
+    rollout_finding,
+    unreadable_findings,
+)
+
+if TYPE_CHECKING:
+    from somart.txn.cell import Cell
+    from somart.txn.program import ProgramSpec
+
+
+@dataclass(frozen=True)
+class PlanStep:
+    """Work on stored data. Only an index is built before the completion."""
+
+    action: str
+    subject: str
+    rows: int | None = None
+
+
+@dataclass(frozen=True)
+class DeployPlan:
+    """`downtime` is the first reason against a rolling deploy, or ""."""
+
+    steps: tuple[PlanStep, ...]
+    downtime: str
+    rollback: str
+
+
+@dataclass(frozen=True)
+class Deployed:
+    """The running version, the last migration that has `started` in each cell, and table sizes."""
+
+    schema: Schema
+    started: Mapping[str, int]
+    rows: Mapping[str, int]
+
+    @classmethod
+    def from_source(cls, spec: ProgramSpec) -> Deployed:
+        """Assume that all migrations have run, unless they are held."""
+        schema = schema_of(spec)
+        held = ((cell, held_back(cell.soma_migrations or (), 0)) for cell in spec.all_cells)
+        waiting = {cell.soma_path: pending[0].number - 1 for cell, pending in held if pending}
+        return cls(schema, {**schema.migrations, **waiting}, {})
+
+
+def plan_of(old: Deployed, spec: ProgramSpec, findings: Sequence[MigrationFinding]) -> DeployPlan:
+    """Return the plan for deploying a program, given the findings about its data."""
+    new, migrations = schema_of(spec), list(_pending(old, spec))
+    steps = list(_index_steps(old, new))
+    unreadable = list(unreadable_findings(old.schema, new))
+    obstacles = [*findings, *declaration_findings(old.schema, new), *unreadable]
+    rollback = "until a row is written that the old version cannot read" if unreadable else "yes"
+    for cell, migration, is_held in migrations:
+        title = f"migration {migration.number} of '{cell.soma_name}'"
+        obstacles.append(rollout_finding(title, migration, is_held))
+        steps += _migration_steps(
+            old, spec, cell, migration, title + ", once [hold] is removed" * is_held
+        )
+    if running := [migration for _, migration, is_held in migrations if not is_held]:
+        is_rolling = all(migration.is_rolling for migration in running)
+        rollback = (
+            "until the deploy is complete" if is_rolling else "no, only by restoring a backup"
+        )
+    steps += _validation_steps(old, new)
+    reasons = [finding.text for finding in obstacles if finding.weight != "adds"]
+    if old.schema.declarations is None and old.schema.tables:
+        reasons.append("data from before Soma 0.4 cannot tell; compare with the deployed source")
+    return DeployPlan((*dict.fromkeys(steps),), next(iter(reasons), ""), rollback)
+
+
+def _pending(old: Deployed, spec: ProgramSpec) -> Iterator[tuple[type[Cell], MigrationSpec, bool]]:
+    """Yield the migrations that have not started, and whether each is held."""
+    for cell in (cell for cell in spec.all_cells if cell.soma_path in old.schema.cells):
+        started, own = old.started.get(cell.soma_path, 0), cell.soma_migrations or ()
+        held = held_back(own, started)
+        yield from ((cell, step, step in held) for step in own if step.number > started)
+
+
+def _index_steps(old: Deployed, new: Schema) -> Iterator[PlanStep]:
+    for name, was in (old.schema.declarations or {}).items():
+        now = (new.declarations or {}).get(name, Declaration())
+        added = [f"({_columns(index)})" for index in now.indexes if index not in was.indexes]
+        for prop in now.properties:
+            if prop.startswith("unique(") and prop not in was.properties:
+                added.append(prop.removeprefix("unique"))
+        for columns in added if old.schema.tables[name].kept else ():
+            yield PlanStep("build index", f"{columns} of {new.tables[name]}", old.rows.get(name))
+
+
+def _columns(index: str) -> str:
+    """Return `customer, at desc` for `.customer:Int, .at:Int desc`."""
+    return re.sub(r"(?:^|(?<=, ))\.|:\w+", "", index.partition("; ")[0])
+
+
+def _migration_steps(
+    old: Deployed, spec: ProgramSpec, cell: type[Cell], migration: MigrationSpec, title: str
+) -> Iterator[PlanStep]:
+    steps = (*migration.conversions, *migration.rewrites)
+    work = [("convert", name) for step in steps for name in converted_tables(spec, cell, step)]
+    work += [("drop", drop.tables(cell.soma_path)[0]) for drop in migration.drops]
+    for action, name in work:
+        if name in old.schema.tables:
+            yield PlanStep(action, f"{old.schema.tables[name]} by {title}", old.rows.get(name))
+
+
+def _validation_steps(old: Deployed, new: Schema) -> Iterator[PlanStep]:
+    for name, table in new.tables.items():
+        if (was := old.schema.tables.get(name)) and was.kept:
+            for title in table.gained(was):
+                yield PlanStep("validate", f"{title} on {table}", old.rows.get(name))
+            if table.ttl != was.ttl:
+                yield PlanStep("convert", f"the expiry times in {table}", old.rows.get(name))

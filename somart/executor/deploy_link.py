@@ -1,0 +1,38 @@
+"""What the parts of a node tell each other about a deploy. `schema/deploy.py` runs it."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+
+class Peer(NamedTuple):
+    """Another node that has not stopped in an orderly way. `version` is "" if it is unknown."""
+
+    name: str
+    version: str
+    is_alive: bool = True
+
+
+Census = Callable[[], Awaitable[Sequence[Peer] | None]]
+"""Lists the other nodes, or returns None if there can be none. Raises SomaError."""
+
+
+async def _alone() -> None:
+    return None
+
+
+@dataclass
+class DeployLink:
+    """The backend supplies `census` and `build_indexes`, and the deploy the rest."""
+
+    census: Census = _alone
+    build_indexes: Callable[[Callable[[str], None]], Awaitable[None]] | None = None
+    """Returns once all indexes are complete, and reports its progress to its argument."""
+    version: str = ""
+    is_open: bool = False
+    """Whether another version may write. Migrations and validations wait until that ends."""
+    status: dict[str, object] = field(default_factory=dict)
+    complete: Callable[[bool], Awaitable[str]] | None = None
+    """Completes the deploy, with True also beside live nodes. Raises SomaError."""

@@ -1,0 +1,111 @@
+"""The ways to bring a starting app and its stored schema together."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from ..base import limits
+from ..errors import SomaError
+from ..model.migration_spec import WrongVersion
+from .check import Log, SchemaMismatch
+from .deploy import Deploy
+
+if TYPE_CHECKING:
+    import trio
+
+    from ..executor.app import App
+
+
+def _begin(app: App, log: Log) -> Deploy:
+    deploy = Deploy(app, log)
+    deploy.check.report_abandoned_data()
+    deploy.check.watch_other_versions()
+    return deploy
+
+
+async def check_schema(app: App, log: Log, nursery: trio.Nursery) -> Deploy:
+    """Start the check in `nursery`, and return when the program may serve.
+
+    A failed check is repeated, as a cluster may have no quorum yet. Only a changed program with an
+    edition waits for that. A mismatch is raised as SchemaMismatch in the nursery.
+    """
+    import trio
+
+    deploy = _begin(app, log)
+    check = deploy.check
+    if check.is_settled:
+        return deploy
+    tried, done, is_known = trio.Event(), trio.Event(), check.ran_last
+
+    async def keep_trying() -> None:
+        while not done.is_set():
+            try:
+                await deploy.prepare()
+                done.set()
+            except (SchemaMismatch, WrongVersion):
+                raise
+            except SomaError as error:
+                if app.spec.has.enforced_schema and not (tried.is_set() or is_known):
+                    log(f"waiting to compare the program with the stored schema: {error}")
+                tried.set()
+                await trio.sleep(limits.SCHEMA_RETRY_SECONDS)
+        tried.set()
+
+    nursery.start_soon(keep_trying)
+    if not is_known:
+        await (done if app.spec.has.enforced_schema else tried).wait()
+    elif check.has_warnings:
+        with trio.move_on_after(limits.SCHEMA_RECHECK_SECONDS):
+            await tried.wait()
+        if not done.is_set():
+            check.repeat_warnings()
+    return deploy
+
+
+def check_schema_blocking(app: App, log: Log) -> None:
+    """Check the schema of a standalone app without a running event loop. Raises SomaError."""
+    _compare_blocking(app, log)
+    if app.rules is not None:
+        from .validation import Validation
+
+        Validation(app, log).run_briefly()
+
+
+def _compare_blocking(app: App, log: Log) -> None:
+    deploy = _begin(app, log)
+    check = deploy.check
+    if check.is_settled:
+        return
+    with suppress(SomaError):  # reading needs no room on the disk
+        if check.adopt():
+            return
+    import trio
+
+    trio.run(_run_once, deploy, app)
+
+
+async def check_schema_once(app: App, log: Log) -> Deploy:
+    """Check the schema of an app that needs no quorum. Raises SomaError."""
+    deploy = _begin(app, log)
+    check = deploy.check
+    if not check.is_settled:
+        await _run_once(deploy, app)
+    return deploy
+
+
+async def _run_once(deploy: Deploy, app: App) -> None:
+    import trio
+
+    check = deploy.check
+    try:
+        with trio.move_on_after(
+            limits.SCHEMA_RECHECK_SECONDS
+            if check.ran_last and not check.is_shared
+            else float("inf")
+        ):
+            return await deploy.prepare()
+        check.repeat_warnings()
+    except SomaError as error:
+        if isinstance(error, SchemaMismatch) or app.spec.has.enforced_schema:
+            raise

@@ -1,0 +1,270 @@
+"""Prepare, serve side by side and complete, on a simulated database and in virtual time."""
+
+import functools
+import json
+import math
+
+import pytest
+import trio
+from migration_programs import NEW, OLD, new_user, old_user, spec_of, strong
+from remote_database import RemoteDatabase
+from test_migration_upgrades import Node, call, fill, in_virtual_time, until
+from test_side_by_side import ANN, FIELDS, converting, shop
+
+from somac.cli import run_command
+from somart import SomaError
+from somart.backends.sqlite.engine import wall_clock
+from somart.cluster.membership.program_fingerprint import difference, digests_of
+from somart.errors import UNAVAILABLE
+from somart.executor.admin.node_overview import deploy_status, state_of
+from somart.executor.deploy_link import Peer
+from somart.schema.deploy import Deploy
+from somart.schema.grace_period import GracePeriod
+from somart.schema.validation import Validation
+
+GRACE = 20
+PLAIN = shop(FIELDS)
+UNIQUE = PLAIN.replace("persistent", "persistent, unique(name)", 1)
+IRREVERSIBLE = converting("name: String", "{ name: u.name }")
+
+
+class Cluster:
+    def __init__(self, nursery):
+        self.nursery, self.database, self.nodes = nursery, RemoteDatabase(wall_clock), []
+        self.is_down = False
+
+    def launch(self, source):
+        node = Node(source, self.database, len(self.nodes))
+        node.app.node, node.is_alive, node.is_ready = f"n{len(self.nodes)}", True, False
+        node.app.deploy.census = functools.partial(self._census, node)
+        node.deploy, node.scope = Deploy(node.app, node.log.append), trio.CancelScope()
+        self.nodes.append(node)
+        self.nursery.start_soon(self._run, node)
+        return node
+
+    async def start(self, source):
+        node = self.launch(source)
+        await until(lambda: node.is_ready)
+        return node
+
+    async def _run(self, node):
+        with node.scope:
+            await node.deploy.prepare()
+            async with node.running(), trio.open_nursery() as tasks:
+                if node.app.rules:
+                    tasks.start_soon(Validation(node.app, node.log.append).run)
+                await tasks.start(node.deploy.watch)
+                node.is_ready = True
+
+    async def _census(self, asking):
+        if self.is_down:
+            raise SomaError("no database", UNAVAILABLE)
+        others = (
+            node for node in self.nodes if node is not asking and not node.scope.cancel_called
+        )
+        return [Peer(node.app.node, node.app.deploy.version, node.is_alive) for node in others]
+
+
+def on_cluster(scenario):
+    async def run():
+        async with trio.open_nursery() as nursery:
+            await scenario(Cluster(nursery))
+            nursery.cancel_scope.cancel()
+
+    @pytest.mark.slow
+    def test(monkeypatch):
+        monkeypatch.setenv("SOMA_COMPLETE_AFTER", str(GRACE))
+        in_virtual_time(run)
+
+    return test
+
+
+def phase(node):
+    return node.app.deploy.status["phase"]
+
+
+@on_cluster
+async def test_both_versions_serve_until_the_grace_period_has_passed(cluster):
+    old = await cluster.start(OLD)
+    await fill(old.app)
+    new, second = await cluster.start(NEW), await cluster.start(NEW)
+    await trio.sleep(2 * GRACE)
+    for node in (new, second):
+        state = state_of(node.app, {}, None, stored=False)
+        assert state["migrations"][0]["rollback"]
+        assert state["deploy"]["detail"] == "another version runs on n0"
+    await call(new.app, "register", "a", new_user(1), "secret")
+    assert await call(old.app, "one", "a") == old_user(1) | {"hash": "secret"}
+    await call(old.app, "put", "b", old_user(2))
+    assert await call(new.app, "hash_of", "b") == "h2"
+    old.scope.cancel()
+    await trio.sleep(GRACE - 2)
+    assert await call(old.app, "one", "b") == old_user(2)
+    await until(new.is_done)
+    assert await call(new.app, "one", "b") == new_user(2)
+    assert (old.fenced, phase(new)) == ([], "complete")
+
+
+@on_cluster
+async def test_an_outage_restarts_the_grace_period(cluster):
+    old, new = await cluster.start(PLAIN), await cluster.start(UNIQUE)
+    old.is_alive = False
+    for cluster.is_down in (False, True, False, True, False):
+        await trio.sleep(GRACE - 2)
+        assert phase(new) == "side by side"
+    await until(lambda: phase(old) == "fenced")
+    with pytest.raises(SomaError, match="forbids this write"):
+        await call(old.app, "put", "a", ANN)
+
+
+@on_cluster
+async def test_a_constraint_binds_new_nodes_and_is_validated_at_completion(cluster):
+    old, new = await cluster.start(PLAIN), await cluster.start(UNIQUE)
+    await trio.sleep(GRACE)
+    for key in "ab":
+        await call(old.app, "put", key, ANN)
+    with pytest.raises(SomaError, match="unique"):
+        await call(new.app, "put", "c", ANN)
+    with pytest.raises(SomaError, match="another version runs on n0"):
+        await new.deploy.complete()
+    assert not old.app.loops.unready()
+    await new.deploy.complete(force=True)
+    with pytest.raises(SomaError, match="forbids this write"):
+        await call(old.app, "put", "c", ANN)
+    await until(lambda: "violated by" in str(deploy_status(new.app)["work"]))
+    await call((await cluster.start(PLAIN)).app, "put", "c", ANN)  # a later rollback
+
+
+@on_cluster
+async def test_a_withdrawn_version_that_lacked_a_constraint_has_it_validated_again(cluster):
+    old = await cluster.start(UNIQUE)
+    await until(lambda: not deploy_status(old.app)["work"])
+    canary = await cluster.start(PLAIN)
+    await trio.sleep(GRACE)
+    for key in "ab":
+        await call(canary.app, "put", key, ANN)
+    canary.scope.cancel()
+    await until(lambda: "violated by" in str(deploy_status(old.app)["work"]))
+
+
+@on_cluster
+async def test_a_version_whose_init_fails_never_completes(cluster):
+    old, new = await cluster.start(PLAIN), await cluster.start(UNIQUE)
+    new.app.start_failure = "`init` failed"
+    old.scope.cancel()
+    await trio.sleep(2 * GRACE)
+    assert new.app.deploy.status["detail"] == "`init` failed"
+
+
+@on_cluster
+async def test_old_nodes_keep_a_new_field_from_its_first_write(cluster):
+    old = await cluster.start(PLAIN)
+    await call(old.app, "put", "a", ANN)
+    new = await cluster.start(shop(f"{FIELDS}, lang: String?"))
+    await call(new.app, "put", "a", ANN | {"lang": "de"})
+    await call(old.app, "put", "a", ANN)
+    assert (await call(new.app, "one", "a"))["lang"] == "de"
+
+
+@on_cluster
+async def test_a_row_that_does_not_fit_blocks_the_completion(cluster):
+    old, new = await cluster.start(shop("n: Int?")), await cluster.start(shop("n: Int"))
+    await call(old.app, "put", "a", {"n": None})
+    with pytest.raises(SomaError, match="another type"):
+        await call(new.app, "one", "a")
+    with pytest.raises(SomaError, match=r"do not fit.*1 row"):
+        await new.deploy.complete(force=True)
+    await call(old.app, "put", "a", {"n": None})
+    await call(new.app, "put", "a", {"n": 1})
+    assert "is complete" in await new.deploy.complete(force=True)
+
+
+@on_cluster
+async def test_a_wider_value_waits_until_the_old_nodes_have_stopped(cluster):
+    old, new = await cluster.start(shop("n: Int")), await cluster.start(shop("n: Int?"))
+    await call(new.app, "put", "a", {"n": 1})
+    with pytest.raises(SomaError, match="deploy is not complete"):
+        await call(new.app, "put", "a", {"n": None})
+    old.scope.cancel()
+    await trio.sleep(3)
+    await call(new.app, "put", "a", {"n": None})
+
+
+@on_cluster
+async def test_a_value_without_an_old_form_starts_no_migration(cluster):
+    old = await cluster.start(PLAIN)
+    await call(old.app, "put", "a", ANN)
+    revert = "revert users(u: User) { { name: u.name, bio: u.bio, hash: u.hash } }"
+    new = await cluster.start(converting(f"{FIELDS}, n: Int", "{ ...u, n: 0 }", revert))
+    with pytest.raises(SomaError, match="until the deploy is complete"):
+        await call(new.app, "put", "b", ANN | {"n": 1})
+    assert await call(old.app, "one", "a") == ANN
+    await new.deploy.complete(force=True)
+    await call(new.app, "put", "b", ANN | {"n": 1})
+
+
+@on_cluster
+async def test_a_version_that_needs_downtime_waits_for_the_old_nodes(cluster):
+    old = await cluster.start(PLAIN)
+    await call(old.app, "put", "a", ANN)
+    new = cluster.launch(IRREVERSIBLE)
+    for old.is_alive in (True, False, True):
+        await trio.sleep(GRACE - 2)
+        assert "migration 1 of Shop needs downtime" in new.app.loops.unready()
+        await call(old.app, "put", "b", ANN)
+    old.scope.cancel()
+    await trio.sleep(3)
+    assert (new.is_ready, new.app.loops.unready()) == (True, "")
+    await until(new.is_done)
+
+
+def test_a_manual_deploy_never_completes_by_itself():
+    assert GracePeriod(math.inf).remaining(0, [], needs_downtime=True) == math.inf
+
+
+def test_members_connect_across_a_change_of_unique_only():
+    limited = UNIQUE.replace("unique", "capacity(9), unique")
+    plain, unique, other = (digests_of(spec_of(strong(text))) for text in (PLAIN, UNIQUE, limited))
+    released = {name: digest for name, digest in unique.items() if "migration" not in name}
+    assert difference(plain, unique) is difference(unique, released) is None
+    assert difference(plain, other) == difference(other, released) == "slot users of Shop differs"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("on_data", [False, True])
+@pytest.mark.parametrize(
+    ("source", "actions", "is_rolling", "rollback"),
+    [
+        (UNIQUE, ["build index", "validate"], True, "yes"),
+        (
+            shop(FIELDS, 'on page() { users.values |> sort_by("name") |> take(3) }'),
+            ["build index"],
+            True,
+            "yes",
+        ),
+        (
+            converting("n: String, hash: String", "{ n: u.name, hash: u.hash }"),
+            ["convert"],
+            True,
+            "until the",
+        ),
+        (IRREVERSIBLE, ["convert"], False, "no"),
+        (shop(f"{FIELDS}?"), [], False, "until a row"),
+        (PLAIN.replace("persistent", "persistent, capacity(9)"), [], False, "yes"),
+    ],
+    ids=["unique", "query", "rename", "irreversible", "wider", "property"],
+)
+def test_the_plan(tmp_path, monkeypatch, capsys, on_data, source, actions, is_rolling, rollback):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    (tmp_path / "old.cell").write_text(PLAIN.replace("user: Any", "user: User"))
+    (tmp_path / "new.cell").write_text(source)
+    assert run_command(["run", "old.cell", "put", "a", json.dumps(ANN)]) == 0
+    capsys.readouterr()
+    old = ".soma_data" if on_data else "old.cell"
+    code = run_command(["migrate", "--require-rolling", "--json", old, "new.cell"])
+    plan = json.loads(capsys.readouterr().out)["plan"]
+    assert (code == 0) == (not plan["downtime"]) == is_rolling
+    assert [step["action"] for step in plan["steps"]] == actions
+    assert all(step["rows"] == (1 if on_data else None) for step in plan["steps"])
+    assert plan["rollback"].startswith(rollback)
