@@ -17,6 +17,7 @@ from ..check.context import CheckContext
 from ..check.legacy.changes import silent_changes
 from ..check.traps.passes import find_traps
 from ..check.traps.propagation import check_propagation
+from ..check.traps.slot_kinds import check_slot_kinds
 from ..check.traps.synonyms import check_synonyms
 from ..formatter import format_text
 from ..frontend import limits
@@ -115,7 +116,7 @@ def _upgrade_to(edition: str, mains: list[Path], accept_changes: bool) -> list[F
 
 
 def _fixable(context: CheckContext) -> list[Diagnostic]:
-    return [*check_synonyms(context), *check_propagation(context)]
+    return [*check_synonyms(context), *check_propagation(context), *check_slot_kinds(context)]
 
 
 def _fix_warnings(mains: list[Path]) -> list[Fix]:

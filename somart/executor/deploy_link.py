@@ -25,11 +25,13 @@ async def _alone() -> None:
 
 @dataclass
 class DeployLink:
-    """The backend supplies `census` and `build_indexes`, and the deploy the rest."""
+    """The backend supplies `census`, `build_indexes` and `publish`, and the deploy the rest."""
 
     census: Census = _alone
     build_indexes: Callable[[Callable[[str], None]], Awaitable[None]] | None = None
     """Returns once all indexes are complete, and reports its progress to its argument."""
+    publish: Callable[[], Awaitable[None]] | None = None
+    """Shows this version to other tools, through SQL views."""
     version: str = ""
     is_open: bool = False
     """Whether another version may write. Migrations and validations wait until that ends."""

@@ -105,6 +105,7 @@ class DatabaseNode:
         data = settings.data if local_slots(spec) else None
         self.store = store_of(spec, settings._replace(data=data))
         self.store.notify = log
+        self.store.node.replaces_views = False
         self.store.fences = True  # `policy` hands out the due times
         self.idempotency = IdempotencyStore(spec, self.store, shared=True)
         self._leadership = Leadership(self.store.pool, name, address, self._on_cluster_event)
@@ -157,6 +158,7 @@ class DatabaseNode:
         app.node = leadership.me.name
         identify(app)  # before the first heartbeat
         app.deploy.census, app.deploy.build_indexes = self._census, self.store.build_indexes
+        app.deploy.publish = self.store.publish
         self.store.node.loops = leadership.loops = app.loops
         app.loops.is_partial_outage = self.store.has_failed_shard
         for warning in per_process_warnings(self._spec, self.store.tables):

@@ -56,7 +56,7 @@ class Deploy:
         """Those of the other versions that this one must leave able to serve."""
         self._misfits, self._retry_at = "", -math.inf
         self._logged = ""
-        self._must_rewrite = False
+        self._must_rewrite = self._is_published = False
         self._link.is_open, self._link.complete = self.check.is_shared, self.complete
 
     async def prepare(self) -> None:
@@ -109,10 +109,18 @@ class Deploy:
             if self._must_rewrite and not self._link.is_open:
                 await self.check.rewrite_rows()
                 self._must_rewrite = False
+            await self._publish()
         except SomaError as error:
             self._grace.interrupt()
             if self._record.is_open:
                 self._show(SIDE_BY_SIDE, f"the grace period starts again: {error}", logs=False)
+
+    async def _publish(self) -> None:
+        """Replace the SQL views whenever this becomes the only version that runs."""
+        is_sole = self._record.admits(self._version) and not self._obstacle()
+        if is_sole and not self._is_published and self._link.publish is not None:
+            await self._link.publish()
+        self._is_published = is_sole
 
     async def complete(self, force: bool = False) -> str:
         """Complete the deploy now, and return a line for the operator."""

@@ -100,7 +100,7 @@ def test_unused_indexes_are_dropped_and_built_again_when_needed(database_url, mo
     run(test)
 
 
-def test_a_node_is_not_ready_while_only_0_2_nodes_have_an_index(database_url, monkeypatch):
+def test_preparing_completes_the_indexes_also_beside_0_2_nodes(database_url, monkeypatch):
     monkeypatch.setattr(limits, "POSTGRES_UNINDEXED_ROWS", 2)
 
     async def test():
@@ -108,9 +108,10 @@ def test_a_node_is_not_ready_while_only_0_2_nodes_have_an_index(database_url, mo
             await old("fill", 6)
         sql(database_url, "insert into soma.nodes values (1, 'old', '', 0, 9e15, '{}') returning 1")
         async with node(database_url, ROWS + QUERIES) as new:
-            assert "is being built" in new.store.health_problem()
-            await build(new)
-            assert not new.store.health_problem()
+            table = new.store.tables["Shop.rows"]
+            assert any(map(table.awaits, table.declared))
+            await new.store.build_indexes(print)
+            assert all(map(table.has_complete, table.declared))
 
     run(test)
 

@@ -131,10 +131,12 @@ def test_check_imports_only_what_checking_needs(
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path))
     loaded = modules_after(["check", "examples/pricing/app.cell"])
     assert not loaded & {"jinja2", "black", "trio", "typer", "rich", "apsw"}
+    loaded = {name for name in loaded if not name.startswith("somart.values.")}  # the scalars
     assert {name for name in loaded if name.startswith("somart")} == {
         "somart",
         "somart.base",
         "somart.base.byte_sizes",
+        "somart.base.editions",
         "somart.base.graphs",
         "somart.base.limits",
         "somart.base.standard_streams",
@@ -142,10 +144,12 @@ def test_check_imports_only_what_checking_needs(
         "somart.base.text_decoding",
         "somart.base.thread_stacks",
         "somart.compat",
+        "somart.errors",
         "somart.model",
         "somart.model.index_spec",
         "somart.model.query",
         "somart.model.query_plan",
+        "somart.values",
     }
 
 

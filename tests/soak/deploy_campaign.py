@@ -195,7 +195,7 @@ class Campaign:
     def pause_database(self):
         self.load.pauses.append(pause := [time.time(), math.inf])
         self.server.stop()
-        time.sleep(PAUSE)
+        wait_until(lambda: time.time() > pause[0] + PAUSE, "the outage ends")
         self.server.start()
         pause[1] = time.time() + RECONNECTING
         wait_until(lambda: time.time() > pause[1], "the pause ends")

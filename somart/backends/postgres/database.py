@@ -96,7 +96,22 @@ class Database:
             cipher = load_cipher(connection, key_file, encrypted)
             for table in self._stored().values():
                 table.cipher = cipher
-        publish_program(connection, spec, self._stored(), notify)
+        publish_program(connection, spec, self._stored(), notify, self.node.replaces_views)
+
+    async def publish(self, spec: ProgramSpec, notify: Callable[[str], None]) -> None:
+        """Make the SQL views show a program. A failure is only a warning."""
+        lines: list[str] = []
+
+        def replace_views() -> None:
+            with connect(self.url) as connection:
+                publish_program(connection, spec, self._stored(), lines.append)
+
+        try:
+            await trio.to_thread.run_sync(replace_views, abandon_on_cancel=True)
+        except SomaError as error:
+            lines.append(f"warning: the SQL views were not updated: {error}")
+        for line in lines:
+            notify(line)
 
     def _stored(self) -> dict[str, PostgresTable]:
         return {name: table for name, table in self.tables.items() if table.ids is None}

@@ -46,6 +46,8 @@ class NodeState:
     def __init__(self, data: Path | None, cache: int) -> None:
         self.clock = DatabaseClock()
         self.events = EventOrder()
+        self.replaces_views = True
+        """Whether opening a database replaces its SQL views, or leaves that to the deploy."""
         self.loops = LoopHealth()
         local_cache = 0 if data is None else cache // 2
         self.local = StandaloneEngine(data, clock=self.clock, cache=local_cache or cache)

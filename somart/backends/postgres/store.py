@@ -174,9 +174,19 @@ class DatabaseStore(StoreOf[S | NodeTable, R]):
             raise SomaError("a commit on PostgreSQL needs an event loop: call `invoke`, not `call`")
         return not if_fast and self.local.flush(ticket)
 
+    def _available(self) -> Sequence[Database]:
+        return [self.first]
+
     async def build_indexes(self, report: Callable[[str], None]) -> None:
-        """See `DeployLink.build_indexes`."""
-        await self.first.build_indexes(report)
+        """See `DeployLink.build_indexes`. A shard that is down gets its indexes when it returns."""
+        async with trio.open_nursery() as nursery:
+            for database in self._available():
+                nursery.start_soon(database.build_indexes, report)
+
+    async def publish(self) -> None:
+        """See `DeployLink.publish`."""
+        for database in self._available():
+            await database.publish(self._spec, self.notify)
 
     def reached_shards(self) -> list[str]:
         """Return the identities of the shards, present or joining, that this node can use."""

@@ -48,13 +48,18 @@ def publish_program(
     spec: ProgramSpec,
     tables: Mapping[str, PostgresTable],
     notify: Callable[[str], None],
+    replaces: bool = True,
 ) -> None:
-    """Record the program's facts for backups, and create the views that are missing or changed."""
+    """Record the program's facts for backups, and create the missing views.
+
+    If it `replaces`, it also updates the existing ones.
+    """
     if read_meta(connection).get("facts") != (facts := json.dumps(facts_of(spec))):
         with connection.transaction():
             write_meta(connection, "facts", facts)
-    views = views_of(spec, tables)
-    if not _Catalog(connection).outdated(views):
+    catalog = _Catalog(connection)
+    views = [view for view in views_of(spec, tables) if replaces or not catalog.has(view)]
+    if not catalog.outdated(views):
         return
     try:
         with connection.transaction():
@@ -88,6 +93,9 @@ class _Catalog:
         self._connection = connection
         self._known: dict[str, list[str]] = json.loads(read_meta(connection).get("views", "{}"))
         self._existing = {name for (name,) in connection.execute(_RELATIONS)}
+
+    def has(self, view: View) -> bool:
+        return view.table in self._known
 
     def outdated(self, views: list[View]) -> list[View]:
         """Return the views that are missing or have another definition."""

@@ -5,7 +5,7 @@ See design/postgres.md.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 
@@ -21,6 +21,7 @@ from ...txn.program import ProgramSpec
 from ..placement import IN_FIRST, REFERENCE, SHARDED, distribution_of
 from ..postgres.committer import Committer
 from ..postgres.connection import Blocking, Pool
+from ..postgres.database import Database
 from ..postgres.store import DatabaseStore
 from ..postgres.table import PostgresTable
 from ..postgres.transactions import commit_with_events
@@ -124,11 +125,9 @@ class ShardedStore(DatabaseStore[ShardedTable, ShardedReader]):
         """See `Store.maintain`. The databases are maintained as long as the store is running."""
         await self.local.maintain()
 
-    async def build_indexes(self, report: Callable[[str], None]) -> None:
-        """See `DeployLink.build_indexes`. A shard that is down gets its indexes when it returns."""
-        async with trio.open_nursery() as nursery:
-            for name in self.databases.available(self.databases.placement.members):
-                nursery.start_soon(self.databases.shards[name].build_indexes, report)
+    def _available(self) -> Sequence[Database]:
+        names = self.databases.available(self.databases.placement.members)
+        return [self.databases.shards[name] for name in names]
 
     def close(self) -> None:
         """See `Store.close`."""
