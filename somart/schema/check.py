@@ -142,7 +142,7 @@ class SchemaCheck:
         deploy: Any = self._hinted(DEPLOY)[0] if self.is_shared else None
         if deploy and deploy["versions"] != [self.version]:
             return False
-        return all((found or "").startswith(self._digest) for found in self._hinted(DIGEST))
+        return all((found or "").startswith(self._mark) for found in self._hinted(DIGEST))
 
     @property
     def has_warnings(self) -> bool:

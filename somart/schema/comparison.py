@@ -29,7 +29,7 @@ from .type_changes import (
 )
 
 REUSES_IDS, CHANGES_STATES, UNFINISHED = "ids", "initial", "unfinished"
-EXPIRES = "expires"
+EXPIRES, VOLATILE = "expires", "volatile"
 _UNITS = (("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1))
 
 RowTest = Callable[[Key, Value], bool]
@@ -89,7 +89,9 @@ def between_versions(writer: Schema, reader: Schema) -> list[Difference]:
     migrated = writer.migrated(reader.migrations) | reader.migrated(writer.migrations)
     found = (one for one in differences(writer, reader) if one.table not in migrated)
     return [
-        one for one in found if one.harm not in (REUSES_IDS, CHANGES_STATES, UNFINISHED, EXPIRES)
+        one
+        for one in found
+        if one.harm not in (REUSES_IDS, CHANGES_STATES, UNFINISHED, EXPIRES, VOLATILE)
     ]
 
 
@@ -121,9 +123,11 @@ def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Di
     if after is None:
         yield _gone(old, new, name, before)
         return
-    if not after.kept:
+    if not after.kept or (old.is_on_disk(name) and new.is_on_disk(name) is False):
         advice = "keep it [persistent]" if after.kind == SLOT else "keep a [persistent] slot"
-        yield Difference(name, ORPHANS, f"{after} would no longer be stored", advice=advice)
+        text = f"{after} would no longer be stored" + " without PostgreSQL" * after.kept
+        yield Difference(name, VOLATILE if after.kept else ORPHANS, text, advice=advice)
+    if not after.kept:
         return
     if before.kind == SLOT:
         changes = TypeChanges(old.types, new.types)

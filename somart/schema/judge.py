@@ -6,7 +6,7 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..executor.schema_tables import is_shared
-from .comparison import EXPIRES, REUSES_IDS, Difference, differences, is_validated_later
+from .comparison import EXPIRES, REUSES_IDS, VOLATILE, Difference, differences, is_validated_later
 from .model import Schema, SchemaRecord
 from .survey import Finding, Survey
 from .type_changes import ORPHANS, WIDENS
@@ -80,9 +80,13 @@ class Judge:
     def _is_in(self, difference: Difference, shared: bool | None) -> bool:
         """Return whether a difference belongs to a record. A removed one counts as shared."""
         tables = self._survey.tables.get(difference.table)
+        if difference.harm == VOLATILE and tables and tables[0].remote:
+            return False
         return shared is None or shared == (tables is None or is_shared(tables[0]))
 
     def _is_fatal(self, one: Difference, record: SchemaRecord, digest: str) -> bool:
+        if one.harm == VOLATILE:  # the digest does not show this change
+            return True
         if not self._app.spec.has.enforced_schema or record.accepted[-1:] == (digest,):
             return False
         if one.harm == EXPIRES and one.is_legacy:  # the `ttl` may be older than this deploy

@@ -105,6 +105,7 @@ class Declaration:
     properties: tuple[str, ...] = ()
     indexes: tuple[str, ...] = ()
     transitions: tuple[tuple[str, str], ...] = ()
+    is_persistent: bool = False
 
 
 @dataclass(frozen=True)
@@ -132,6 +133,15 @@ class Schema:
     def has(self) -> Behaviours:
         """The behaviours of the program's edition."""
         return behaviours_of(self.edition)
+
+    def is_on_disk(self, name: str) -> bool | None:
+        """Return whether a node without PostgreSQL keeps a table, if that was recorded."""
+        if self.declarations is None:
+            return None
+        table = self.tables[name]
+        deciding = [self.declarations[name]] if table.kind == SLOT else self.declarations.values()
+        is_persistent = any(declared.is_persistent for declared in deciding)
+        return table.kept and (is_persistent or table.cell in self.scales)
 
     def converts(self, name: str) -> bool:
         """Return whether a migration of a slot's cell converts its rows."""
@@ -195,7 +205,12 @@ def _declarations(cell: type[Cell]) -> Iterator[tuple[str, Declaration]]:
             f"{prop.name}({', '.join(map(str, prop.args))})" if prop.args else prop.name
             for prop in slot.props
         )
-        yield slot.table, Declaration((*sorted(properties),), (*sorted(map(str, slot.indexes)),))
+        yield slot.table, Declaration(
+            (*sorted(properties),),
+            (*sorted(map(str, slot.indexes)),),
+            (),
+            rules_of(slot.props).persistent,
+        )
     for machine in cell.soma_machines.values():
         ends = (
             (machine.stored(edge.source), machine.stored(edge.target)) for edge in machine.arrows
