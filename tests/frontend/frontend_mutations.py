@@ -9,6 +9,7 @@ from somac.frontend import limits
 from somac.frontend.diagnostic_renderer import render, to_json
 from somac.frontend.lexer import scan
 from somac.frontend.load import LoadResult, load_text
+from somart.base.editions import LATEST
 
 ROOT = Path(__file__).parents[2]
 ALPHABET = '{}()[]<>"\\/*+-=!|&.,:;%?_ \n\t\0\ufeff09azAZé漢\u2028'
@@ -92,7 +93,12 @@ def _mutate_tokens(text: str, rng: random.Random) -> str:
 
 def assert_only_diagnostics(text: str) -> LoadResult:
     """Assert that loading yields a program, or renderable errors located inside `text`."""
-    loaded = load_text(text, "fuzz.cell")
+    _assert_loads(text, LATEST)
+    return _assert_loads(text, None)
+
+
+def _assert_loads(text: str, edition: str | None) -> LoadResult:
+    loaded = load_text(text, "fuzz.cell", edition=edition)
     assert (loaded.program is None) == bool(loaded.diagnostics)
     assert len(loaded.diagnostics) <= limits.DIAGNOSTICS
     for diagnostic in loaded.diagnostics:

@@ -17,6 +17,7 @@ from real_node import RealNode, Rows, StartRejected, Transition
 from rule_programs import KEYS, PARAMETERS, generate_program
 from typed_rule_programs import CHANGES, TYPED_PARAMETERS, generate_typed_program
 
+from somac.check.passes import trap_errors
 from somac.explore import SearchBudget
 from somac.explore.explorer import ProgramExplorer
 from somac.frontend.load import load_text
@@ -36,12 +37,13 @@ from somac.prove.state import BEFORE, WRITTEN, Layer, State, written
 from somac.prove.steps import Step
 from somac.prove.verdicts import ProgramModel, Verdicts
 from somac.verify.data_rules import as_handlers
+from somart.base.editions import LATEST
 from somart.values import Variant
 from somart.values.dates import parse_datetime
 from somart.values.tuple_keys import decode_key
 
 CALLS = 14
-TYPED = (1, 2)
+TYPED = (1, 2, 3, 4)
 """The remainders by 7 of the seeds of typed programs."""
 _VALUES = PARAMETERS | TYPED_PARAMETERS
 EFFORTS = (Effort.FULL, *[Effort.NO_LEMMAS, Effort.FEW_LEMMAS, Effort.NO_LEMMAS] * 5)
@@ -57,14 +59,21 @@ class Trial(NamedTuple):
     broken: int
 
 
-def run_trial(seed: int) -> Trial:
-    """Check that the formulas admit a random run, and that nothing breaks a proved rule."""
-    is_typed = seed % 7 in TYPED
+def run_trial(seed: int, legacy: bool = False) -> Trial:
+    """Check that the formulas admit a random run, and that nothing breaks a proved rule.
+
+    A program has the latest edition if that accepts it. With `legacy`, and for one seed in seven,
+    an untyped program has an older one. Most `legacy` programs are untyped.
+    """
+    is_typed = seed % 7 in (TYPED[:2] if legacy else TYPED)
     generated = (generate_typed_program if is_typed else generate_program)(seed)
     effort = EFFORTS[seed % len(EFFORTS)]
     if is_typed:  # The other programs test the search for lemmas, at a fraction of the cost.
         effort = Effort.FEW_LEMMAS if seed % 50 == 0 else Effort.CHEAP_FACTS
     loaded = load_text(generated.text, edition=generated.edition)
+    if not (is_typed or legacy) and seed % 7:
+        latest = load_text(generated.text, edition=LATEST)
+        loaded = loaded if trap_errors(latest.program, Manifest()) else latest
     assert loaded.program is not None, (generated.text, loaded.diagnostics)
     model = ProgramModel(loaded.program, Manifest())
     verdicts = Verdicts(model, lambda: _solver(seed // 100), effort)

@@ -31,7 +31,7 @@ from somac.prove.state import State
     "seed", [8677, 9713, 9985], ids=["a rule rejects init", "a job with each ends", "all over ()"]
 )
 def test_the_formulas_admit_rare_steps(seed):
-    assert run_trial(seed).errors == []
+    assert run_trial(seed, legacy=True).errors == []
 
 
 @pytest.mark.slow
@@ -161,4 +161,4 @@ MUTANTS = {
 def test_a_seeded_error_is_caught(name, monkeypatch):
     owner, function, wrong, seed = MUTANTS[name]
     monkeypatch.setattr(owner, function, wrong(getattr(owner, function)))
-    assert any(run_trial(later).errors for later in range(seed, seed + 500))
+    assert any(run_trial(later, legacy=True).errors for later in range(seed, seed + 500))

@@ -27,11 +27,14 @@ from typing import Any
 from somac.check import check
 from somac.check.handlers.native_handlers import native_errors
 from somac.codegen import generate, load_in_memory
+from somac.frontend.diagnostics import Severity
 from somac.frontend.lexer import scan
 from somac.frontend.load import load_text
 from somac.frontend.program import Program
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
+from somart.base.editions import LATEST
+from somart.model.program_spec import HandlerInfo
 
 ROOT = Path(__file__).parents[2]
 FOLDERS = (
@@ -47,6 +50,7 @@ UNSAFE = ("write_", "read_", "http", "link", "subscribe", "ws_", "use ", "sleep"
 
 COMPILE_SECONDS = 20.0
 RUN_SECONDS = 0.5
+ARGUMENT_DRAWS = 50
 MEMORY_BYTES = 3 * 1024**3
 RECURSION_LIMIT = 3_000
 LITERALS = ["0", "1", "-1", "9223372036854775807", "99999999999999999999", "0.5", "1e308", '""']
@@ -125,10 +129,10 @@ def mutate(text: str, rng: random.Random, donor: str) -> str:
 
 
 def compile_program(program: Program) -> ProgramSpec | None:
-    """Checks and generates; None when native handlers are not native."""
+    """Checks and generates; None if `soma run` would reject the program."""
     begin = time.process_time()
-    check(program, Manifest())
-    if native_errors(program):
+    has_errors = any(one.severity is Severity.ERROR for one in check(program, Manifest()))
+    if native_errors(program) or (has_errors and program.has.checked_before_run):
         return None
     generated = generate(program, Manifest(), runtime="somart")
     for module in generated.modules:
@@ -162,12 +166,24 @@ def in_native(error: SomaError) -> bool:
     return any(frame.name.endswith("_native") for frame in frames)
 
 
+def draw_arguments(app: App, info: HandlerInfo, rng: random.Random) -> list[Any] | None:
+    """Return random arguments. Where code trusts its types, they pass the entry points' check."""
+    for _ in range(ARGUMENT_DRAWS):
+        arguments = [rng.choice(ARGUMENTS) for _ in info.params]
+        if not app.spec.has.enforced_types:
+            return arguments
+        with contextlib.suppress(SomaError):
+            return None if info.requests else list(app.codecs.arguments(info, arguments))
+    return None
+
+
 def call_handlers(spec: ProgramSpec, rng: random.Random, tally: Tally) -> None:
     """Calls every handler with arguments of all kinds."""
     with App(spec, StandaloneEngine(None)) as app:
         for cell in app.top_level:
             for name, info in cell.soma_handlers.items():
-                arguments = [rng.choice(ARGUMENTS) for _ in info.params]
+                if (arguments := draw_arguments(app, info, rng)) is None:
+                    continue
                 tally.calls += 1
                 rang: list[bool] = []
                 try:
@@ -185,10 +201,9 @@ def call_handlers(spec: ProgramSpec, rng: random.Random, tally: Tally) -> None:
                     return  # it was cut in the middle: the app is good for nothing more
 
 
-def attempt(text: str, rng: random.Random, tally: Tally) -> None:
+def attempt(text: str, rng: random.Random, tally: Tally, edition: str | None = LATEST) -> None:
     """One program through all phases. Raises what must never be raised."""
-    tally.programs += 1
-    loaded = load_text(text, "fuzz.cell")
+    loaded = load_text(text, "fuzz.cell", edition=edition)
     if loaded.program is None:
         return
     spec = compile_program(loaded.program)
@@ -214,12 +229,16 @@ def campaign(go_on: Callable[[int], bool], seed: int) -> Tally:
         text = rng.choice(programs)
         for _ in range(rng.choice((1, 1, 1, 1, 2, 3))):
             text = mutate(text, rng, rng.choice(programs))
+        tally.programs += 1
         try:
-            attempt(text, rng, tally)
+            for edition in (LATEST, rng.choice((None, "2027"))):
+                attempt(text, rng, tally, edition)
         except BaseException:
             path = Path(tempfile.gettempdir()) / f"fuzz_compiler_{seed}_{tally.programs}.cell"
             path.write_text(text, encoding="utf-8", errors="surrogatepass")
-            print(f"seed {seed}, program {tally.programs}: {path}", file=sys.stderr)
+            print(
+                f"seed {seed}, program {tally.programs}, edition {edition}: {path}", file=sys.stderr
+            )
             raise
     return tally
 
