@@ -152,6 +152,7 @@ class RoutineLowering:
         self._is_copy = instance is not None
         instance = instance or pipelines_of(self.routines.program).of(routine.source)
         self.queries = QueryLowering(self, instance)
+        self._deferred = instance.deferred
         self.host = self  # the lowering of the method that gets the code; see `inlining`
         self.annotated: set[Var] = set()
         # comprehensions that only filter, for loop fusion
@@ -684,7 +685,7 @@ class RoutineLowering:
             if id(node) in self.row_readers:
                 items = self.spill(PyExpr(items), "items").text
         if source is not None and not source.keys:
-            items = f"{self.row_readers[id(source.statement)]}.keys_of({items})"
+            items = f"{self.row_readers[id(source.reader(self._deferred))]}.keys_of({items})"
         continuation = continuation_of(self.routine, self.each_sources, node, self.kinds.variable)
         if continuation is None:
             self._return_plan(node, items, source)
@@ -697,7 +698,8 @@ class RoutineLowering:
         """Record the keys of the rows that `statement` reads, if an `each` iterates over them."""
         nodes = self.routine.nodes if self.routine.in_steps else ()
         sources = (self.each_sources.source(one) for one in nodes if isinstance(one, n.Each))
-        source = next((s for s in sources if s and s.statement is statement and not s.keys), None)
+        of_rows = (source for source in sources if source and not source.keys)
+        source = next((s for s in of_rows if s.reader(self._deferred) is statement), None)
         if source is None:
             yield
             return

@@ -17,6 +17,7 @@ from ..frontend.builtins import Effect
 from ..frontend.limits import QUERY_ALTERNATIVES, QUERY_HELPER_COPIES
 from ..frontend.program import Program
 from ..resolve.bodies import Body
+from ..resolve.each_sources import EachSources
 from ..resolve.scopes import Var
 from .code import Args, Code, Source
 from .columns import ColumnFinder, Term
@@ -211,7 +212,9 @@ class _Demands:
         if var.origin not in ("let", "param") or not flow.uses[var]:
             return False
         if self._code.effects.summary(self._body) & Effect.COMMIT:
-            return False  # `each` records the rows of a `let`, and may store its value
+            repeated = EachSources(self._code.graph, self._body).repeated_nodes()
+            if any(id(use) in repeated for use in flow.uses[var]):
+                return False  # later transactions need its value, and a timer stores it
         if any(var in one.copies for one in flow.scopes.functions.values()):
             return False
         return all(self._is_plain_write(var, one) for one in flow.writes[var]) and all(

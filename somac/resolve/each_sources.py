@@ -6,7 +6,7 @@ would undo their changes (design/execution.md).
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from typing import NamedTuple
 
 from ..frontend import nodes as n
@@ -41,14 +41,19 @@ class Stage(NamedTuple):
 class RowSource(NamedTuple):
     """The items of an `each` are rows of `slot`, or its keys if `keys` is set.
 
-    `statement` contains the read: it is the `each` itself or an earlier `let`. `filters` are those
-    that a step can apply again, in order.
+    `bindings` are the `let`s that the rows pass through on their way to `each`, and `filters` are
+    those that a step can apply again. Both are in order.
     """
 
     slot: FoundSlot
     keys: bool
-    statement: n.Each | n.Let
+    each: n.Each
+    bindings: tuple[n.Let, ...]
     filters: tuple[Stage, ...]
+
+    def reader(self, deferred: Container[int]) -> n.Each | n.Let:
+        """Return the statement that reads the rows, given the ids of the deferred queries."""
+        return next((let for let in self.bindings if id(let.value) not in deferred), self.each)
 
 
 class _SlotUse(NamedTuple):
@@ -71,7 +76,7 @@ class EachSources:
 
     def source(self, each: n.Each) -> RowSource | None:
         """Return the rows that the steps of `each` read again, or None if they cannot."""
-        statement: n.Each | n.Let = each
+        bindings: list[n.Let] = []
         items: n.Expr = each.iterable
         filters: list[Stage] = []
         while True:
@@ -79,7 +84,8 @@ class EachSources:
                 filters[:0] = [stage] if stage.name in _FILTERS else []
                 items = stage.args[0]
             elif (binding := self._binding(items, each)) is not None:
-                statement, items = binding, binding.value
+                bindings.insert(0, binding)
+                items = binding.value
             else:
                 break
         if not isinstance(items, n.Field | n.Method) or items.name not in OPERATIONS:
@@ -89,11 +95,18 @@ class EachSources:
             return None
         if operation.name == "list" and not type_text(slot[1].type).startswith("Map"):
             return None  # the records of a log never change
+        statement = bindings[0] if bindings else each
         between = self._nodes[self._order[id(statement)] : self._order[id(each)]]
         if any(use.writes and use.slot is slot[1] for use in self._slot_uses(between)):
             return None  # the program asks for the rows as they were before its own writes
         repeated = (stage for stage in filters if self._is_repeatable(stage, each, between))
-        return RowSource(slot, operation.name == "keys", statement, tuple(repeated))
+        return RowSource(slot, operation.name == "keys", each, tuple(bindings), tuple(repeated))
+
+    def repeated_nodes(self) -> set[int]:
+        """Return the ids of the nodes that steps evaluate again when they filter their rows."""
+        sources = (self.source(node) for node in self._nodes if isinstance(node, n.Each))
+        filters = (stage for source in sources if source for stage in source.filters)
+        return {id(node) for stage in filters for arg in stage.args[1:] for node in self._walk(arg)}
 
     def stale_slot(self, each: n.Each) -> n.Slot | None:
         """Return a slot that the loop changes although its items come from an earlier read of

@@ -32,15 +32,15 @@ OPEN = "filter(r => r.open == true)"
 
 
 @cache
-def program(work):
-    return compiled(PROGRAM.format(work=work))
+def program(work, edition=None):
+    return compiled(PROGRAM.format(work=work), edition)
 
 
-def rows_after(work, *calls, engine=None, count=ROWS):
+def rows_after(work, *calls, engine=None, count=ROWS, edition=None):
     """Run `work`, and make `calls` between its first two steps."""
 
     async def main():
-        with App(program(work), engine) as app:
+        with App(program(work, edition), engine) as app:
             await app.invoke("A", "fill", [count])
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(app.invoke, "A", "work")
@@ -136,3 +136,34 @@ def test_writes_by_the_loop_itself_skip_no_item(work):
 def test_check_warns_where_rows_cannot_be_read_again(work, warns):
     found = check(load_text(PROGRAM.format(work=work), "a.cell").program, Manifest())
     assert ("W225" in [one.code for one in found]) == warns
+
+
+@pytest.mark.parametrize(
+    "work",
+    [
+        "let whole = rows.values  each 1 row in whole |> take(9) { visit(row) }",
+        "let whole = rows.values  let some = take(whole, 9)  each 1 row in some { visit(row) }",
+        "let ids = rows.keys  each 1 id in take(ids, 9) { visit(rows[id] ?? {}) }",
+        "each 1 row in take(rows.values, 9) { visit(row) }  let left = rows.values  first(left)",
+    ],
+)
+def test_a_query_in_a_let_keeps_its_plan(work):
+    source = PROGRAM.format(work=work).replace("on work()", "on work() [bounded]")
+    diagnostics = check(load_text(source, edition="2028").program, Manifest())
+    assert "E471" not in [diagnostic.code for diagnostic in diagnostics]
+    rows = rows_after(work, ("change", "r4", "n", 40), ("remove", "r5"), edition="2028")
+    assert rows["r4"] == {"id": "r4", "n": 40, "open": True, "seen": True}
+    assert list(rows) == seen(rows) == ["r0", "r1", "r2", "r3", "r4"]
+
+
+@pytest.mark.parametrize(
+    "loop",
+    [
+        "each 1 row in rows.values { if len(before) == 6 { visit(row) } }",
+        "each 1 row in rows.values |> filter(r => any(before, b => b.n == r.n + 1)) { visit(row) }",
+        'each 1 row in rows.values |> filter_by("n", "<", len(before) - 1) { visit(row) }',
+    ],
+)
+def test_a_query_in_a_let_is_not_run_again_by_later_steps(loop):
+    rows = rows_after(f"let before = rows.values  {loop}", ("remove", "r5"), edition="2028")
+    assert seen(rows) == ["r0", "r1", "r2", "r3", "r4"]
