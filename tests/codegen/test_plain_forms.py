@@ -36,6 +36,14 @@ def test_conditions_are_positive(soma: str, python: str) -> None:
     assert python in body(soma)
 
 
+@pytest.mark.parametrize("text", ["await x", "x := 1"])
+@pytest.mark.parametrize(
+    "code", ['["TEXT"] |> map(x => "TEXT")', 's.keys |> filter(k => k == "TEXT")']
+)
+def test_python_syntax_in_a_string_does_not_change_the_code(code: str, text: str) -> None:
+    assert body(code.replace("TEXT", text)) == body(code).replace("TEXT", text)
+
+
 def test_a_negated_float_comparison_is_not_inverted() -> None:
     """NaN: `!(x < y)` is not `x >= y`."""
     text = body("let x = sqrt(2.0) + 0.5 let y = 1.5 if !(x < y) { print(1) }")

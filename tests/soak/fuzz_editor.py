@@ -17,6 +17,8 @@ from random import Random
 from lsprotocol import types as lsp
 from pygls.lsp.client import LanguageClient
 
+from somart.base.editions import LATEST
+
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lsp"))
 
 from test_broken_text import EXAMPLES, edit
@@ -82,6 +84,7 @@ async def session(edits: int, rng: Random, uri: str) -> None:
 
 def main(edits: int = 10_000, seed: int = 1) -> None:
     with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "soma.toml").write_text(f'[package]\nname = "app"\nedition = "{LATEST}"\n')
         asyncio.run(session(edits, Random(seed), Path(folder, "app.cell").as_uri()))
 
 

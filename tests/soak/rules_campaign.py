@@ -20,6 +20,7 @@ from somac.explore.search import SearchBudget
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
+from somart.base.editions import LATEST
 
 DEPTH = 3
 STATES_MAX = 60
@@ -152,7 +153,7 @@ def disagreement(seed: int) -> str | None:
     The result is empty if they agree, and None if the program is too large.
     """
     text = Writer(seed).program()
-    program = load_text(text).program
+    program = load_text(text, edition=LATEST if seed % 4 else None).program
     assert program is not None, text
     place = ProgramExplorer(program, Manifest())
     every, fewer = (
