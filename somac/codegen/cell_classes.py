@@ -25,6 +25,7 @@ from ..resolve.progress_streams import stream_calls
 from ..resolve.routes import EMBED, ERROR_HANDLER, FORM, route_of, status_of, tag_of
 from ..resolve.runtime_types import runtime_type
 from ..resolve.scale_settings import is_shared, scale_of, shards_of
+from ..resolve.state_exits import timeout_identity
 from ..resolve.stored_names import stored_name, stored_names
 from ..resolve.unique_fields import can_enforce_unique, unique_fields
 from .code_writer import CodeLine, CodeWriter, Method
@@ -121,6 +122,8 @@ class Timer(NamedTuple):
     calendar: n.Calendar | None
     state: str | None
     method: Method
+    digest: str
+    moves: bool
 
 
 class TransitionHook(NamedTuple):
@@ -506,7 +509,10 @@ class CellLowering:
             name, params = f"_{keyword}_{next(numbers[keyword])}", ["_id: str"] if state else []
             method = self._method(name, params, self._routines.of(timer.body), timer.span)
             self._note_loops(method, self._routines.of(timer.body))
-            yield Timer(timer.span, keyword, timer.milliseconds, calendar, state, method)
+            identity = (
+                timeout_identity(self._routines.program, timer.body) if state else ("", False)
+            )
+            yield Timer(timer.span, keyword, timer.milliseconds, calendar, state, method, *identity)
 
     def _transition_hooks(self) -> Iterator[TransitionHook]:
         params = ("_from: str", "_to: str", "_id: str")

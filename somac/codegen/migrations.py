@@ -15,6 +15,7 @@ from ..resolve.copied_fields import copied_fields, irreversible_slots, unwritabl
 from ..resolve.meaning import migration_digests
 from ..resolve.runtime_types import runtime_type
 from ..resolve.scale_settings import consistency_of
+from ..resolve.state_exits import awaited_jobs
 from .literals import value_of
 from .routines import Routines
 
@@ -119,4 +120,18 @@ class _Conversions:
             yield self._spec(step, handler)._replace(kind="jobs", old=handler.name, new=new)
         for one in self._migration.steps:
             if isinstance(one, n.StateConversion):
-                yield ConversionSpec(one.machine, one.machine, kind="state", moves=one.moves)
+                yield ConversionSpec(
+                    one.machine,
+                    one.machine,
+                    kind="state",
+                    moves=one.moves,
+                    awaited=(*self._awaited(one),),
+                )
+
+    def _awaited(self, step: n.StateConversion) -> Iterator[tuple[str, str]]:
+        for machine in sections(self._cell, n.Machine):
+            for state in sorted(
+                {target for _, target in step.moves if machine.name == step.machine}
+            ):
+                jobs = awaited_jobs(self._routines.program, self._cell, machine, state)
+                yield from ((state, job) for job in jobs[:1])

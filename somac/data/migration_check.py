@@ -17,9 +17,10 @@ from typing import TYPE_CHECKING, Literal
 from somart.cluster.membership.program_fingerprint import difference, digests_of
 from somart.errors import SomaError
 from somart.migrations.history import Fence, conflict, held_back, readiness_obstacle
-from somart.model.migration_spec import MigrationSpec
+from somart.model.migration_spec import MigrationSpec, stranding
 from somart.model.slot_properties import INDEXING, JUDGED_BY_SCHEMA
 from somart.model.stored_types import StoredField, StoredRecord, StoredSum, StoredTypes, parse_type
+from somart.model.timeout_identity import delay_of, predecessors
 from somart.schema.comparison import (
     Difference,
     conversion_line,
@@ -122,6 +123,8 @@ def _compare_migrations(old: ProgramSpec, new: ProgramSpec) -> Iterator[Migratio
         yield from hold_findings(cell.soma_name, held)
         for migration in (one for one in after if one.number > done):
             title = f"migration {migration.number} of '{cell.soma_name}'"
+            for awaited in (pair for step in migration.rewrites for pair in step.awaited):
+                yield version_finding(f"{title} may strand entities: {stranding(*awaited)}")
             if not old.has.migrations and cell.soma_scale is not None:
                 advice = "stop all nodes, or first deploy the edition without the migration"
                 yield MigrationFinding(
@@ -189,6 +192,21 @@ def declaration_findings(old: Schema, new: Schema) -> Iterator[MigrationFinding]
         if now is not None and old.tables[name].kept and (table := new.tables[name]).kept:
             yield from _changed_properties(table, was, now)
             yield from _changed_machine(old.tables[name], table, was, now)
+            yield from _changed_timeouts(table, was, now)
+
+
+def _changed_timeouts(
+    table: Table, old: Declaration, new: Declaration
+) -> Iterator[MigrationFinding]:
+    for state, blocks in new.timeouts.items():
+        pairs = predecessors(old.timeouts.get(state, {}), blocks)
+        for key in blocks:
+            title = f"{table}: `after {delay_of(key)}ms in {table.states[state]}`"
+            if key not in pairs:
+                yield MigrationFinding("adds", f"{title} is new, and applies to waiting entities")
+            elif pairs[key] != key:
+                hint = "it does not run for the entities that have had the old one"
+                yield MigrationFinding("adds", f"{title} was {delay_of(pairs[key])}ms", hint)
 
 
 def scale_findings(old: Schema, new: Schema, members: int) -> Iterator[MigrationFinding]:

@@ -92,8 +92,7 @@ class TimeActions:
         self._blocks = [
             _TimerBlock(c, i, f"ran {at}") for at, (c, i) in enumerate(timers) if not i.state
         ]
-        timeouts = [(f"{at}", c, i) for at, (c, i) in enumerate(timers) if i.state]
-        self._state_timeouts = [(StateTimeout(app, c, i, key), c, i) for key, c, i in timeouts]
+        self._state_timeouts = [(StateTimeout(app, c, i), c, i) for c, i in timers if i.state]
         written = resolve(program).written
         nodes = [
             node for cell in program.all_cells for node in written(cell) if type(node) in _TIMED

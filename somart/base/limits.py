@@ -206,8 +206,8 @@ STAY_RETRY_MS = 1_000
 STAY_RETRY_MOST_MS = 3_600_000
 
 ADOPT_MS = 3_600_000
-"""How often to scan for entities that entered a state without the time being recorded, as happens
-on nodes that run an older program.
+"""When `eventual` and `causal` cells repeat the backfill of a new state timeout. They have no
+deploy whose completion would say that the nodes without that timeout are gone.
 """
 
 BATCH_TRANSACTIONS = 1024

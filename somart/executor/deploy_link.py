@@ -35,6 +35,8 @@ class DeployLink:
     version: str = ""
     is_open: bool = False
     """Whether another version may write. Migrations and validations wait until that ends."""
+    serial: int = 0
+    """Changes with each deploy."""
     status: dict[str, object] = field(default_factory=dict)
     complete: Callable[[bool], Awaitable[str]] | None = None
     """Completes the deploy, with True also beside live nodes. Raises SomaError."""

@@ -9,22 +9,24 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from ..base import limits
 from ..context.call_context import timer_scope
 from ..errors import SomaError
-from ..storage.hints import checkpoint, hinted, pages, read_changed
+from ..model.timeout_identity import TimeoutMarks
+from ..storage.hints import checkpoint, read_changed
 from ..storage.index_ranges import select
 from ..storage.indexes import index_of
-from ..storage.interface import KeyRange, Reader, TableHandle
+from ..storage.interface import TableHandle
 from ..storage.internal_queries import first_rows
-from ..storage.rows import Item, Key, TableEntry
+from ..storage.rows import Key, TableEntry
 from ..txn.arrivals import BY_ARRIVAL, arrival_key, entity_of
+from ..txn.entity_state_machine import timeouts_of
 from ..txn.transaction import CURRENT, fetched
 from ..values import Value
-from ..values.slot_keys import unescaped
 from .resumable_runs import UNFINISHED, Block, ResumableRuns
+from .timeout_backfill import Backfill
 from .transactions import resolved, transact
 
 if TYPE_CHECKING:
@@ -54,26 +56,36 @@ class _Interrupted(Exception):
 
 
 class StateTimeout:
-    """One timeout block and the entities that wait for it. `key` is its stored name."""
+    """One timeout block and the entities that wait for it.
 
-    def __init__(self, app: App, cell: Cell, info: TimerInfo, key: str) -> None:
+    Unless it `polls`, its caller must run it again whenever it `has_changes`.
+    """
+
+    def __init__(self, app: App, cell: Cell, info: TimerInfo) -> None:
         self._app = app
         self._cell = cell
         self._info = info
-        self._key = key
         self._machine: Machine = next(m for m in cell.soma_bound if info.state in m.decl.states)
         self._stored_state = self._machine.decl.stored(info.state)
+        timeouts = timeouts_of(type(cell), self._machine.decl, info.state)
+        self._key = next(key for key, block in timeouts.items() if block is info)
+        self._marks = TimeoutMarks(timeouts)
         assert self._machine.since is not None
         self.arrivals: TableHandle = self._machine.since
         self._cursor = 0
         """The block has run for all arrivals before this time, except those in `_retries`."""
         self._retries: dict[str, int] = {}
-        self._restart_at: int | None = None
+        self._restart_at: int | None = 0
         """When to walk all arrivals again, for retries that did not fit into `_retries`."""
         self._changed: dict[Key, None] = {}
         self._next_due: int | None = None
         """When the first arrival after the cursor is due, as of the last walk."""
-        self._backfill_at = 0
+        self._backfill = Backfill(app, cell, self._machine, info.state)
+        self.polls = True
+
+    @property
+    def has_changes(self) -> bool:
+        return bool(self._changed) or self._restart_at == 0
 
     def changed(self, key: Key | None) -> None:
         """Note that an arrival has changed, or with None that any may have."""
@@ -83,15 +95,14 @@ class StateTimeout:
         elif self._restart_at != 0:
             self._changed[key] = None
 
-    async def run(self, runs: ResumableRuns, notify: OnError) -> int:
+    async def run(self, runs: ResumableRuns, notify: OnError) -> int | None:
         """Run the block for each due entity in turn. Return the ms until more may be due."""
         clock, run = self._app.engine.clock, partial(self._run_for, runs, notify)
         # An entity that arrives from now on cannot be due until one full delay later.
-        latest = clock() + min(self._info.milliseconds, limits.CLOCK_LOOK_MS)
+        delay = self._info.milliseconds
+        latest = clock() + (min(delay, limits.CLOCK_LOOK_MS) if self.polls else delay)
         try:
-            if clock() >= self._backfill_at:
-                await self._backfill()
-                self._backfill_at = clock() + limits.ADOPT_MS
+            if await self._backfill.run_if_due():
                 self._restart_at = 0
             if self._changed or min(self._due_times(), default=clock() + 1) <= clock():
                 self._next_due = 0  # until the walk has ended
@@ -109,7 +120,8 @@ class StateTimeout:
         except SomaError as error:  # storage is unavailable
             notify(error)
             return limits.TIMER_RETRY_MS
-        return max(1, min([latest, *self._due_times(), *self._retries.values()]) - clock())
+        times = [*[latest] * self.polls, *self._due_times(), *self._retries.values()]
+        return max(1, min(times) - clock()) if times else None
 
     def _due_times(self) -> list[int]:
         """Return the times at which the arrivals must be walked, even if none has changed."""
@@ -171,40 +183,10 @@ class StateTimeout:
 
     def _attempt_state(self, entry: TableEntry) -> tuple[int, int]:
         """Return an entity's number of failed attempts and its due time (0 if the block ran)."""
-        tried, at = entry.value["runs"].get(
+        tried, at = self._marks.runs(entry.value).get(
             self._key, (0, entry.value["since"] + self._info.milliseconds)
         )
         return tried, at
-
-    async def _backfill(self) -> None:
-        """Start the timeout now for entities that arrived before the program had this block."""
-        async for page in pages(self._app.engine, self._machine.table):
-            found = await hinted(self._app.engine, partial(self._without_arrival, page))
-            for start in range(0, len(found), limits.ARRIVALS_PER_BACKFILL):
-                some = found[start : start + limits.ARRIVALS_PER_BACKFILL]
-                await transact(self._app, self._cell, partial(self._record_arrivals, some))
-
-    def _without_arrival(self, states: list[Item], reader: Reader) -> list[str]:
-        inside = sorted(
-            arrival_key(unescaped(key))
-            for key, entry in states
-            if entry.value == self._stored_state
-        )
-        if self.arrivals.remote and len(inside) > 2:  # one range instead of a round trip for each
-            first, *between, last = inside
-            known = set(reader.keys(self.arrivals, KeyRange(first, last)))
-            ends = [one for one in (first, last) if reader.get(self.arrivals, one) is None]
-            return [*ends, *(key for key in between if key not in known)]
-        return [key for key in inside if reader.get(self.arrivals, key) is None]
-
-    async def _record_arrivals(self, keys: list[str]) -> None:
-        for instance in map(entity_of, keys):
-            await fetched(self._record_arrival, instance)
-
-    def _record_arrival(self, instance: str) -> None:
-        inside = self._machine.status(instance) == self._info.state
-        if inside and CURRENT.get().get(self.arrivals, arrival_key(instance)) is None:
-            self._machine.arrived(instance, self._info.state)
 
     # --- Running ----------------------------------------------------------------------------------
 
@@ -261,7 +243,5 @@ class StateTimeout:
         return entry if self._machine.status(instance) == self._info.state else None
 
     def _record_attempt(self, instance: str, entry: TableEntry, tried: int, at: int) -> None:
-        runs: dict[str, Any] = {**entry.value["runs"], self._key: [tried, at]}
-        CURRENT.get().write(
-            self.arrivals, arrival_key(instance), TableEntry({**entry.value, "runs": runs})
-        )
+        stay = self._marks.marked(entry.value, self._key, [tried, at])
+        CURRENT.get().write(self.arrivals, arrival_key(instance), TableEntry(stay))

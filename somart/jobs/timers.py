@@ -185,7 +185,7 @@ def _timers_of(app: App, cell: Cell, log: Log, gate: TimerGate | None) -> Iterat
         timer = Timer(cell, info, timer_name(path, info), key)
         timer.due_times, timer.runs = due_times, runs
         if info.state:
-            timer.stay = StateTimeout(app, cell, info, key)
+            timer.stay = StateTimeout(app, cell, info)
         elif ticks is not None:
             timer.served = ServedTicks(app, ticks, key, timer.name)
         yield timer

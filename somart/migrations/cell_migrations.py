@@ -69,6 +69,8 @@ class CellMigrations:
             self.tables += [*(one.table for one in cell.soma_bound), *cell.app.outboxes.values()]
         self.new_keys: dict[bytes, Key] = {}
         """The row that gets each new key, while a migration is checked."""
+        self.job_arguments: set[int] = set()
+        """The hashes of the values in pending jobs, likewise."""
         self.announced = self._verified = 0
         self.unreadable: dict[str, Callable[[Key, Any], str]] = {}
         self.on_announcement: Callable[[Reader], None] = lambda _reader: None

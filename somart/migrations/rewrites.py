@@ -16,7 +16,7 @@ from ..backends.placement import outboxes_beside
 from ..context.call_context import CallContext
 from ..errors import FAILURES, SomaError, as_soma_error
 from ..model.job_parameters import bind_arguments
-from ..model.migration_spec import ConversionSpec
+from ..model.migration_spec import ConversionSpec, stranding
 from ..storage.fetching import gather
 from ..storage.interface import TableHandle
 from ..storage.rows import Item, Key, TableEntry
@@ -28,7 +28,7 @@ from ..txn.job_status import status_row
 from ..txn.transaction import CURRENT, prefetch
 from ..values import Value
 from ..values.slot_keys import unescaped
-from ..values.string_format import excerpt
+from ..values.string_format import excerpt, text
 from ..values.tuple_keys import decode_key
 from .cell_migrations import CellMigrations, Pass
 from .converter import RowFailure
@@ -48,13 +48,40 @@ def rewrite_passes(cell: CellMigrations, number: int, checks: bool) -> Iterator[
             tables = {one.name: one for one in app.outboxes.values()}
             names = outboxes_beside(cell.converter.types.spec, type(cell.cell))
             moves = [_Jobs(cell, number, step, tables[name]) for name in names]
-        elif not checks:
+        else:
             machine = next(one for one in cell.cell.soma_bound if one.decl.name == step.source)
-            yield machine.table, partial(_convert_states, machine, number, step)
+            if not checks:
+                yield machine.table, partial(_convert_states, machine, number, step)
+            elif step.awaited:
+                yield from ((outbox, partial(_note_jobs, cell)) for outbox in app.outboxes.values())
+                yield machine.table, partial(_check_states, cell, machine, number, step)
         for move in moves:
             yield move.table, move.check if checks else move.take_out
             if not checks:
                 yield cell.staging, move.put_back
+
+
+def _note_jobs(cell: CellMigrations, page: list[Item]) -> None:
+    pending: list[Value] = [[*decode_job(entry.value).args] for _, entry in page]
+    for value in pending:  # grows during iteration
+        if type(value) in (list, dict):
+            pending += value.values() if type(value) is dict else value
+        else:
+            cell.job_arguments.add(hash(text(value)))
+
+
+def _check_states(
+    cell: CellMigrations, machine: Machine, number: int, step: ConversionSpec, page: list[Item]
+) -> None:
+    """Raise RowFailure for an entity that would wait for a job, although no job names it."""
+    targets, jobs = {machine.decl.stored(old): new for old, new in step.moves}, dict(step.awaited)
+    for key, entry in page:
+        state, entity = targets.get(entry.value, ""), unescaped(key)
+        if state in jobs and hash(entity) not in cell.job_arguments:
+            title = f"migration {number} of {cell.cell.soma_name}"
+            raise RowFailure(
+                f"{title} would strand {excerpt(entity)}: {stranding(state, jobs[state])}"
+            )
 
 
 def _convert_states(machine: Machine, number: int, step: ConversionSpec, page: list[Item]) -> None:

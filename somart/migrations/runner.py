@@ -290,6 +290,7 @@ class CellRunner:
         if progress is None or progress.phase != CHECKING:
             self._constraints.forget()
             self._cell.new_keys.clear()
+            self._cell.job_arguments.clear()
         self._fence, self.progress = fence, progress
 
     def _report_readiness(self, fence: Fence) -> None:

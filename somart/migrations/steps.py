@@ -86,6 +86,7 @@ class MigrationStep:
         return (
             is_corrected
             or bool(self._migration.rekeyed)
+            or any(step.awaited for step in self._migration.rewrites)
             or self._constraints.remembers(self._number)
         )
 

@@ -29,7 +29,8 @@ class ConversionSpec(NamedTuple):
     `moves` has the old and new path of each copied field, or each old and new state.
     `inputs` has the slot, or "" for the key, and the type of each further parameter.
     The `kind` of a rewrite is "records", "keys", "state" or "jobs". For jobs, `old` and `new` name
-    the handlers that have the parameters.
+    the handlers that have the parameters. `awaited` has each new state that waits for a job, and
+    that job.
     """
 
     source: str
@@ -42,6 +43,15 @@ class ConversionSpec(NamedTuple):
     moves: tuple[tuple[str, str], ...] = ()
     inputs: tuple[tuple[str, str], ...] = ()
     kind: str = ""
+    awaited: tuple[tuple[str, str], ...] = ()
+
+
+def stranding(state: str, job: str) -> str:
+    """Return why an entity cannot be moved to a state and, after a full stop, the way out."""
+    return (
+        f"'{state}' waits for the job `{job}`, which a migration does not enqueue. Move the"
+        f" entities to another state, or to a new one whose timeout enters '{state}' with that job"
+    )
 
 
 class DropSpec(NamedTuple):

@@ -302,6 +302,7 @@ class TimerInfo:
     """An `every` block, an `after` block, or a state timeout (kind `stay`) for `state`.
 
     `milliseconds` is the interval or the delay, and 0 for an `every` with a `calendar`.
+    A state timeout has the `digest` of its code, and `moves` if that may make a transition.
     """
 
     kind: str
@@ -309,6 +310,8 @@ class TimerInfo:
     method: str
     calendar: Calendar | None = None
     state: str = ""
+    digest: str = ""
+    moves: bool = False
 
     @property
     def title(self) -> str:

@@ -144,6 +144,8 @@ class TestClock:
         await work.start_passive()
         if app.has_timers:
             self._schedule = schedule_of(app, LOG.error)
+            for stay in filter(None, (timer.stay for timer in self._schedule.timers)):
+                stay.polls = False
             await begin(app, self._schedule, self._seconds, LOG.error)
         if app.outboxes:
             self._calls = JobDispatcher(app, self._complaints.append)
@@ -162,6 +164,7 @@ class TestClock:
         millisecond.
         """
         calls, doubles = self._calls, self._app.portal.value.doubles
+        self._wake_timeouts()
         while (due := await self._next_due()) is not None and due <= end:
             self._milliseconds = max(self._milliseconds, due)
             if self._schedule is not None:
@@ -170,10 +173,18 @@ class TestClock:
                 await calls.run_due_jobs()
             if doubles is not None and doubles.failure:
                 return
+            self._wake_timeouts()
         self._milliseconds = end
         harmless = "[later] warning: ", "  "  # the indented lines are a warning's chain of calls
         errors += [line for line in self._complaints if not line.startswith(harmless)]
         self._complaints.clear()
+
+    def _wake_timeouts(self) -> None:
+        """Look at new arrivals before they can be due."""
+        for timer in () if self._schedule is None else self._schedule.timers:
+            if timer.stay is not None and timer.stay.has_changes:
+                soon = (self._milliseconds + max(1, timer.info.milliseconds)) / 1000
+                timer.due = soon if timer.due is None else min(timer.due, soon)
 
     async def _run_timers(self, schedule: TimerSchedule, errors: list[str]) -> None:
         app = self._app.portal.value
@@ -189,6 +200,8 @@ class TestClock:
 
     async def _jump(self, instant: int) -> None:
         for timer in () if self._schedule is None else self._schedule.timers:
-            if timer.due is not None:
+            if timer.stay is not None:  # it counts from a stored time
+                timer.due = instant / 1000
+            elif timer.due is not None:
                 timer.due += (instant - self._milliseconds) / 1000
         self._milliseconds = instant

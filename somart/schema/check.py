@@ -15,6 +15,7 @@ from ..jobs.transactions import transact
 from ..storage.hints import checkpoint
 from ..storage.interface import NotFetched, Reader, TableHandle
 from ..storage.rows import TableEntry
+from ..txn.arrivals import backfill_key
 from ..txn.transaction import CURRENT, fetched
 from .deploy_record import DEPLOY, DeployRecord, DeployTable, version_id
 from .lifetimes import PENDING, Lifetimes
@@ -61,8 +62,12 @@ def identify(app: App) -> tuple[Schema, str, str, str]:
 
     The mark is the stored digest, which also covers the validations and the declarations.
     """
-    rules = sorted(one.digest for one in app.rules.constraints) if app.rules else ()
-    schema = replace(schema_of(app.spec), rules=(*rules,))
+    rules = sorted(one.digest for one in app.rules.constraints) if app.rules else []
+    schema = schema_of(app.spec)
+    # Like a validation, a backfill lasts until a version without the timeout has run.
+    for table, declared in (schema.declarations or {}).items():
+        rules += [backfill_key(table, state) for state in declared.timeouts]
+    schema = replace(schema, rules=(*rules,))
     digest = digest_of(schema)
     mark = f"{digest}+{sha256(to_json([rules, schema.declarations]).encode()).hexdigest()[:16]}"
     held = (

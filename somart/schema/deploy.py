@@ -155,7 +155,7 @@ class Deploy:
             self._schemas = await check.transact(lambda: self._load(protected))
         if record.versions != before.versions:
             self._grace.interrupt()
-        self._record, self._peers = record, peers
+        self._record, self._peers, self._link.serial = record, peers, record.serial
         self._link.is_open = [*record.versions] != [self._version]
         self._must_rewrite |= self._link.is_open
 

@@ -17,6 +17,7 @@ from ..model.migration_spec import ConversionSpec
 from ..model.program_spec import IN_VALUES
 from ..model.slot_properties import lifetime_of, rules_of
 from ..model.stored_types import StoredTypes, without_constraints
+from ..txn.entity_state_machine import timed_states, timeouts_of
 
 if TYPE_CHECKING:
     from ..txn.cell import Cell
@@ -99,13 +100,14 @@ class Scale:
 class Declaration:
     """What decides how a table can be deployed, but not whether its rows fit.
 
-    `transitions` have the stored names of their states.
+    `transitions` have the stored names of their states, and so have the `Blocks` in `timeouts`.
     """
 
     properties: tuple[str, ...] = ()
     indexes: tuple[str, ...] = ()
     transitions: tuple[tuple[str, str], ...] = ()
     is_persistent: bool = False
+    timeouts: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -136,9 +138,9 @@ class Schema:
 
     def is_on_disk(self, name: str) -> bool | None:
         """Return whether a node without PostgreSQL keeps a table, if that was recorded."""
-        if self.declarations is None:
-            return None
         table = self.tables[name]
+        if self.declarations is None or (table.kind == SLOT and name not in self.declarations):
+            return None
         deciding = [self.declarations[name]] if table.kind == SLOT else self.declarations.values()
         is_persistent = any(declared.is_persistent for declared in deciding)
         return table.kept and (is_persistent or table.cell in self.scales)
@@ -215,7 +217,13 @@ def _declarations(cell: type[Cell]) -> Iterator[tuple[str, Declaration]]:
         ends = (
             (machine.stored(edge.source), machine.stored(edge.target)) for edge in machine.arrows
         )
-        yield machine.table, Declaration(transitions=(*dict.fromkeys(ends),))
+        timeouts = {
+            machine.stored(state): {
+                key: info.digest for key, info in timeouts_of(cell, machine, state).items()
+            }
+            for state in sorted(timed_states(cell, machine))
+        }
+        yield machine.table, Declaration(transitions=(*dict.fromkeys(ends),), timeouts=timeouts)
 
 
 def _constraints(spec: ProgramSpec, cell: type[Cell]) -> Iterator[tuple[str, tuple[str, str]]]:

@@ -18,3 +18,8 @@ def arrival_key(entity: str) -> str:
 def entity_of(key: str) -> str:
     """Return the entity for a result of `arrival_key`."""
     return key.removeprefix(_ESCAPE) if is_reserved_key(key.lstrip(_ESCAPE)) else key
+
+
+def backfill_key(machine_table: str, state: str) -> str:
+    """Return the key, in the stored schema, that says that all entities in a state have a row."""
+    return f"timeouts {machine_table} {state}"

@@ -154,9 +154,13 @@ def every(rhythm: int | Calendar) -> Callable[[F], F]:
     return _declare(TimerInfo("every", rhythm, ""))
 
 
-def after(milliseconds: int, state: str = "") -> Callable[[F], F]:
+def after(
+    milliseconds: int, state: str = "", digest: str = "", moves: bool = False
+) -> Callable[[F], F]:
     """Declare an `after` block, or a state timeout if `state` is given."""
-    return _declare(TimerInfo("stay" if state else "after", milliseconds, "", state=state))
+    return _declare(
+        TimerInfo("stay" if state else "after", milliseconds, "", None, state, digest, moves)
+    )
 
 
 def invariant(*slots: str, source: str) -> Callable[[F], F]:

@@ -9,8 +9,9 @@ from typing import Any, cast, overload
 
 from ..context.call_context import CallContext
 from ..errors import illegal_transition, invalid_value, type_error
-from ..model.program_spec import Arrow, Prop
+from ..model.program_spec import Arrow, Prop, TimerInfo
 from ..model.slot_properties import SlotRules
+from ..model.timeout_identity import keyed_timeouts
 from ..storage.entities import Entities, MachineLayout
 from ..storage.indexes import index_of
 from ..storage.interface import Reader, TableHandle
@@ -208,6 +209,12 @@ def _entity_table(cell: Owner) -> TableHandle | None:
 def timed_states(cell: type[Owner], decl: MachineDecl) -> frozenset[str]:
     """Return the states of a machine for which its cell has a state timeout."""
     return frozenset(info.state for info in cell.soma_timers if info.state in decl.states)
+
+
+def timeouts_of(cell: type[Owner], decl: MachineDecl, state: str) -> dict[str, TimerInfo]:
+    """Return the timeouts of a state by their stored keys."""
+    own = (info for info in cell.soma_timers if info.state == state)
+    return keyed_timeouts(cell.soma_path, decl.stored(state), own)
 
 
 def volatile_machines(app: StorageHost) -> tuple[str, ...]:

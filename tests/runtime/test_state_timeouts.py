@@ -8,6 +8,9 @@ import pytest
 from restartable_apps import Machine, compiled
 
 from somart import SomaError
+from somart.jobs.timeout_backfill import Backfill
+from somart.model.program_spec import TimerInfo
+from somart.model.timeout_identity import TimeoutMarks, keyed_timeouts
 
 SHOP = """
 cell Shop {
@@ -203,3 +206,58 @@ def test_any_id_times_out_even_if_it_arrived_before_the_block_existed(machine: M
         app.Shop.place("\x1f__b")
         app.clock.move(days=2)
         assert sorted(app.Shop.all()) == ["reminder \x1f__b", "reminder __a", "reminder __b"]
+
+
+def bills(*blocks):
+    """Return a program whose timeouts, such as `1d fee`, note their words."""
+    timeouts = " ".join(
+        'after {} in unpaid {{ notes.append("{}") }}'.format(*block.split()) for block in blocks
+    )
+    return compiled(f"""cell Shop {{
+        memory {{ notes: List<String> [persistent] }}
+        state bill {{ initial: new  new -> unpaid }}
+        {timeouts}
+        on issue(id: String) {{ transition(id, "unpaid") }}
+        on noted() {{ notes.list }}
+    }}""")
+
+
+@pytest.mark.parametrize(
+    ("edited", "later"),
+    [
+        (["2d fee", "9d letter"], ["letter"]),
+        (["1d fine", "9d letter"], ["letter"]),
+        (["8d letter", "2d fine"], ["letter"]),
+        (["9d fee", "1d letter"], ["letter"]),
+        (["8d letter"], ["letter"]),
+        (["1d call", "2d fee", "9d letter"], ["call", "letter"]),
+    ],
+)
+def test_an_edited_timeout_runs_once_also_after_a_rollback(machine, edited, later):
+    first = bills("1d fee", "9d letter")
+    with machine.process(first) as app:
+        app.Shop.issue("a")
+        app.clock.move(days=3)
+    for version in (bills(*edited), first):
+        with machine.process(version) as app:
+            app.clock.move(days=3650)
+            assert app.Shop.noted() == ["fee", *later]
+
+
+def test_the_mark_of_an_earlier_release_never_stops_a_transition():
+    fee, expiry = (TimerInfo("stay", delay, "", moves=delay < 5) for delay in (9, 2))
+    marks = TimeoutMarks(timeouts := keyed_timeouts("A", "s", [fee, expiry]))
+    old, new = "A: after 1ms in s #1", next(iter(timeouts))
+    assert marks.runs({"runs": {old: [0, 0]}}) == {new: [0, 0]}
+    assert marks.marked({"runs": {}}, new, [0, 0])["runs"] == {old: [0, 0], new: [0, 0]}
+
+
+def test_entities_are_scanned_only_after_a_version_without_the_timeout(machine, monkeypatch):
+    scans, scan = [], Backfill._scan
+    monkeypatch.setattr(Backfill, "_scan", lambda self: scans.append(number) or scan(self))
+    for number, blocks in enumerate((["1d fee"], ["2d fee"], [], ["2d fee"])):
+        with machine.process(bills(*blocks)) as app:
+            app.Shop.issue(str(number))
+            app.clock.move(days=3)
+            noted = app.Shop.noted()
+    assert (scans, noted) == ([0, 3], ["fee"] * 4)

@@ -1,0 +1,68 @@
+"""The timeouts and jobs that make an entity leave a state."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from hashlib import sha256
+
+from ..frontend import nodes as n
+from ..frontend.program import Program, sections
+from .bodies import Body
+from .call_syntax import literal_string
+from .callgraph import call_graph
+from .effects import effects_of
+from .jobs import job_calls, job_targets
+
+
+def _targets(program: Program, bodies: Iterable[Body]) -> set[str | None]:
+    """Return the states to which some bodies make transitions, with None for a computed one."""
+    operations = effects_of(program).in_bodies(bodies)
+    return {
+        literal_string(call.args[1])
+        for call in operations
+        if call.name == "transition" and call.args[1:]
+    }
+
+
+def _with_jobs(program: Program, bodies: Iterable[Body]) -> list[Body]:
+    """Return the bodies, and all that they run now or later."""
+    graph, jobs = call_graph(program), job_targets(program)
+    return graph.reachable(bodies, lambda body: [*graph.callees(body), *jobs[id(body.root)]])
+
+
+def _bodies_of(program: Program, block: n.Block) -> list[Body]:
+    return [body for body in call_graph(program).bodies if body.root is block]
+
+
+def timeout_identity(program: Program, block: n.Block) -> tuple[str, bool]:
+    """Return the digest of a timeout's code, and whether it may make a transition."""
+    reached = call_graph(program).reachable(_bodies_of(program, block))
+    code = "".join(block.span.text.split())
+    return sha256(ascii(code).encode()).hexdigest()[:8], bool(_targets(program, reached))
+
+
+def awaited_jobs(program: Program, cell: n.Cell, machine: n.Machine, state: str) -> list[str]:
+    """Return the jobs that are enqueued on entering a state in order to leave it.
+
+    There are none if a timeout also leads out of the state.
+    """
+    graph = call_graph(program)
+    exits = {edge.target for edge in machine.transitions if edge.source in (state, "*")} - {state}
+
+    def leaves(bodies: Iterable[Body]) -> bool:
+        return bool(exits and _targets(program, _with_jobs(program, bodies)) & {*exits, None})
+
+    def enters(body: Body) -> bool:
+        return state in _targets(program, graph.reachable(graph.reaching([body])))
+
+    timeouts = (timer for timer in sections(cell, n.After) if timer.state == state)
+    if leaves(body for timer in timeouts for body in _bodies_of(program, timer.body)):
+        return []
+    names = (
+        call.node.name.rpartition(".")[2]
+        for call in job_calls(program)
+        if not call.cancels
+        and enters(call.caller)
+        and leaves(filter(None, (call.callee, call.done, call.failed)))
+    )
+    return sorted({*names})
