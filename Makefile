@@ -45,11 +45,11 @@ lock: ## update requirements-dev.txt from pyproject.toml; UPGRADE=--upgrade take
 demo: $(READY) ## check, verify, build, kill -9, and the paper's six phases on three nodes: nothing is lost
 	PATH="$(abspath $(BIN)):$$PATH" $(BIN)/python examples/demo.py
 
-quick: $(READY) ## run the tests that are not marked slow: the inner loop
-	$(BIN)/python -m pytest -n auto --dist worksteal -m 'not slow and not soak'
+quick: $(READY) ## run three cases of each fast test, or all fast cases of TESTS=tests/check
+	$(BIN)/python -m pytest -n auto --dist worksteal --quick $(or $(TESTS),--cases 3)
 
-test: $(READY) ## run all tests
-	$(BIN)/python -m pytest -n auto --dist worksteal
+test: $(READY) ## run all tests, those of TESTS=tests/cluster, or the part SHARD=1/3
+	$(BIN)/python -m pytest -n auto --dist worksteal $(TESTS) $(if $(SHARD),--shard $(SHARD))
 
 lint: $(READY) ## check formatting, style, types and layers
 	$(BIN)/black --check --quiet .

@@ -15,7 +15,7 @@ from postgres_server import database_url, postgres_server, shard_urls
 
 __all__ = ["database_url", "own_network", "postgres_server", "shard_urls"]
 
-pytest_plugins = ["required"]
+pytest_plugins = ["required", "selection"]
 
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     # A shell has started the tests in the background. What they start would inherit that, and no
@@ -95,9 +95,9 @@ def without_unix(monkeypatch):
     monkeypatch.setenv("PYTHONPATH", folder, prepend=os.pathsep)
 
 
-def pytest_xdist_auto_num_workers() -> int:
-    """Two more than there are processors: many tests wait for processes that they have started."""
-    return (os.cpu_count() or 1) + 2
+def pytest_xdist_auto_num_workers(config) -> int:
+    """Return one worker per processor, and two more if tests wait for processes that they start."""
+    return (os.cpu_count() or 1) + (0 if config.option.quick else 2)
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
@@ -105,9 +105,13 @@ def pytest_itemcollected(item: pytest.Item) -> None:
         item.add_marker(pytest.mark.timeout(1200))  # some compute for minutes, on a shared core
 
 
-def pytest_collection_finish() -> None:
-    """All tests and their modules stay to the end: to look for garbage among them again and again
-    takes minutes."""
-    gc.collect()
-    gc.freeze()
-    gc.set_threshold(20_000, 10, 10)
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    """All tests and their modules stay to the end, so never look for garbage among them."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.set_threshold(20_000, 10, 10)
+        gc.enable()

@@ -44,7 +44,7 @@ jobs:
           python-version: ${{ matrix.python }}
           cache: pip
           cache-dependency-path: requirements-dev.txt
-      - run: make quick
+      - run: make quick TESTS=tests
 
   test:
     runs-on: ubuntu-latest

@@ -53,6 +53,7 @@ def basic(text):
     return {"Authorization": f"Basic {b64encode(text).decode()}"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("edition", [None, "2028"])
 def test_a_password_grant_opens_the_routes_under_a_prefix(edition):
     ask = served(edition).ask

@@ -153,12 +153,14 @@ def test_a_stream_ends_when_its_token_expires(monkeypatch):
     assert not trio.run(check, None)
 
 
+@pytest.mark.slow
 def test_a_providers_token_authenticates(provider):
     token = provider.token(realm={"roles": ["clerk"]})
     assert get(provider.served, "/me", token).json == ["u1", ["clerk"], None]
     assert get(provider.served, "/till", provider.token()).status == 403
 
 
+@pytest.mark.slow
 def test_invalid_provider_tokens_get_401(provider):
     claims = jwt.decode(provider.token(), options={"verify_signature": False})
     tokens = [
@@ -180,6 +182,7 @@ def test_invalid_provider_tokens_get_401(provider):
     assert trio.run(main) == {401}
 
 
+@pytest.mark.slow
 def test_keys_are_cached_and_rotated_at_a_bounded_rate(provider):
     clock, served = MockClock(), provider.served
 
@@ -198,6 +201,7 @@ def test_keys_are_cached_and_rotated_at_a_bounded_rate(provider):
     trio.run(main, clock=clock)
 
 
+@pytest.mark.slow
 def test_an_unavailable_provider_gives_503(provider):
     clock, served = MockClock(), provider.served
 
@@ -218,6 +222,7 @@ def test_an_unavailable_provider_gives_503(provider):
     trio.run(main, clock=clock)
 
 
+@pytest.mark.slow
 def test_requests_share_one_fetch_and_others_do_not_wait_for_it(provider):
     statuses = []
 
@@ -264,6 +269,7 @@ def test_a_weak_secret_or_an_insecure_issuer_prevents_startup():
         serve('[auth.oidc]\nissuer = "http://login.example"\naudience = "api"')
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("claim", "verified", "code"),
     [
@@ -284,6 +290,7 @@ def oidc(issuer, more=""):
     return f'[[auth.oidc]]\nissuer = {json.dumps(issuer)}\naudience = ["web", "api"]\n{more}\n'
 
 
+@pytest.mark.slow
 def test_token_shapes_and_the_reasons_for_rejections(provider, capsys):
     bare = provider.issuer.removeprefix("http://")
     served = serve(oidc([provider.issuer, bare], "allow_anonymous = false"))
@@ -313,6 +320,7 @@ def test_token_shapes_and_the_reasons_for_rejections(provider, capsys):
     assert [get(strict, "/me", provider.token(**one)).status for one in types] == [401, 200, 200]
 
 
+@pytest.mark.slow
 def test_scopes_and_mapped_claims(provider):
     more = 'roles_claim = ["roles", "scope"]\nclaims = { org = "https://a.example/org" }'
     served, scope = serve(oidc(provider.issuer, more)), "openid read:orders"
@@ -322,6 +330,7 @@ def test_scopes_and_mapped_claims(provider):
     assert get(served, "/claims", provider.token(scope="read")).status == 403
 
 
+@pytest.mark.slow
 def test_each_issuer_has_its_own_keys_and_users(provider):
     shared = f"{provider.issuer}/auth/v1"
     served = serve(
@@ -334,6 +343,7 @@ def test_each_issuer_has_its_own_keys_and_users(provider):
     assert get(served, "/me", jwt.encode(claims | {"iss": provider.issuer}, SECRET)).status == 401
 
 
+@pytest.mark.slow
 def test_several_entra_tenants(provider):
     a, b = (f"{digit * 8}-0000-0000-0000-{digit * 12}" for digit in "ab")
     provider.name = provider.issuer + "/{tenantid}/v2.0"
@@ -350,6 +360,7 @@ def test_several_entra_tenants(provider):
     assert [me("*", one).status for one in (a, b)] == [200, 401]
 
 
+@pytest.mark.slow
 def test_sign_out_revokes_a_providers_earlier_tokens(provider):
     served, token = provider.served, provider.token(iat=int(time.time()) - 1)
     assert served.ask("POST", "/out", headers={"Authorization": f"Bearer {token}"}).status == 200

@@ -79,6 +79,7 @@ def test_single_shard_is_enforced(soma):
     assert "handler 'move' is [single_shard], but it may span shards" in out + err
 
 
+@pytest.mark.slow
 def test_long_chains_of_calls_and_keys_are_analyzed(soma):
     calls = "".join(f"on f{i}(k: Int) {{ f{i + 1}(k)  f{i + 1}(k + k) }}\n" for i in range(60))
     head = "memory { s: Map<Int, Int> [persistent] } scale { replicas: 3 shard: s }"

@@ -11,6 +11,8 @@ from somac.cli.trace_replay import walk
 from somac.frontend.builtins import Effect, builtins_with
 from somart.node.doubles import CONNECTIONS
 
+pytestmark = pytest.mark.slow
+
 SHOP = """
 cell type Receipt { id: String }
 cell Shop {
@@ -146,7 +148,6 @@ def test_init_sees_the_stubs_and_its_failure_fails_the_test(run):
     assert run(text=text, edition="2027")[0] == 0
 
 
-@pytest.mark.slow
 def test_a_built_package_has_the_same_doubles(run, run_pytest, server, tmp_path):
     assert run(command="build -o dist")[0] == 0
     package = next(tmp_path.glob("dist/**/program.py")).parent
@@ -214,7 +215,6 @@ def test_older_editions_keep_their_rule_and_are_told(run, send, outcome, warns):
     assert "main.cell:6" in run(send=send, edition="2027", command="fix")[1]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("send", [POST, REQUEST])
 def test_the_search_passes_a_rejection_to_the_failure_callback(run, send):
     text = """cell Shop {

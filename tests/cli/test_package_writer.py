@@ -111,6 +111,7 @@ def test_cleanup_does_not_follow_symlinks(tmp_path: Path) -> None:
     assert (elsewhere / "a.py").read_text() == "precious"
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(st.text(max_size=20))
 def test_any_stem_gives_an_importable_name(stem: str) -> None:

@@ -16,6 +16,8 @@ from somart.protocols.wire.io_actions import Dial, DropLink, LogLine, Send, Undi
 from somart.protocols.wire.messages import Alive, Batch, Heartbeat, Status
 from somart.protocols.wire.transport_security import check_bus_security, is_loopback
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("secret", [None, SECRET])
 def test_two_nodes_exchange_messages(secret: bytes | None) -> None:

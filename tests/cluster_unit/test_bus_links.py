@@ -20,6 +20,8 @@ from somart.protocols.wire.handshake import Hello
 from somart.protocols.wire.messages import Handled, Message, Signal
 from somart.protocols.wire.transport_security import BusSecurity
 
+pytestmark = pytest.mark.slow
+
 
 class Board(Cell):
     """The served cell, which stores, emits and responds."""
@@ -198,7 +200,6 @@ def test_arguments_round_trip() -> None:
     run(test)
 
 
-@pytest.mark.slow
 def test_a_burst_of_signals_arrives_completely() -> None:
     async def test() -> None:
         async with program("a") as a, program("b") as b:

@@ -41,6 +41,8 @@ from somart.protocols.wire.transport_security import (
     SecretFile,
 )
 
+pytestmark = pytest.mark.slow
+
 
 async def all_of(stream: trio.abc.ReceiveStream) -> bytes:
     """Return everything received until the other side closes."""
@@ -149,7 +151,6 @@ def test_an_oversize_frame_is_not_buffered() -> None:
     run(test)
 
 
-@pytest.mark.slow
 @settings(max_examples=25, deadline=None)
 @given(st.lists(st.binary(min_size=1, max_size=300), min_size=1, max_size=4), st.booleans())
 def test_garbage_closes_the_connection_and_logs_one_line(pieces: list[bytes], framed: bool) -> None:
@@ -170,7 +171,6 @@ def test_garbage_closes_the_connection_and_logs_one_line(pieces: list[bytes], fr
     run(test)
 
 
-@pytest.mark.slow
 def test_half_open_handshakes_are_limited_in_number_and_time() -> None:
     config = ClusterConfig(pending_links=8, handshake_ms=300)
 
@@ -234,7 +234,6 @@ def test_rejection_logs_are_rate_limited() -> None:
 # --- TLS -----------------------------------------------------------------------------------------
 
 
-@pytest.mark.slow
 def test_tls_admits_certificates_signed_by_the_ca(tmp_path: Path) -> None:
     ours, theirs = Authority(tmp_path, "ours"), Authority(tmp_path, "theirs")
     of_a = BusSecurity(tls=MutualTls(ours.node("a")))
@@ -297,7 +296,6 @@ def test_renewed_certificates_apply_without_a_restart(tmp_path: Path) -> None:
     run(test)
 
 
-@pytest.mark.slow
 def test_the_secret_and_ca_rotate_without_downtime(tmp_path: Path) -> None:
     """Follows docs/guides/cluster-security.md: three rounds, each one node at a time."""
     old, new = Authority(tmp_path, "old"), Authority(tmp_path, "new")

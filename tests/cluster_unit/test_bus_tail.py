@@ -102,6 +102,7 @@ def test_messages_dropped_for_a_slow_watcher_are_counted() -> None:
     assert not watchers.sinks
 
 
+@pytest.mark.slow
 def test_a_watcher_sees_both_directions_and_changes_nothing() -> None:
     async def test() -> None:
         core, seen = Memo(), []

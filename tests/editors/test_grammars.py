@@ -155,6 +155,7 @@ def language(tmp_path_factory: pytest.TempPathFactory) -> Any:
     return tree_sitter.Language(new_capsule(make(), b"tree_sitter.Language", None))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("editor", QUERIES)
 def test_tree_sitter(language: Any, editor: str) -> None:
     from tree_sitter import Parser, Query, QueryCursor
@@ -174,6 +175,7 @@ def test_tree_sitter(language: Any, editor: str) -> None:
     assert found == {place: names.get(colour, colour) for place, colour in COLOURS.items()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("editor", "understood"),
     [("neovim", {"indent.begin", "indent.branch", "indent.end"}), ("helix", {"indent", "outdent"})],
@@ -187,6 +189,7 @@ def test_indents(language: Any, editor: str, understood: set[str]) -> None:
     assert QueryCursor(query).captures(tree.root_node).keys() == understood
 
 
+@pytest.mark.slow
 def test_zed(language: Any) -> None:
     """The Zed extension uses this repository's grammar, and its queries match it."""
     from tree_sitter import Parser, Query, QueryCursor

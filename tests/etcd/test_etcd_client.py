@@ -81,6 +81,7 @@ def run(
     trio.run(bounded)
 
 
+@pytest.mark.slow
 def test_connections_are_reused() -> None:
     member = Member([answered(b'{"n":1}'), answered(b'{"n":2}'), answered(b'{"n":3}')])
 
@@ -91,6 +92,7 @@ def test_connections_are_reused() -> None:
     run([member], test)
 
 
+@pytest.mark.slow
 def test_a_closed_idle_connection_is_not_reused() -> None:
     first = Member([answered(b"{}")])  # closes after its only response
 
@@ -103,6 +105,7 @@ def test_a_closed_idle_connection_is_not_reused() -> None:
     run([first], test)
 
 
+@pytest.mark.slow
 def test_requests_fail_over_from_an_unresponsive_member() -> None:
     silent, other = Member([None, None]), Member([answered(b'{"n":2}')])
 
@@ -115,6 +118,7 @@ def test_requests_fail_over_from_an_unresponsive_member() -> None:
     run([silent, other], test)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("status", "code", "sent"),
     [(b"400 Bad Request", 3, False), (b"503 Service Unavailable", 14, True)],
@@ -130,6 +134,7 @@ def test_errors_report_whether_they_are_definite(status: bytes, code: int, sent:
     run([Member([answered(body, status)])], test)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "answer", [b"nonsense\r\n\r\n", answered(b"<html>"), b"HTTP/1.1 200 OK\r\n"]
 )
@@ -142,6 +147,7 @@ def test_a_non_etcd_server_is_an_error(answer: bytes) -> None:
     run([Member([answer])], test)
 
 
+@pytest.mark.slow
 def test_a_refused_connection_is_a_definite_failure() -> None:
     async def test() -> None:
         listeners = await trio.open_tcp_listeners(0, host="127.0.0.1")
@@ -157,6 +163,7 @@ def test_a_refused_connection_is_a_definite_failure() -> None:
     trio.run(test)
 
 
+@pytest.mark.slow
 def test_an_expired_token_is_renewed() -> None:
     bad = json.dumps({"error": "etcdserver: invalid auth token", "code": 16}).encode()
     member = Member(
@@ -176,6 +183,7 @@ def test_an_expired_token_is_renewed() -> None:
     run([member], test, user="u")
 
 
+@pytest.mark.slow
 def test_concurrent_calls_share_one_token_renewal() -> None:
     """A log-in costs etcd a tenth of a second of its processor."""
     bad = json.dumps({"error": "etcdserver: invalid auth token", "code": 16}).encode()
@@ -220,6 +228,7 @@ def test_concurrent_calls_share_one_token_renewal() -> None:
     trio.run(test)
 
 
+@pytest.mark.slow
 def test_a_slow_response_does_not_time_out_while_data_arrives() -> None:
     async def slowly(stream: trio.SocketStream) -> None:
         await stream.receive_some()
@@ -242,6 +251,7 @@ def test_a_slow_response_does_not_time_out_while_data_arrives() -> None:
     trio.run(test)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "why",
     ["rpc not supported for learner", "not leader", "not capable"],
@@ -256,6 +266,7 @@ def test_an_unavailable_member_is_skipped(why: str) -> None:
     run([learner, Member([answered(b'{"n":2}')])], test)
 
 
+@pytest.mark.slow
 def test_an_unexpected_response_is_reported() -> None:
     said = b"CommonName of client sending a request against gateway will be ignored"
 
@@ -267,6 +278,7 @@ def test_an_unexpected_response_is_reported() -> None:
     run([Member([answered(said, b"400 Bad Request")])], test)
 
 
+@pytest.mark.slow
 def test_a_no_space_error_is_indefinite() -> None:
     body = json.dumps({"error": "etcdserver: mvcc: database space exceeded", "code": 8}).encode()
 
@@ -278,6 +290,7 @@ def test_a_no_space_error_is_indefinite() -> None:
     run([Member([answered(body, b"429 Too Many Requests")])], test)
 
 
+@pytest.mark.slow
 def test_a_watch_yields_results_in_order() -> None:
     lines = b'{"result":{"created":true}}\n{"result":{"events":[1]}}\n'
     halves = b'{"result":{"ev', b'ents":[2]}}\n'

@@ -5,6 +5,7 @@ from __future__ import annotations
 import socket
 from contextlib import ExitStack
 
+import pytest
 import trio
 from serve_cells import run, serving
 
@@ -41,6 +42,7 @@ def test_a_batch_fits_the_reserved_connections():
     assert ServeLimits().probe_connections >= BATCH
 
 
+@pytest.mark.slow
 def test_a_node_accepts_several_connections_in_a_turn():
     async def test():
         (listener,) = await trio.open_tcp_listeners(0, host="127.0.0.1")

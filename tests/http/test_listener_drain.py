@@ -54,6 +54,7 @@ def test_draining_works_without_socket_filters(monkeypatch: pytest.MonkeyPatch) 
     assert not block_new_connections(listener), "a closed socket takes none"
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="filters on sockets are Linux's")
 def test_the_whole_accept_backlog_is_drained() -> None:
     clients = 20

@@ -285,6 +285,7 @@ def test_slow_readers_and_large_responses_over_a_socket(tmp_path: Path) -> None:
         assert answer.endswith(b'{"result": "' + text + b'"}')
 
 
+@pytest.mark.slow
 def test_a_port_in_use_is_an_error(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
     from serve_cells import PROGRAM
 

@@ -26,6 +26,8 @@ from somart.http.application import Site, SiteOptions
 from somart.http.limits import ServeLimits
 from somart.http.server import HttpServer
 
+pytestmark = pytest.mark.slow
+
 
 class Caller(Cell):
     """A cell that calls its own server."""
@@ -145,7 +147,6 @@ def test_reentrant_calls_during_startup() -> None:
     serve(body, opened=False)
 
 
-@pytest.mark.slow
 def test_concurrent_updates_are_not_lost() -> None:
     async def body(app: App, url: str) -> None:
         async with trio.open_nursery() as nursery:
@@ -161,7 +162,6 @@ def test_concurrent_updates_are_not_lost() -> None:
     serve(body)
 
 
-@pytest.mark.slow
 def test_a_handler_that_calls_itself_forever_ends() -> None:
     async def body(app: App, url: str) -> None:
         assert await app.invoke("Caller", "forever", [0]) == 32

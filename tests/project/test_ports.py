@@ -19,6 +19,7 @@ def test_concurrent_processes_get_different_ports_before_any_listens():
     assert len(used) == 4 * 40 * ports.BLOCK
 
 
+@pytest.mark.slow
 def test_a_block_with_a_listener_is_skipped(monkeypatch):
     taken, free = ports.free_port(), ports.free_port()
     monkeypatch.setattr(ports, "_next_block", iter([taken, free]).__next__)

@@ -19,12 +19,14 @@ ROOT = Path(__file__).resolve().parents[2]
 TARGETS = ["help", "venv", "lock", "demo", "quick", "test", "lint", "bench", "soak", "docs"]
 
 
+@pytest.mark.slow
 def test_make_help_lists_every_target() -> None:
     done = subprocess.run(["make", "help"], cwd=ROOT, capture_output=True, text=True, timeout=60)
     listed = re.findall(r"^  make (\w+)\s+\S", done.stdout, re.MULTILINE)
     assert set(TARGETS) <= set(listed)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("target", TARGETS)
 def test_every_target_can_be_made(target: str) -> None:
     """A dry run: the recipe exists and its prerequisites do."""
@@ -34,6 +36,7 @@ def test_every_target_can_be_made(target: str) -> None:
     assert done.returncode == 0, done.stderr
 
 
+@pytest.mark.slow
 def test_the_ci_script_is_executable() -> None:
     script = ROOT / ".ci" / "run"
     assert os.access(script, os.X_OK)

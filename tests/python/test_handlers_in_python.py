@@ -140,6 +140,7 @@ def leave():
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("process", ["", ", process"])
 def test_a_timeout(open_program: Open, process: str, tmp_path) -> None:
     text = f'cell A {{ on f(path: String) [python("MODULE:wait"), timeout(200ms){process}] }}'

@@ -20,6 +20,8 @@ from somart.context.job_context import ATTEMPT, Attempt
 from somart.errors import SomaError
 from somart.txn.cell import Cell
 
+pytestmark = pytest.mark.slow
+
 MODES = pytest.mark.parametrize("mode", ["", ", process"], ids=["thread", "process"])
 
 
@@ -246,7 +248,6 @@ def test_cancelling_a_job_kills_the_worker_and_its_children(open_program: Open, 
     wait_for(lambda: not any(map(is_alive, pids.read_text().split())))
 
 
-@pytest.mark.slow
 def test_workers_and_their_children_end_with_a_killed_node(tmp_path: Path) -> None:
     (tmp_path / "work.py").write_text(WORKER)
     (tmp_path / "app.cell").write_text(WORKER_PROGRAM.replace("MODULE", "work"))

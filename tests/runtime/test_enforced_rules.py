@@ -147,6 +147,7 @@ def test_tests_jobs_and_timers_are_checked(soma):
     assert (status, output.splitlines()[-1]) == (0, "3 tests: 3 passed, 0 failed"), output
 
 
+@pytest.mark.slow
 def test_an_existing_violation_blocks_only_writes_that_leave_it_unfixed(soma):
     assert soma(SHOP.replace("RULE", ""), "run", "book", "a", "1", "2")[0] == 0
     calls = (("b", "1", "1"), ("a", "1", "3"), ("a", "3", "3"))

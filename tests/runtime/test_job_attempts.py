@@ -160,6 +160,7 @@ def once(ids, how="done"):
 # --- Every node runs jobs -------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", ["tries 1", "at_once 4", "by id", "rate 10 per 1s"])
 def test_nodes_share_the_jobs_and_each_runs_once(run, options):
     async def body(cluster):

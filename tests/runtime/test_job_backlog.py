@@ -127,6 +127,7 @@ def test_a_backlog_runs_by_priority_and_then_in_order(restarted):
     run(body)
 
 
+@pytest.mark.slow
 def test_only_the_next_jobs_are_held_in_memory():
     async def body(jobs):
         async with jobs.running():
@@ -155,6 +156,7 @@ def test_a_limited_backlog_does_not_hold_up_another_key(restarted, delay):
     run(body)
 
 
+@pytest.mark.slow
 def test_paused_and_foreign_backlogs_are_skipped():
     async def body(jobs):
         pause, cell = jobs.app.operator_actions.pause, jobs.app.cells["A"]
@@ -221,6 +223,7 @@ def test_cancel_finds_an_equal_map_with_another_key_order(backlog):
     run(body)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("restarted", [False, True])
 def test_blocked_keys_beyond_the_window_are_visited_in_rotation(monkeypatch, restarted):
     monkeypatch.setattr(limits, "FAMILY_WINDOW", 64)
@@ -284,6 +287,7 @@ def test_interrupted_jobs_are_stored_a_few_at_a_time(monkeypatch):
     run(body)
 
 
+@pytest.mark.slow
 def test_a_window_is_refilled_a_page_at_a_time(monkeypatch):
     monkeypatch.setattr(limits, "LANE_WINDOW", 4 * limits.HINTS_PER_TURN)
 

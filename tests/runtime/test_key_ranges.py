@@ -60,6 +60,7 @@ CONDITIONS = [
 ]
 
 
+@pytest.mark.slow
 def test_a_range_gives_the_result_of_a_scan(soma):
     compare = "".join(
         f"""print(try {{ s.keys |> filter(k => {test}){end} }}
@@ -110,6 +111,7 @@ PAGES = [
 ]
 
 
+@pytest.mark.slow
 def test_an_offset_reads_only_its_rows_and_gives_the_result_of_a_scan(soma):
     compare = "".join(
         f"""let all = ({rows}) + []

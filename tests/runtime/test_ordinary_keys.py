@@ -41,6 +41,7 @@ def app_of(edition, data=None, source=PROGRAM):
     return App(spec, StandaloneEngine(data))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("edition", ["2027", "2028"])
 def test_a_slot_behaves_like_a_sorted_dict_for_any_key(edition):
     app, model, rng = app_of(edition), {}, random.Random(1)

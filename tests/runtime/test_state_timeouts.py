@@ -79,6 +79,7 @@ def test_timeouts_fire_exactly_once_across_restarts(machine: Machine) -> None:
         assert app.Shop.status("a") == "expired"
 
 
+@pytest.mark.slow
 def test_a_new_timeout_starts_at_deployment_for_existing_entities(
     machine: Machine,
 ) -> None:
@@ -136,6 +137,7 @@ def test_timeouts_support_async_blocks_and_several_machines(machine: Machine) ->
         assert app.Shop.all() == ["a is lost"]
 
 
+@pytest.mark.slow
 def test_timeouts_fire_in_order_of_entry(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("somart.base.limits.STATE_TIMEOUT_RETRIES", 4)
     spec = compiled("""

@@ -25,6 +25,7 @@ def users(properties, more=""):
     }}"""
 
 
+@pytest.mark.slow
 def test_stored_duplicates_stay_readable_and_writable(soma):
     for key in "ab":
         soma(users("persistent"), "run", "put", key, "same")

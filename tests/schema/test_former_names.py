@@ -141,6 +141,7 @@ def test_a_cell_can_be_merged_into_another(tmp_path):
         assert app.call("B", "add") == ["1", "2"]
 
 
+@pytest.mark.slow
 def test_rows_literals_and_input_get_the_defaults_of_missing_fields(tmp_path):
     with started(tmp_path, OLD) as app:
         app.call("People", "fill", [MANY])

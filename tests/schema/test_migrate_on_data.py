@@ -47,6 +47,7 @@ def migrate(tmp_path, capsys):
     return run
 
 
+@pytest.mark.slow
 def test_the_rows_are_counted_and_the_directory_stays_as_it_is(data, migrate):
     before = (data / "soma.db").read_bytes()
     assert migrate(data, {}) == (0, "compatible: the stored data fits this program\n")
@@ -179,6 +180,7 @@ def test_a_wrong_key_file_is_named_and_left_alone(tmp_path, migrate, content):
     assert (key.read_bytes() if key.exists() else None) == content
 
 
+@pytest.mark.slow
 def test_an_edition_finds_the_rows_that_were_stored_without_a_type_check(data, migrate, tmp_path):
     untyped = {"age: n,": "age: from_json(to_json([n])),", 'transition("1"': 'transition("2"'}
     with started(data, changed(OLD, untyped), None) as app:

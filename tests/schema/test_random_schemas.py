@@ -115,6 +115,7 @@ def has_type(schema, kind, value):
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pairs", [40, pytest.param(3000, marks=pytest.mark.soak)])
 def test_a_program_that_starts_reads_every_row_as_its_type(tmp_path, pairs):
     outcomes = Counter()

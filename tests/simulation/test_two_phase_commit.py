@@ -30,6 +30,7 @@ BUGS = {
 }
 
 
+@pytest.mark.slow
 def test_transfers_are_atomic_and_audits_exact():
     worlds = [simulate(seed) for seed in range(10)]
     assert [world.violations for world in worlds] == [[]] * len(worlds)
@@ -38,6 +39,7 @@ def test_transfers_are_atomic_and_audits_exact():
     assert all(world.audits for world in worlds)
 
 
+@pytest.mark.slow
 def test_a_seed_determines_the_run():
     outcomes = [(world.transfers, world.audits) for world in map(simulate, (3, 3, 4))]
     assert outcomes[0] == outcomes[1] != outcomes[2]

@@ -64,6 +64,7 @@ def answer(body: bytes, head: bytes = b"HTTP/1.1 200 OK") -> bytes:
     return head + b"\r\nContent-Length: %d\r\n\r\n" % len(body) + body
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("piecewise", [False, True])
 @pytest.mark.parametrize(
     ("script", "expected"),
@@ -85,6 +86,7 @@ def test_bodies(script: bytes, expected: Any, piecewise: bool) -> None:
     assert run([script], "/", piecewise) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("script", "reason"),
     [
@@ -102,17 +104,20 @@ def test_failures_are_values_that_name_the_url(script: bytes, reason: str) -> No
     assert reason in result["error"]
 
 
+@pytest.mark.slow
 def test_redirects_are_followed_up_to_a_limit() -> None:
     hop = b"HTTP/1.1 302 Found\r\nLocation: /next\r\nContent-Length: 0\r\n\r\n"
     assert run([hop, hop, answer(b"there")]) == "there"
     assert "Too Many Redirects" in run([hop] * 10)["error"]
 
 
+@pytest.mark.slow
 def test_options_limit_time_and_size() -> None:
     assert run([answer(b"abcdef")], "/", False, {"max_bytes": 4}) == "abcd"
     assert "timed out" in run([b""], "/", False, {"timeout": 30})["error"]
 
 
+@pytest.mark.slow
 def test_post_sends_json_and_parses_any_json() -> None:
     async def client(base: str) -> Any:
         return await std.http_post(base + "/a b?q=ü\r\nX: y", {"n": 1})

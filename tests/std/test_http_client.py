@@ -81,6 +81,7 @@ builtins = pytest.mark.parametrize(
 )
 
 
+@pytest.mark.slow
 @builtins
 def test_the_proxy_is_used_except_for_no_proxy(fetch, monkeypatch):
     with serving((200, {}, b"direct")) as target, serving((200, {}, b"proxy")) as proxy:
@@ -92,6 +93,7 @@ def test_the_proxy_is_used_except_for_no_proxy(fetch, monkeypatch):
         assert fetch(target.url) == "direct"
 
 
+@pytest.mark.slow
 @builtins
 @pytest.mark.parametrize("proxy", ["socks5://ann:hunter2@127.0.0.1:1", "http://ann:hunter2/@x"])
 def test_an_unusable_proxy_fails_only_where_it_applies(fetch, proxy, monkeypatch):
@@ -134,6 +136,7 @@ def test_each_scheme_has_its_variable():
         proxy_for("https", "a", 443, {"HTTPS_PROXY": "ftp://p", "ALL_PROXY": "http://p"})
 
 
+@pytest.mark.slow
 @builtins
 @pytest.mark.parametrize(
     ("headers", "body"),
@@ -176,12 +179,14 @@ def test_invalid_compressed_data_is_an_error(encoding):
         list(Decompressor(encoding).feed(b"plain text"))
 
 
+@pytest.mark.slow
 @builtins
 def test_a_compressed_body_that_ends_early_is_a_failure(fetch):
     with serving((200, {"Content-Encoding": "gzip"}, gzip.compress(TEXT)[:-4])) as server:
         assert "ends before its end marker" in fetch(server.url)["error"]
 
 
+@pytest.mark.slow
 def test_a_file_stays_as_it_was_when_the_body_ends_early(tmp_path):
     target = tmp_path / "rows.csv"
     target.write_text("before")
@@ -203,17 +208,20 @@ def test_stacked_encodings_are_bounded_by_max_bytes():
             tracemalloc.stop()
 
 
+@pytest.mark.slow
 def test_a_timeout_ends_a_body_that_decompresses_to_nothing():
     endless = gzip.compress(gzip.compress(gzip.compress(b"") * 50_000) * 5_000)
     with serving((200, {"Content-Encoding": "gzip, gzip, gzip"}, endless)) as server:
         assert "no answer within 100 ms" in request(server.url, timeout=100)["error"]
 
 
+@pytest.mark.slow
 def test_http_get_cuts_between_characters():
     with serving((200, {"Content-Encoding": "gzip"}, gzip.compress("aüü".encode()))) as server:
         assert trio.run(std.http_get, server.url, {"max_bytes": 4}) == "aü"
 
 
+@pytest.mark.slow
 @builtins
 def test_userinfo_authenticates_and_stays_out_of_results(fetch):
     with serving((401, {}, b"no")) as server:
@@ -229,6 +237,7 @@ def test_a_malformed_url_does_not_show_its_password(fetch, url):
     assert "hunter" not in fetch(url)["error"]
 
 
+@pytest.mark.slow
 def test_an_illegal_header_value_is_not_shown():
     with serving() as server:
         error = request(server.url, headers={"Authorization": "Bearer hunter2\n"})["error"]
@@ -240,6 +249,7 @@ def test_secret_parameters_are_hidden():
     assert redacted("http://u:p@h/@a?q=x@y&api_key=k#f") == "http://h/@a?q=x@y&api_key=…#f"
 
 
+@pytest.mark.slow
 def test_credentials_follow_a_redirect_only_within_the_origin():
     secrets = {"authorization": "Bearer a", "x-api-key": "b", "private-thing": "c"}
     with serving((200, {}, b"ok")) as other:
@@ -252,6 +262,7 @@ def test_credentials_follow_a_redirect_only_within_the_origin():
     assert other.seen[0]["accept"] == "text/csv"
 
 
+@pytest.mark.slow
 @builtins
 def test_userinfo_does_not_follow_a_redirect_to_another_origin(fetch):
     with serving((200, {}, b"ok")) as other, serving((307, {"Location": other.url}, b"")) as first:

@@ -16,6 +16,8 @@ from somart.context.job_context import ATTEMPT, Attempt
 from somart.std.http_attempts import retry_after_ms
 from somart.std.http_pool import ready
 
+pytestmark = pytest.mark.slow
+
 BUILTINS = {
     "http_get": std.http_get,
     "http_post": lambda url: std.http_post(url, {}),

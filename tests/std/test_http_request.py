@@ -102,6 +102,7 @@ def ask(*args: Any) -> Any:
     return trio.run(main)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method", ["GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "purge"])
 def test_any_method_with_headers_query_and_body(peer: str, method: str) -> None:
     options = {
@@ -118,6 +119,7 @@ def test_any_method_with_headers_query_and_body(peer: str, method: str) -> None:
     assert seen["headers"]["content-type"] == "application/json"
 
 
+@pytest.mark.slow
 def test_forms_and_strings(peer: str) -> None:
     seen = ask("POST", f"{peer}/seen", {"form": {"a": "ä b", "n": 5}})["body"]
     assert seen["body"] == "a=%C3%A4+b&n=5"
@@ -133,6 +135,7 @@ def parsed(seen: dict[str, Any]) -> Message:
     return message_from_string(head + seen["body"])
 
 
+@pytest.mark.slow
 def test_files_are_sent_with_form_fields(peer: str) -> None:
     brought = {"name": "note.txt", "type": "text/plain", "bytes": 3, "text": "tea"}
     files = {
@@ -162,6 +165,7 @@ def test_files_are_sent_with_form_fields(peer: str) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_error_statuses_are_returned_as_responses(peer: str) -> None:
     answer = ask("GET", f"{peer}/nothing")
     assert (answer["status"], answer["body"], answer["url"]) == (404, "nö", f"{peer}/nothing")
@@ -169,6 +173,7 @@ def test_error_statuses_are_returned_as_responses(peer: str) -> None:
     assert ask("HEAD", f"{peer}/zipped")["body"] == ""
 
 
+@pytest.mark.slow
 def test_redirects(peer: str) -> None:
     seen = ask("POST", f"{peer}/moved", {"json": 1})
     assert (seen["url"], seen["body"]["method"], seen["body"]["body"]) == (
@@ -186,12 +191,14 @@ def test_redirects(peer: str) -> None:
     }
 
 
+@pytest.mark.slow
 def test_the_size_limit_applies_after_decompression(peer: str) -> None:
     assert ask("GET", f"{peer}/zipped")["body"] == "x" * 100_000
     answer = ask("GET", f"{peer}/zipped", {"max_bytes": 99_999})
     assert answer["error"].endswith("the body has more than 99999 bytes (`max_bytes`)")
 
 
+@pytest.mark.slow
 def test_a_download_is_renamed_only_when_complete(peer: str, tmp_path: Path) -> None:
     target = tmp_path / "page.txt"
     answer = ask("GET", f"{peer}/zipped", {"file": str(target)})
@@ -204,6 +211,7 @@ def test_a_download_is_renamed_only_when_complete(peer: str, tmp_path: Path) -> 
     assert target.stat().st_size == 100_000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("url", "options", "why"),
     [
@@ -313,6 +321,7 @@ def certificate(folder: Path) -> ssl.SSLContext:
     return context
 
 
+@pytest.mark.slow
 def test_certificates_are_checked(tmp_path: Path) -> None:
     """This server's certificate is not signed by a trusted authority."""
     context = certificate(tmp_path)

@@ -68,6 +68,7 @@ def request(url, option, function, **options):
     return std.http_request("POST", url, {option: Lambda("x", function), **options})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("encoding", ["identity", "gzip"])
 def test_each_event_is_delivered_before_the_next_is_sent(encoding):
     async def main():
@@ -94,6 +95,7 @@ def test_each_event_is_delivered_before_the_next_is_sent(encoding):
     assert (response["status"], response["body"]) == (200, ["a", "b"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("status", "option", "body"),
     [(429, "on_line", {"a": 1}), (200, "on_event", {"a": 1}), (200, "on_line", [5, 2])],
@@ -119,6 +121,7 @@ def stalling(closed, head=HEAD + b"\r\n"):
     return serve
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("error", [SomaError("no"), ValueError("no")])
 def test_an_error_of_the_lambda_is_raised_and_closes_the_connection(error):
     def fail(_event):
@@ -134,6 +137,7 @@ def test_an_error_of_the_lambda_is_raised_and_closes_the_connection(error):
     trio.run(main)
 
 
+@pytest.mark.slow
 def test_a_stop_ends_a_streaming_attempt_without_a_grace_period(monkeypatch):
     monkeypatch.setattr(limits, "CANCEL_GRACE_SECONDS", 3600)
 
@@ -149,6 +153,7 @@ def test_a_stop_ends_a_streaming_attempt_without_a_grace_period(monkeypatch):
     trio.run(main)
 
 
+@pytest.mark.slow
 def test_a_stream_that_is_cut_off_or_too_long_is_a_failure():
     async def main():
         async with provider(body="a\nb\n", headers="Content-Length: 9\r\n") as server:
@@ -161,6 +166,7 @@ def test_a_stream_that_is_cut_off_or_too_long_is_a_failure():
     trio.run(main)
 
 
+@pytest.mark.slow
 def test_the_lambda_can_call_a_host_whose_connections_are_all_taken(monkeypatch):
     monkeypatch.setattr(limits, "HTTP_HOST_CONNECTIONS", 1)
 
@@ -171,6 +177,7 @@ def test_the_lambda_can_call_a_host_whose_connections_are_all_taken(monkeypatch)
     assert trio.run(main)["body"] == [[1]]
 
 
+@pytest.mark.slow
 def test_a_transaction_lets_others_run_while_it_waits_for_a_line():
     source = """cell Feed {
         memory { lines: Map<String, Int> }

@@ -23,6 +23,8 @@ from somart.txn.cell import Cell, handler
 from somart.txn.program import ProgramSpec
 from somart.values import Value
 
+pytestmark = pytest.mark.slow
+
 
 class Hub(Cell):
     """A cell that opens connections and records what it receives."""
@@ -184,7 +186,6 @@ def test_subscribe_calls_handlers() -> None:
     assert heard == [("tick", [1]), ("ws", "hello"), ("ws", '{"data": 5}'), ("ws", "end")]
 
 
-@pytest.mark.slow
 def test_subscribe_reconnects(capsys):
     connections = []
 

@@ -68,6 +68,7 @@ def first_finding(text, states=200):
     return explore(program, Manifest(), SearchBudget(600, 0, states=states, depth=2)).findings[0]
 
 
+@pytest.mark.slow
 def test_a_bug_behind_ten_calls_is_found_and_minimized():
     found = first_finding(CLINIC, 20_000)
     handlers = [step.handler for step in found.trace]
@@ -96,6 +97,7 @@ def test_a_slice_has_only_the_handlers_that_can_influence_the_rule():
     assert ("Clinic", "annotate") not in found.handlers
 
 
+@pytest.mark.slow
 def test_two_handlers_are_each_repeated_beyond_a_limit():
     found = first_finding(
         """cell Ferry {

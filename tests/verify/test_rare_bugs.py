@@ -78,6 +78,7 @@ def test_the_report_is_inconclusive_where_data_blocks_a_transition() -> None:
     assert (demanded.status, demanded.sentence[:27]) == ("warning", "an entity remains in 'held'")
 
 
+@pytest.mark.slow
 def test_an_uncovered_line_is_not_a_violation() -> None:
     [found] = findings(CASES / "chance" / "app.cell")
     assert found.status == "warning"
@@ -110,6 +111,7 @@ def test_a_transition_rolled_back_by_try_is_not_counted(tmp_path: Path) -> None:
     assert "twice" not in found.sentence
 
 
+@pytest.mark.slow
 def test_ids_are_unique_across_two_nodes(tmp_path: Path) -> None:
     text = """cell Jobs {
         memory { log: Map<String, Int> [persistent] }

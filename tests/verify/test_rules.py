@@ -54,6 +54,7 @@ SWITCH = """cell Switch {
 }"""
 
 
+@pytest.mark.slow
 def test_an_exhausted_state_space_is_reported(tmp_path: Path) -> None:
     [line] = told(tmp_path, SWITCH % ("never both", "lit.get(_id) != () || !lit.has(_id)"))
     assert line.endswith("any number of steps reaches, with ids a, b, c and d, sampled values")
@@ -185,6 +186,7 @@ def test_the_signed_in_user_is_reported(tmp_path: Path) -> None:
     )
 
 
+@pytest.mark.slow
 def test_two_nodes_are_reported(tmp_path: Path) -> None:
     [found] = explored(CASES / "claimed-twice" / "bug.cell", SearchBudget(seconds=2)).findings
     assert [call.rpartition("  # ")[2] for call in found.calls] == ["on n1", "on n2"]
@@ -192,6 +194,7 @@ def test_two_nodes_are_reported(tmp_path: Path) -> None:
     assert found.status == "pass"
 
 
+@pytest.mark.slow
 def test_partial_exploration_does_not_pass(tmp_path: Path) -> None:
     text = SWITCH % ("never both", "lit.get(_id) != () || !lit.has(_id)")
     text = text[:-1] + '    on save(id: String) { write_file("never", id) }\n}'

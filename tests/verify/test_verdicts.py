@@ -140,6 +140,7 @@ def test_a_rule_in_the_manifest_cannot_be_enforced(soma):
     assert soma(till(), "verify", settings='rules = { few = "[enforced] cash.len < 9" }')[0] == 1
 
 
+@pytest.mark.slow
 def test_duplicate_findings_share_a_number(soma):
     rules = 'rule "b" (cash.get(_id) ?? 0) > -1  rule "c" (cash.get(_id) ?? 0) < 1'
     page = soma(till(f"{HIDDEN} {rules}"), "page")[1]

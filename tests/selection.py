@@ -1,0 +1,72 @@
+"""The options that choose a part of the tests: `--quick`, `--cases` and `--shard`."""
+
+import os
+import socket
+import subprocess
+from argparse import ArgumentTypeError
+from collections import defaultdict
+from hashlib import sha256
+
+import pytest
+
+SLOW_FIXTURES = {"postgres_server", "fork_server"}
+"""A test that uses one of these is slow without a mark."""
+
+
+def pytest_addoption(parser):
+    parser.addoption(
+        "--quick", action="store_true", help="omit slow tests, and forbid servers and subprocesses"
+    )
+    parser.addoption("--cases", type=int, help="run at most this many cases of each test function")
+    parser.addoption("--shard", type=_shard, help="run one part of the test files, such as 2/3")
+
+
+def _shard(text):
+    number, count = map(int, text.split("/"))
+    if not 1 <= number <= count:
+        raise ArgumentTypeError(f"{text} is not a part such as 2/3")
+    return number, count
+
+
+def _stable_hash(text):
+    return int.from_bytes(sha256(text.encode()).digest()[:8])
+
+
+def _sample(items, cases):
+    """Yield up to `cases` items of each function. Which ones depends only on `TEST_SEED`."""
+    seed, by_function = os.environ.get("TEST_SEED", ""), defaultdict(list)
+    for item in items:
+        by_function[item.nodeid.partition("[")[0]].append(item)
+    for group in by_function.values():
+        yield from sorted(group, key=lambda item: _stable_hash(seed + item.nodeid))[:cases]
+
+
+def pytest_itemcollected(item):
+    if not SLOW_FIXTURES.isdisjoint(item.fixturenames):
+        item.add_marker(pytest.mark.slow)
+
+
+@pytest.hookimpl(trylast=True)  # after `-m` and `-k`
+def pytest_collection_modifyitems(config, items):
+    chosen = set(items)
+    if config.option.quick:
+        chosen = {item for item in chosen if not item.get_closest_marker("slow")}
+    if config.option.shard:
+        number, count = config.option.shard
+        chosen = {item for item in chosen if _stable_hash(item.path.name) % count == number - 1}
+    if config.option.cases:
+        chosen = set(_sample(chosen, config.option.cases))
+    config.hook.pytest_deselected(items=[item for item in items if item not in chosen])
+    items[:] = [item for item in items if item in chosen]
+
+
+@pytest.fixture(scope="session", autouse=True)
+def no_servers_if_quick(pytestconfig):
+    def reject(*_, **__):
+        pytest.fail("this test listens on a socket or starts a subprocess: mark it `slow`")
+
+    with pytest.MonkeyPatch.context() as patch:
+        if pytestconfig.option.quick:
+            patch.setattr(socket.socket, "listen", reject)
+            patch.setattr(subprocess.Popen, "__init__", reject)
+        yield
