@@ -9,7 +9,7 @@ from hashlib import sha256
 
 import pytest
 
-SLOW_FIXTURES = {"postgres_server", "fork_server"}
+SLOW_FIXTURES = {"postgres_server", "run_module"}
 """A test that uses one of these is slow without a mark."""
 
 

@@ -13,6 +13,7 @@ from contextlib import closing
 from http.client import HTTPResponse
 from pathlib import Path
 
+import forked
 import pytest
 from wsproto import ConnectionType, WSConnection
 from wsproto.events import (
@@ -50,7 +51,7 @@ class Node:
         )
         self.keys = folder / "api.keys"
         self.keys.touch()
-        self.process = subprocess.Popen(
+        self.process = forked.Popen(
             [sys.executable, "-m", "somac", "serve", "hall.cell", "-p", "0"],
             cwd=folder,
             stderr=subprocess.PIPE,

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator
-from contextlib import closing
+import sys
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
+import forked
 import pytest
-from fork_server import ForkServer
 
 ROOT = Path(__file__).resolve().parents[2]
 Soma = Callable[..., "Done"]
@@ -30,26 +30,34 @@ def cache(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture(scope="session")
-def fork_server() -> Iterator[ForkServer]:
-    with closing(ForkServer()) as server:
-        yield server
+def run_module():
+    """Return a function that runs `python -m ARGV…`."""
+
+    def run(argv, folder, env, stdin=""):
+        command = [sys.executable, "-m", *argv]
+        done = forked.run(
+            command, cwd=folder, env=env, input=stdin.encode(), capture_output=True, timeout=120
+        )
+        return Done(done.stdout.decode(), done.stderr.decode(), done.returncode)
+
+    return run
 
 
 @pytest.fixture
-def run_pytest(fork_server: ForkServer) -> Callable[[Path], Done]:
+def run_pytest(run_module) -> Callable[[Path], Done]:
     """Return a function that runs the tests in a directory, without third-party plugins."""
     command = ["pytest", "-q", "-p", "no:cacheprovider", "."]
     env = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-    return lambda folder: Done(*fork_server.run(command, folder, env))
+    return lambda folder: run_module(command, folder, env)
 
 
 @pytest.fixture
-def soma(tmp_path: Path, cache: Path, fork_server: ForkServer) -> Soma:
+def soma(tmp_path: Path, cache: Path, run_module) -> Soma:
     """Return a function that runs `soma …` in its own process, in the test's directory."""
 
     def call(*args: str | Path, stdin: str = "") -> Done:
         env = {**os.environ, "SOMA_CACHE_DIR": str(cache), "NO_COLOR": "1"}
-        return Done(*fork_server.run(["somac", *map(str, args)], tmp_path, env, stdin))
+        return run_module(["somac", *map(str, args)], tmp_path, env, stdin)
 
     return call
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 import struct
 import subprocess
@@ -14,6 +13,8 @@ import urllib.request
 from importlib.util import cache_from_source
 from pathlib import Path
 from typing import Any
+
+import forked
 
 RUNTIME = Path(__file__).resolve().parents[2] / "somart"
 START_SECONDS = 60
@@ -50,10 +51,9 @@ class Server:
 
     def __init__(self, command: list[str], folder: Path, data: Path, port: int = 0) -> None:
         share_bytecode(folder)
-        self.process = subprocess.Popen(
+        self.process = forked.Popen(
             [*command, "-p", str(port), "--data", str(data)],
             cwd=folder,
-            env={**os.environ, "PYTHONUNBUFFERED": "1"},
             stdout=subprocess.DEVNULL,
             stderr=subprocess.PIPE,
             text=True,

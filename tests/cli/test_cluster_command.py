@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
+import forked
 import pytest
 
 from somac.cli import bus_client, run_command
@@ -84,7 +85,7 @@ def test_a_node_without_a_cluster_is_its_only_member(
 ) -> None:
     (tmp_path / "hello.cell").write_text(PROGRAM, encoding="utf-8")
     command = [sys.executable, "-m", "somac", "serve", "hello.cell", "-p", "0", "--quiet"]
-    node = subprocess.Popen(command, cwd=tmp_path, stderr=subprocess.PIPE, text=True)
+    node = forked.Popen(command, cwd=tmp_path, stderr=subprocess.PIPE, text=True)
     assert node.stderr is not None
     try:
         line = next(line for line in node.stderr if "bus: listening on :" in line)

@@ -15,6 +15,7 @@ from axe_playwright_python.sync_playwright import Axe
 from browsers import NEEDED, opened_browser
 from hour_ago import MARKUP, live_an_hour_ago, write_program
 from playwright.sync_api import Browser, Page, expect
+from ports import free_port
 from servers import Server
 
 pytestmark = [pytest.mark.slow, NEEDED]
@@ -161,8 +162,8 @@ def test_operators_move_entities_and_pause_timers(page: Page, server: Server, pl
 
 
 def test_dashboard_survives_a_node_outage(browser: Browser, place: Place) -> None:
-    first = Server(SERVE, place.folder, place.folder / "other")
-    port = int(first.url.rpartition(":")[2])
+    port = free_port()  # any connection could take an ephemeral port during the outage
+    first = Server(SERVE, place.folder, place.folder / "other", port)
     page = browser.new_page()
     page.goto(f"{first.url}/__soma/")
     expect(page.locator("#age")).to_have_text("live")

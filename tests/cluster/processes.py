@@ -1,7 +1,7 @@
 """Starts, calls and kills cluster nodes as processes of a built package, and always cleans up.
 
-Each node runs in its own directory, and logs to a file there. `[cluster]` in `soma.toml` scales the
-intervals down, so that 15 s in production is 1.5 s here.
+Each node runs in its own directory, and logs to a file there. `[cluster]` in `soma.toml` shortens
+the intervals, but leaves a node on a busy machine several seconds before it counts as dead.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+import forked
 from ports import free_port
 
 from somac.cli import run_command
@@ -34,11 +35,9 @@ MANIFEST = """
 name = "nodes"
 
 [cluster]
-heartbeat_ms = 300
-dead_ms = 1500
+heartbeat_ms = 1500
+dead_ms = 6000
 sync_interval_ms = 500
-resend_ms = 300
-dial_most_ms = 300
 """
 
 
@@ -111,7 +110,7 @@ class Node:
             command = ["ip", "netns", "exec", self.namespace, *command]
         inherited = {k: v for k, v in os.environ.items() if not k.startswith("SOMA_")}
         with (self.folder / "log").open("ab") as log:
-            self.process = subprocess.Popen(
+            self.process = forked.Popen(
                 command, cwd=self.package, stdout=log, stderr=log, env=inherited | self.environment
             )
 

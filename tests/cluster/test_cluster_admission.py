@@ -8,6 +8,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
+import forked
 import pytest
 from authority import Authority
 from processes import Cluster, until
@@ -102,7 +103,7 @@ def test_a_peer_with_an_untrusted_certificate_has_no_access(
 
 def somac(*words: str) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, "-m", "somac", *words]
-    return subprocess.run(command, capture_output=True, text=True, timeout=30)
+    return forked.run(command, capture_output=True, text=True, timeout=30)
 
 
 @pytest.mark.usefixtures("own_network")

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import random
 import secrets
-import subprocess
 import sys
 import threading
 import time
@@ -13,6 +12,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+import forked
 import pytest
 from machines import Network, run
 from processes import Cluster, Node, until
@@ -79,7 +79,7 @@ def status(node: Node, secret: Path) -> dict[str, Any]:
     """Return the output of `soma cluster status`; the dashboard is only served locally."""
     words = ["cluster", "status", node.bus, "--json", "--secret-file", str(secret)]
     command = [sys.executable, "-m", "somac", *words]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=30)
+    done = forked.run(command, capture_output=True, text=True, timeout=30)
     assert done.returncode == 0, done.stderr
     found: dict[str, Any] = json.loads(done.stdout)
     return found

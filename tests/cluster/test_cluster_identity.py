@@ -10,6 +10,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
+import forked
 import pytest
 from processes import Answer, Cluster, Node, build, until
 from soak_cases import ci_keeps
@@ -21,7 +22,7 @@ MakeCluster = Callable[[str], Cluster]
 
 def somac(*words: str) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, "-m", "somac", *words]
-    return subprocess.run(command, capture_output=True, text=True, timeout=30)
+    return forked.run(command, capture_output=True, text=True, timeout=30)
 
 
 def look(node: Node, key: str) -> object:

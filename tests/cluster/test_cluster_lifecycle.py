@@ -9,6 +9,7 @@ import subprocess
 import sys
 from collections.abc import Callable
 
+import forked
 import pytest
 from processes import Cluster, Node, until
 
@@ -19,7 +20,7 @@ MakeCluster = Callable[[str], Cluster]
 
 def somac(*words: str) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, "-m", "somac", *words]
-    return subprocess.run(command, capture_output=True, text=True, timeout=30)
+    return forked.run(command, capture_output=True, text=True, timeout=30)
 
 
 def look(node: Node, key: str) -> object:

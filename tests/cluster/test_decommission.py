@@ -7,6 +7,7 @@ import sys
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
+import forked
 import pytest
 from processes import Cluster, Node, until
 
@@ -17,7 +18,7 @@ MakeCluster = Callable[[str], Cluster]
 
 def leave(node: Node) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, "-m", "somac", "cluster", "leave", node.bus]
-    return subprocess.run(command, capture_output=True, text=True, timeout=120)
+    return forked.run(command, capture_output=True, text=True, timeout=120)
 
 
 def voters(node: Node) -> list[str]:

@@ -9,6 +9,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
+import forked
 import pytest
 from processes import Cluster, Node, until
 
@@ -29,7 +30,7 @@ def somac(line: str, **replaced: str) -> subprocess.CompletedProcess[str]:
     words = [replaced.get(re.sub(r"\W", "_", word), word) for word in shlex.split(line)]
     assert words[0] == "soma"
     command = [sys.executable, "-m", "somac", *words[1:]]
-    return subprocess.run(command, capture_output=True, text=True, timeout=120)
+    return forked.run(command, capture_output=True, text=True, timeout=120)
 
 
 def options(line: str, *known: str) -> list[str]:

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+import forked
 import pytest
 
 pytestmark = pytest.mark.slow
@@ -37,7 +38,7 @@ class Process:
     """A command whose stderr (or stdout) is read line by line."""
 
     def __init__(self, command: list[str], folder: Path, out: bool = False) -> None:
-        self.process = subprocess.Popen(
+        self.process = forked.Popen(
             [sys.executable, "-m", "somac", *command],
             cwd=folder,
             stdout=subprocess.PIPE if out else subprocess.DEVNULL,
@@ -161,7 +162,7 @@ def test_a_secret_admits_authenticated_peers(tmp_path: Path) -> None:
     with node(tmp_path, *options) as safe:
         assert safe.process.line("bus: listening") == f"bus: listening on :{safe.bus}"
         address = f"127.0.0.1:{safe.bus}"
-        refused = subprocess.run(
+        refused = forked.run(
             [sys.executable, "-m", "somac", "bus", "tail", address],
             capture_output=True,
             text=True,
@@ -179,6 +180,6 @@ def test_a_program_for_several_nodes_does_not_start_unprotected(tmp_path: Path) 
     scaled = PROGRAM.replace("memory", "scale { replicas: 3 consistency: eventual }\n    memory")
     (tmp_path / "app.cell").write_text(scaled)
     words = [sys.executable, "-m", "somac", "serve", "app.cell", "-p", "0", "--host", "0.0.0.0"]
-    done = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, timeout=WAIT_SECONDS)
+    done = forked.run(words, cwd=tmp_path, capture_output=True, text=True, timeout=WAIT_SECONDS)
     assert done.returncode == 1
     assert "error: the bus on 0.0.0.0 would accept unauthenticated connections" in done.stderr

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import re
-import subprocess
 import sys
 from pathlib import Path
 
+import forked
 import pytest
 from test_docs import MANIFEST, Shell
 
@@ -88,7 +88,7 @@ def test_examples_produce_the_documented_results(deprecated: bool, tmp_path: Pat
     try:
         if not deprecated:
             shell.run("soma serve served.cell -p 8080 --data served &")
-        done = subprocess.run(
+        done = forked.run(
             [sys.executable, "-m", "somac", "run", "page.cell"],
             cwd=tmp_path,
             input="tea",

@@ -28,6 +28,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
+import forked
 import pytest
 from ports import free_port
 
@@ -43,6 +44,7 @@ MANIFEST = '[package]\nname = "shop"\nedition = "2028"\n'
 COMMAND_SECONDS = 60
 SHOWN_PORTS = (8080, 8090, 8100, 8110, 8120)
 SERVER_PORT = re.compile(r"(?:-p |--port |--bind localhost:)(\d+)")
+PLAIN_SOMA = re.compile(r"soma [\w ./:=-]+")
 KILL = re.compile(r"kill (-9 )?%(\d+)")
 EXPORT = re.compile(r"export (\w+)=(\S+)")
 SHOWN_PORT = re.compile(r"\b(?:808|809|81[012])[012]\b")
@@ -102,6 +104,13 @@ class Shell:
 
         return SHOWN_PORT.sub(real, text)
 
+    def _without_shell(self, command: str) -> list[str]:
+        """Return a command that can be forked, if this one only calls the tests' own `soma`."""
+        is_own = self.environment["PATH"].startswith(str(Path(sys.executable).parent))
+        if is_own and PLAIN_SOMA.fullmatch(command):
+            return [sys.executable, "-m", "somac", *command.split()[1:]]
+        return []
+
     def run(self, command: str, terminal: bool = False) -> str:
         command = self.ported(command)
         if command.endswith(" &"):
@@ -120,8 +129,8 @@ class Shell:
             return ""
         if terminal:
             return on_terminal(command, self.folder / self.place, self.environment)
-        done = subprocess.run(
-            ["bash", "-c", command],
+        done = forked.run(
+            self._without_shell(command) or ["bash", "-c", command],
             cwd=self.folder / self.place,
             env=self.environment,
             stdout=subprocess.PIPE,
@@ -134,8 +143,9 @@ class Shell:
         job = max(self.servers, default=0) + 1  # numbered like shell jobs
         log = (self.folder / f"server-{job}.log").open("wb")
         with log:
-            server = subprocess.Popen(
-                ["bash", "-c", f"exec env {command}"],  # `env` accepts leading NAME=VALUE
+            server = forked.Popen(
+                # `env` accepts leading NAME=VALUE
+                self._without_shell(command) or ["bash", "-c", f"exec env {command}"],
                 cwd=self.folder / self.place,
                 env=self.environment,
                 stdout=log,

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import re
-import subprocess
 import sys
 from pathlib import Path
 
+import forked
 import pytest
 from test_docs import MANIFEST
 
@@ -52,7 +52,7 @@ def test_every_soma_block_has_an_output(page: str) -> None:
 def test_example(text: str, expected: str, tmp_path: Path) -> None:
     (tmp_path / "soma.toml").write_text(MANIFEST, encoding="utf-8")
     (tmp_path / "page.cell").write_text(program(text), encoding="utf-8")
-    done = subprocess.run(
+    done = forked.run(
         [sys.executable, "-m", "somac", "run", "page.cell"],
         cwd=tmp_path,
         capture_output=True,

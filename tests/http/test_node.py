@@ -13,6 +13,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+import forked
 import pytest
 
 from somart import ProgramSpec
@@ -61,7 +62,7 @@ def node(
     data: Path, *options: str, program: Sequence[str] = (sys.executable, "-c", RUN)
 ) -> Iterator[RunningNode]:
     command = [*program, "-p", "0", "--data", str(data), *options]
-    process = subprocess.Popen(command, stderr=subprocess.PIPE, text=True, cwd=HERE)
+    process = forked.Popen(command, stderr=subprocess.PIPE, text=True, cwd=HERE)
     assert process.stderr is not None
     try:
         lines: list[str] = []
@@ -195,7 +196,7 @@ run_on_deep_stack(body)
 @pytest.mark.slow
 def test_a_signal_delivered_to_another_thread_is_handled() -> None:
     """The kernel chooses which thread gets a signal; here it cannot choose the main thread."""
-    process = subprocess.Popen([sys.executable, "-c", ELSEWHERE], stdout=subprocess.PIPE)
+    process = forked.Popen([sys.executable, "-c", ELSEWHERE], stdout=subprocess.PIPE)
     assert process.stdout is not None
     with process:
         assert process.stdout.readline() == b"ready\n"

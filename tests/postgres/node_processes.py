@@ -6,10 +6,10 @@ import http.client
 import json
 import os
 import re
-import subprocess
 import sys
 from pathlib import Path
 
+import forked
 from postgres_server import wait_until
 
 STOREFRONT = Path(__file__).with_name("storefront.cell")
@@ -29,7 +29,7 @@ class NodeProcess:
         }
         command = command or ["-m", "somac", "serve", str(program)]
         with self._log.open("wb") as log:
-            self.process = subprocess.Popen(
+            self.process = forked.Popen(
                 [sys.executable, *command, "-p", "0", "--quiet", "--node-id", name, *options],
                 stdout=log,
                 stderr=log,
@@ -96,7 +96,7 @@ class NodeProcess:
 
     def run_beside(self, *arguments):
         """Run Python in this node's directory and on its database, and return the output."""
-        done = subprocess.run(
+        done = forked.run(
             [sys.executable, *arguments], capture_output=True, text=True, timeout=60, **self._place
         )
         assert done.returncode == 0, done.stderr

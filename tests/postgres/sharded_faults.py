@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+import forked
 from database_faults import CALLS, pause_node, record, start_nodes, switch_version
 from faulty_proxy import Link, Proxy
 from history_load import Load
@@ -97,7 +98,7 @@ class ShardedDeployment:
     def _resharding(self, option: str, url: str) -> Iterator[subprocess.Popen[str]]:
         command = [sys.executable, "-m", "somac", "reshard", option, url]
         urls = " ".join([*self.urls, url] if option == "--drain" else self.urls)
-        with subprocess.Popen(
+        with forked.Popen(
             command,
             env=os.environ | {VARIABLE: urls},
             stdout=subprocess.PIPE,

@@ -2,19 +2,26 @@
 
 import os
 import re
+import sys
 from pathlib import Path
 
+import forked
 import pytest
+
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
-def outcomes(tmp_path, fork_server):
+def outcomes(tmp_path):
     """Return a function that runs pytest in the test's directory, and maps names to outcomes."""
     (tmp_path / "conftest.py").write_text((Path(__file__).parents[1] / "selection.py").read_text())
 
     def run(*options):
         environment = os.environ | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-        output, _, _ = fork_server.run(["pytest", "-v", *options], tmp_path, environment)
+        command = [sys.executable, "-m", "pytest", "-v", *options]
+        output = forked.run(
+            command, cwd=tmp_path, env=environment, capture_output=True, text=True
+        ).stdout
         return dict(re.findall(r"::test_(\S+) (PASSED|FAILED|ERROR)", output))
 
     return run
