@@ -14,6 +14,7 @@ import ctypes
 import inspect
 import json
 import os
+import signal
 import socket
 import subprocess
 import sys
@@ -29,11 +30,12 @@ _LOCK = threading.Lock()
 
 
 def _fixed_settings(environment):
-    """Return what a process cannot change after it has been forked."""
+    """Return what a fork inherits from the server instead of the test."""
     variables = {
         name: value for name, value in environment.items() if name.startswith(_READ_AT_STARTUP)
     }
-    return variables, os.readlink("/proc/thread-self/ns/net")
+    ignored = {number for number in signal.Signals if signal.getsignal(number) == signal.SIG_IGN}
+    return variables, ignored, os.readlink("/proc/thread-self/ns/net")
 
 
 _ENVIRONMENT = dict(os.environ)
