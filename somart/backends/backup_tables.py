@@ -7,7 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from heapq import merge
 from itertools import chain
+from operator import itemgetter
 from typing import TYPE_CHECKING
 
 from ..model.slot_properties import SlotRules
@@ -55,9 +57,13 @@ class TableBackup:
                 self.entries.pop(write.key, None)
 
     def present(self) -> Iterator[tuple[Key, TableEntry, VersionInfo | None]]:
-        """Yield each live entry once, with its version if it has one."""
+        """Yield each live entry once, with its version if it has one. A log is in order."""
         own = (row for row in self.rows or () if row[0] not in self.fetched)
-        for key, entry in chain(own, self.entries.items()):
+        rows: Iterable[tuple[Key, TableEntry]] = chain(own, self.entries.items())
+        if self.table.log:  # the records of other nodes are held in the order of their arrival
+            in_order = ((key, self.entries[key]) for key in sorted(self.entries))
+            rows = merge(own, in_order, key=itemgetter(0))
+        for key, entry in rows:
             yield key, entry, self._version_info(key)
 
     def absent(self) -> Iterator[tuple[str, VersionInfo]]:
