@@ -1,4 +1,4 @@
-"""Fixed bugs, patched back into the runtime. Ordinary generated programs must expose each."""
+"""Fixed bugs, patched back into the product. Ordinary generated programs must expose each."""
 
 from __future__ import annotations
 
@@ -6,9 +6,12 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 import pytest
+from laws.trial import LawTrial
 from model_backends import BACKENDS
 from model_trial import Trial
 
+from somac.resolve import routes
+from somart.backends.eventual.replicated_memory import ReplicatedStore
 from somart.backends.sqlite.index_tables import IndexTables
 from somart.backends.strong import transactions
 from somart.backends.strong.local_half import LocalHalves
@@ -26,10 +29,13 @@ from somart.txn.transaction import CURRENT
 
 
 class Bug(NamedTuple):
-    """`symptom` is a part of the mismatch that it causes, and `first` the first seed to try."""
+    """`symptom` is a part of the mismatch that it causes, and `first` the first seed to try.
+
+    Without a `backend`, the laws look for it, and not the reference model.
+    """
 
     revert: Callable
-    backend: str
+    backend: str | None
     symptom: str
     first: int
 
@@ -39,11 +45,12 @@ class Bug(NamedTuple):
         The same trial must pass with the fix, so that no other bug gets the credit.
         """
         for seed in seeds:
-            trial = Trial(BACKENDS[self.backend], seed)
+            trial = Trial(BACKENDS[self.backend], seed) if self.backend else LawTrial(seed)
             with pytest.MonkeyPatch.context() as patch:
                 self.revert(patch)
                 mismatch = trial.mismatch()
-            assert "Error: " not in mismatch, f"the patch no longer fits the code: {mismatch}"
+            fits = "Error: " not in mismatch.replace(self.symptom, "")
+            assert fits, f"the patch no longer fits the code: {mismatch}"
             if self.symptom in mismatch and not trial.mismatch():
                 return seed, mismatch
         return None
@@ -59,7 +66,7 @@ def bug(backend, symptom, first):
     return declare
 
 
-@bug("memory", "ms early", first=5)
+@bug("memory", "ms early", first=18)
 def timeout_of_an_earlier_visit(patch):
     """State timeouts trust the due times of their last scan."""
 
@@ -169,3 +176,34 @@ def partial_index_is_checkpointed(patch):
     """An index whose build a kill has interrupted counts as complete."""
     plain = IndexTables._load
     patch.setattr(IndexTables, "_load", lambda self, *row: plain(self, *row[:-1], None))
+
+
+@bug(None, "KeyError: 'Shop.#next_id'", first=104)
+def id_floor_precedes_the_counters(patch):
+    """A node with `scale` applies the ids of an import before it has restored its counters."""
+    plain = ReplicatedStore.skip_ids
+
+    def skip_ids(self, table, floor):
+        self._early_floors = None
+        plain(self, table, floor)
+
+    patch.setattr(ReplicatedStore, "skip_ids", skip_ids)
+
+
+def _imported_routes_are_helpers(patch):
+    patch.setattr(routes, "_is_library", lambda program, cell, _: routes.is_imported(program, cell))
+
+
+@bug(None, "expected Summary, got Item", first=5)
+def moved_route_cannot_drop_fields(patch):
+    _imported_routes_are_helpers(patch)
+
+
+@bug(None, "'anonymous user' is no error", first=20)
+def moved_route_trusts_its_caller(patch):
+    _imported_routes_are_helpers(patch)
+
+
+@bug(None, "Serves ", first=2)
+def moved_route_loses_its_comment(patch):
+    _imported_routes_are_helpers(patch)

@@ -1,0 +1,1 @@
+"""Laws: changes to a generated service, or to how it runs, that no client may notice."""

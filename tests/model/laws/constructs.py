@@ -1,0 +1,361 @@
+"""The constructs that generated services combine. Each adds its parts to a `ServiceProgram`."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from features import FEATURES, TYPED_FEATURES
+from features.base import KEYS
+from model_backends import BACKENDS
+from program_generator import PARAMETERS
+
+from .service_program import MAIN_CELL, Field, ServiceProgram
+from .value_types import KEY_TYPES, TYPES, tuple_of
+
+CONSTRUCTS = {}
+"""Each construct and the share of programs that have it, by name, in the order of application."""
+DRAWN_IDS = "tickets"
+"""The slot whose keys come from `next_id()`, which may skip numbers."""
+REQUEST = {"req": "Request"}
+EXISTING = '(items[$key] ?? fail(404, "no such item"))'
+
+
+def construct(share=0.4):
+    def register(add):
+        CONSTRUCTS[add.__name__] = add, share
+
+    return register
+
+
+def generate_service(seed):
+    """Return the `ServiceProgram` of a seed."""
+    program = ServiceProgram(seed)
+    for name, (add, share) in CONSTRUCTS.items():
+        if program.rng.random() < share:
+            program.traits.add(name)
+            add(program, program.rng)
+    if program.pending:
+        access = "public, scan" + ", bypass_policies" * ("policies" in program.traits)
+        program.add_route("GET pending", {}, " || ".join(program.pending), access=access, weight=0)
+    return program
+
+
+def _map_of(key, value_type):
+    return f"Map<{tuple_of(list(key.values()))}, {value_type}>"
+
+
+def _ordered_field(program):
+    """Return a field that can be compared and sorted."""
+    fields = [field for field in program.fields if TYPES[field.type].is_ordered]
+    return program.rng.choice(fields or [Field("edits", "Int")])
+
+
+@construct(share=1)
+def routes(program, rng):
+    program.declarations.append("cell type Item { owner: String, edits: Int, ...Draft }")
+    program.add_slot("items", _map_of(program.key, "Item"))
+    program.add_route(
+        "PUT save -> Item",
+        {**REQUEST, **program.key, "draft": "Draft"},
+        f"items.set(«$key», «{{ owner: «req.user», edits: 0, ...draft }}»)\nreturn {EXISTING}",
+        weight=4,
+    )
+    program.add_route(
+        "PATCH edit",
+        {**program.key, "change": "Patch<Draft>"},
+        f"""let old = «{EXISTING}»
+        items.set($key, {{ ...old, ...«change», edits: old.edits + 1 }})
+        return «{EXISTING}»""",
+        weight=3,
+    )
+    program.add_route("POST discard", program.key, "items.delete(«$key»)")
+    program.add_route("GET everything", {}, "return [«items.keys», «items.values», «items.len»]")
+
+
+@construct()
+def narrow_results(program, rng):
+    program.declarations.append(f"cell type Summary {{ {rng.choice(program.fields).source()} }}")
+    cell = rng.choice([MAIN_CELL, "Front"])
+    program.add_route("GET summary -> Summary", program.key, f"return «{EXISTING}»", cell=cell)
+    program.add_route("GET summaries -> List<Summary>", {}, "«items.values |> take(3)»", cell=cell)
+
+
+@construct()
+def typed_slots(program, rng):
+    """A slot whose values need not be records, with a key type of its own."""
+    key, value = program.draw_key("at"), program.draw_type()
+    properties = rng.choice([[], ["versioned"], ["immutable"], ["ttl(1d)"]])
+    program.add_slot("extras", _map_of(key, value), *properties, cell="Extras")
+    at = tuple_of(list(key))
+    body = f"let same = «extras[{at}]» == value\nextras.set({at}, «value»)\nsame"
+    if value == "Any":  # `==` fails for unrelated types
+        body = f"extras.set({at}, «value»)"
+    program.add_route("PUT set_extra", {**key, "value": value}, body, cell="Extras")
+    body = 'return [extras.keys, «extras.values», extras.values |> map(x => "{type_of(x)} {x}")]'
+    program.add_route("GET all_extras", {}, body, cell="Extras")
+
+
+@construct()
+def list_slots(program, rng):
+    value = "Draft" if rng.random() < 0.3 else program.draw_type()
+    cell = rng.choice([MAIN_CELL, "Audit"])
+    program.add_slot("ledger", f"List<{value}>", cell=cell)
+    body = 'ledger.append(«value»)\nrequire «items.has($key)» else 409 "rolled back"\nledger.len'
+    program.add_route("POST note", {**program.key, "value": value}, body, cell=cell, weight=5)
+    reads = ["«ledger.list»", "«ledger.values»", "««ledger.list» |> reverse() |> take(2)»"]
+    if value == "Draft" and TYPES[program.fields[0].type].is_ordered:
+        reads.append('««ledger.values» |> sort_by("f0") |> take(2)»')
+    if value in TYPES and TYPES[value].is_number:
+        reads.append("««ledger.values» |> sum()»")
+    program.add_route("GET notes", {}, f"return [{', '.join(reads)}]", cell=cell)
+
+
+@construct(share=0.7)
+def queries(program, rng):
+    for number in range(3):
+        tested, order = _ordered_field(program), _ordered_field(program)
+        condition = f"r.{tested.name} {rng.choice(['==', '!=', '<', '>='])} «bound»"
+        if tested.presence == "optional":
+            condition = f"r.{tested.name} {rng.choice(['!= () &&', '== () ||'])} {condition}"
+        endings = [
+            f'sort_by("{order.name}", "{rng.choice(["asc", "desc"])}") |> take(2)',
+            f'sort_by("{order.name}") |> drop(1) |> first()',
+            f'{rng.choice(["min_by", "max_by", "distinct"])}("{order.name}")',
+            f'agg("{order.name}", "count")',
+            rng.choice(["len()", "last()", "any(r => r.edits > 0)"]),
+        ]
+        if TYPES[order.type].is_number and order.presence != "optional":
+            endings.append(f'sum_by("{order.name}")')
+        body = f"return [«««items.values» |> filter(r => {condition})» |> {rng.choice(endings)}»]"
+        method = "POST" if tested.type == "Bytes" else "GET"
+        program.add_route(f"{method} query{number}", {"bound": tested.type}, body, weight=2)
+
+
+@construct(share=0.3)
+def cursors(program, rng):
+    """Keyset pagination and membership tests over two fields, which may be optional."""
+    first, second = _ordered_field(program), _ordered_field(program)
+    conditions = [
+        f"(r.{first.name}, r.{second.name}) {rng.choice('<>')} «(low, high)»",
+        f"contains(«[low]», r.{first.name}) || r.{second.name} == high",
+        f"(r.{first.name} ?? low) >= low",
+    ]
+    ending = f'sort_by("{first.name}", "{second.name}") |> take(«2»)'
+    body = f"««items.values |> filter(r => {rng.choice(conditions)})» |> {ending}»"
+    program.add_route("POST resume", {"low": first.type, "high": second.type}, body, weight=3)
+
+
+@construct(share=0.3)
+def bulk_writes(program, rng):
+    """A loop that writes the rows of a query, and a query that must see those writes."""
+    rows = "««items.values» |> filter(r => r.edits > 0)»"
+    body = f"""let before = {rows}
+        {rng.choice(["for", "each 2"])} at in ««items.keys» |> take(3)» {{
+        let row = items[at] ?? fail(409, "deleted meanwhile")
+        items.set(at, {{ ...row, edits: 1 - min(row.edits, 1) }})
+        }}
+        return [len(before), «{rows} |> len()»]"""
+    program.add_route("POST toggle", {}, body, weight=2)
+
+
+@construct(share=0.3)
+def conversions(program, rng):
+    """Expressions that are converted to a declared type, or that become a special response."""
+    program.declarations.append("const RATE = 3")
+    results = [
+        ("Decimal", "«if «count» > 0 { price } else { 0 }» / «RATE»"),
+        ("Decimal", "««[price, count]» |> sum()» * «2»"),
+        ("List<Float>", "«[«count», «RATE / 2»]»"),
+        ("List<Decimal>", "«[«count», «price»]»"),
+        ("Address", '«{ city: «"{price}"» }»'),
+        ("Address", '«response(201, «{ city: "x", secret: count }»)»'),
+        ("Shape", "«Circle(«count»)»"),
+        ("Map<Level, Decimal>", '«{ "VeryHigh": «count» }»'),
+        ("Level?", "«match «count» { 0 -> Low  _ -> () }»"),
+        ("String", "«to_json(«[«VeryHigh», «Circle(price)»]»)»"),
+        ("String?", "«try { idiv(RATE, count) }».error"),
+    ]
+    for number, (result, body) in enumerate(rng.sample(results, 3)):
+        parameters = {"count": "Int", "price": "Decimal"}
+        program.add_route(f"GET convert{number} -> {result}", parameters, f"return {body}")
+
+
+@construct(share=0.25)
+def signals(program, rng):
+    """A signal and a call that reach another cell, in the sender's transaction."""
+    program.add_slot("heard", "List<Draft>", cell="Listener")
+    program.add_section("on announced(draft: Draft) { heard.append(draft) }", cell="Listener")
+    program.add_section("on recall() { heard.list }", cell="Listener")
+    body = "emit announced(«draft»)\n«Listener.recall()»"
+    program.add_route("POST announce", {"draft": "Draft"}, body, weight=2)
+
+
+@construct()
+def key_ranges(program, rng):
+    conditions = ["k > «$key»", "k <= «$key»"]
+    conditions += ["k[0] == «key0»", "k[1] >= «key1»"] if len(program.key) > 1 else []
+    ending = rng.choice(["take(2)", "reverse() |> take(2)", "len()"])
+    body = f"««items.keys» |> filter(k => {rng.choice(conditions)})» |> {ending}"
+    program.add_route("GET page", program.key, body, weight=2)
+
+
+@construct()
+def drawn_ids(program, rng):
+    program.add_slot(DRAWN_IDS, "Map<Int, Draft>")
+    body = f"{DRAWN_IDS}.set(next_id(), «draft»)\n«{DRAWN_IDS}.values»"
+    program.add_route("POST open_ticket", {"draft": "Draft"}, body, weight=4)
+
+
+@construct()
+def policies(program, rng):
+    readers = rng.choice(
+        ["true", "row.owner == caller.user", 'row.edits > 0 || row.owner == "ann"']
+    )
+    program.add_section(f"""policy "readers" [read] for row in items {{ {readers} }}
+        policy "owners write" [write] for row in items {{ row.owner == caller.user }}""")
+
+
+@construct(share=0.5)
+def states(program, rng):
+    """A machine whose entities are the items, or the first components of their keys."""
+    access = ""
+    if "policies" in program.traits:
+        access = "[rows(items)]" if len(program.key) == 1 else "[public]"
+    program.add_slot("closings", "List<String>")
+    program.add_section(f"""state review {access} {{
+        initial: fresh
+        fresh -> open
+        open -> closed {{ effect {{ closings.append("{{_id}}") }} }}
+        closed -> open {{ guard {{ closings.len < 3 }} }}
+        }}""")
+    program.samples["target"] = ["open", "open", "closed"]
+    body = 'require items.has($key) else 404 "no such item"\ntransition(«key0», target)'
+    program.add_route("POST advance", {**program.key, "target": "String"}, body, weight=5)
+    body = "return [«get_status(key0)», valid_transitions(key0), closings.list]"
+    program.add_route("GET state_of", program.key, body)
+
+
+@construct()
+def timeouts(program, rng):
+    program.add_slot("holds", "Map<String, Draft>", cell="Holds")
+    program.add_slot("lapses", "List<Draft>", cell="Holds")
+    machine = """state hold {\ninitial: free\nfree -> held -> lapsed\nlapsed -> held\n}
+        after 20ms in held {
+        transition(_id, "lapsed")
+        lapses.append(holds[_id] ?? fail(500, "the hold is lost"))
+        }
+        on is_holding() { holds.keys |> any(id => get_status(id) == "held") }"""
+    program.add_section(machine, cell="Holds")
+    program.pending.append("Holds.is_holding()")
+    body = 'holds.set(id, «draft»)\ntransition(id, "held")'
+    program.add_route(
+        "POST reserve", {"id": "String", "draft": "Draft"}, body, cell="Holds", weight=2
+    )
+    program.add_route("GET all_lapses", {}, "lapses.list", cell="Holds")
+
+
+@construct()
+def jobs(program, rng):
+    """A job that carries typed arguments and its caller through the outbox."""
+    value = program.draw_type()
+    program.add_slot("queued", _map_of(program.key, "Bool"))
+    program.add_slot("receipts", "List<Receipt>")
+    program.declarations.append(
+        f"cell type Receipt {{ value: {value}, text: String, item: Item? }}"
+    )
+    program.add_section(f"""on deliver($params, value: {value}) {{
+        receipts.append({{ value, text: "{{type_of(value)}} {{value}}", item: items[$key] }})
+        queued.delete($key)
+        }}""")
+    program.pending.append("queued.len > 0")
+    delay = rng.choice(["", "[in 20ms]"])
+    body = f"queued.set($key, true)\nlater deliver($args, «value») {delay}\nreturn true"
+    program.add_route("POST send", {**program.key, "value": value}, body, weight=2)
+    program.add_route("GET all_receipts", {}, "receipts.list")
+
+
+@construct(share=0.2)
+def waiting_jobs(program, rng):
+    program.add_section("on remind($params) { items.delete($key) }")
+    status = 'job_status("remind {key0}")?.state'
+    body = f'later remind($args) [in 1d, unique "remind {{key0}}"]\n«{status}»'
+    program.add_route("POST schedule", program.key, body, weight=2)
+    program.add_route("POST unschedule", program.key, f"cancel remind($args)\n«{status}»")
+    program.add_route("GET scheduled", program.key, f"«{status}»", weight=2)
+
+
+@construct(share=0.3)
+def rules(program, rng):
+    name = rng.choice(program.fields).name
+    conditions = [
+        "for row in items { row.edits < 2 }",
+        "items.len <= 2",
+        f"for old -> new in items where old != () && new != () {{ new.{name} == old.{name} }}",
+        f"for a in items, b in items where b.{name} == a.{name} {{ a.owner == b.owner }}",
+    ]
+    program.add_section(f'rule "items are valid" [enforced] {rng.choice(conditions)}')
+
+
+@construct(share=0.25)
+def unique(program, rng):
+    program.add_property("items", f"unique({_ordered_field(program).name})")
+
+
+@construct(share=0.3)
+def foreign_keys(program, rng):
+    (key,) = rng.choice([parts for parts in KEY_TYPES if len(parts) == 1])
+    program.traits.add(f"key {key}")
+    program.fields.append(Field("parent", key, "optional"))
+    program.add_slot("parents", f"Map<{key}, Bool>")
+    program.add_property("items", f"references(parent -> parents{rng.choice(['', ', cascade'])})")
+    program.add_route("PUT add_parent", {"id": key}, "parents.set(«id», true)")
+    program.add_route("POST drop_parent", {"id": key}, "parents.delete(«id»)", weight=2)
+
+
+@construct(share=0.3)
+def model_features(program, rng):
+    """A feature of the reference model, with a route for each of its operations."""
+    backend = replace(BACKENDS["raft-1"], timed=False, local_memory=False)
+    kinds = [kind for kind in FEATURES + TYPED_FEATURES if backend.supports(kind)]
+    feature = rng.choice([kind for kind in kinds if not kind.handlers])("model", rng, backend)
+    if not feature.commutes:
+        program.excluded_laws.add("weak_scale")
+    if getattr(feature, "evicts", False):
+        program.excluded_laws.add("export_import")  # an export has no order of insertion
+    program.samples |= {"n": range(20), "k": KEYS[:3], "v": range(1, 8)}
+    program.add_section(feature.declarations(None).replace("$", "model"), cell="Model")
+    program.declarations += filter(None, [feature.other_cells()])
+    for name, operation in feature.operations().items():
+        body = operation.source.replace("$", "model")
+        if operation.may_fail:
+            program.add_section(f"on _{name}({PARAMETERS}) {{\n{body}\n}}", cell="Model")
+            body = (
+                f"let outcome = try {{ _{name}(n, k, v) }}\nreturn [outcome.value, outcome.error]"
+            )
+        program.add_route(
+            f"{'POST' if operation.writes else 'GET'} model_{name}",
+            {"n": "Int", "k": "String", "v": "Int"},
+            body,
+            cell="Model",
+            weight=1 + operation.writes,
+        )
+
+
+MISTAKES = {
+    "anonymous user": ("GET flawed", "«lowercase(«req.user»)»"),
+    "unknown field": ("GET flawed", "««items.values» |> map(r => r.ownr)»"),
+    "untested optional": ("GET flawed", "«(items.values |> first())».owner"),
+    "wrong result": ("GET flawed -> Int", "«items.values |> take(1)»"),
+    "wrong operand": ("GET flawed", "«items.len» - «req.path»"),
+    "undefined name": ("GET flawed", "«itemz.len» + 1"),
+}
+"""The signature and the body of routes that `soma check` must reject."""
+
+
+def add_mistake(program, name):
+    """Add a route with one of the `MISTAKES`, and a test that calls it."""
+    signature, body = MISTAKES[name]
+    program.add_route(signature, REQUEST, body, access="public")
+    program.declarations.append(
+        'test "flawed" {\nlet result = flawed()\nassert result == result\n}'
+    )

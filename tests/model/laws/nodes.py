@@ -1,0 +1,81 @@
+"""The two ways to run a generated service: from its source, and from a built package."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+import threading
+import traceback
+from dataclasses import replace
+from io import StringIO
+
+import trio
+
+from somac.cli.serve import serve_parser
+from somart.executor.app import configured
+from somart.http.access_log import ServerLog
+from somart.node.options import options_of
+from somart.node.process import ServerNode
+from somart.node.shutdown_signals import ShutdownController
+
+TIMEOUT_SECONDS = 30
+PACKAGE = "generated"
+
+
+class SourceNode:
+    """The node of `soma serve`, in a thread, which saves the imports of a new process."""
+
+    def __init__(self, spec, overrides, arguments):
+        parser = serve_parser()
+        options = options_of(parser, parser.parse_args(arguments), None, spec.manifest)
+        # A founder waits this long for members of a former cluster, and there are none.
+        config = replace(options.cluster.config, dial_first_ms=10, dial_most_ms=10)
+        options = replace(options, cluster=replace(options.cluster, config=config), **overrides)
+        self._log, self._stopper = StringIO(), ShutdownController()
+        self._has_failed = False
+        node = ServerNode(configured(spec), options, ServerLog(False, False, self._log))
+        self._thread = threading.Thread(target=self._run, args=[node], daemon=True)
+        self._thread.start()
+
+    def _run(self, node):
+        try:
+            trio.run(node.run, self._stopper)
+        except Exception:
+            self._has_failed = True
+            traceback.print_exc(file=self._log)
+
+    def is_running(self):
+        return self._thread.is_alive()
+
+    def log(self):
+        return self._log.getvalue()
+
+    def stop(self):
+        """Shut the node down, and return whether it ended without an error."""
+        self._stopper.request()
+        self._thread.join(TIMEOUT_SECONDS)
+        return not (self._has_failed or self.is_running())
+
+
+class PackageNode:
+    """`python -m PACKAGE` in the output folder of `soma build`."""
+
+    def __init__(self, folder, log_file, arguments):
+        self._log_file = log_file
+        command = [sys.executable, "-m", PACKAGE, "--quiet", *arguments]
+        with log_file.open("w") as log:
+            self._process = subprocess.Popen(command, cwd=folder, stdout=log, stderr=log)
+
+    def is_running(self):
+        return self._process.poll() is None
+
+    def log(self):
+        return self._log_file.read_text()
+
+    def stop(self):
+        """Shut the node down, and return whether it ended without an error."""
+        self._process.terminate()
+        try:
+            return self._process.wait(TIMEOUT_SECONDS) == 0
+        finally:
+            self._process.kill()

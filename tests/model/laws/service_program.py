@@ -1,0 +1,199 @@
+"""A generated HTTP service in edition 2028, whose constructs meet in the slot `items`."""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import dataclass, field
+from random import Random
+from typing import NamedTuple
+from urllib.parse import urlencode
+
+from program_generator import indented
+
+from .value_types import DECLARATIONS, KEY_TYPES, TYPES, tuple_of
+
+MAIN_CELL = "Shop"
+USERS = ("ann", "bob")
+MOVABLE = re.compile(r"«([^«»]*)»")
+"""An innermost expression that a law may move into a `let` or a helper.
+
+It names no local variable, writes nothing, and is in a statement that begins on its line. Its type
+does not depend on an earlier test or write.
+"""
+_SAMPLES_PER_TYPE = 3
+"""So few that calls meet at the same keys and values."""
+
+
+@dataclass
+class Route:
+    name: str
+    method: str
+    parameters: dict
+    """The type of each parameter, by name."""
+    body: str
+    result: str = ""
+    access: str = "user"
+    cell: str = MAIN_CELL
+    weight: int = 1
+    """How often a scenario calls it."""
+
+    def source(self):
+        result = f" -> {self.result}" if self.result else ""
+        embed = ", embed" if self.method != "GET" and self.parameters else ""
+        annotations = f'{self.method} "/{self.name}", {self.access}{embed}'
+        head = f"on {self.name}({declared(self.parameters)}){result} [{annotations}]"
+        return f"// Serves {self.name}.\n{head} {{\n{self.body}\n}}"
+
+
+class Call(NamedTuple):
+    method: str
+    target: str
+    body: str | None = None
+    user: str | None = None
+
+    def __str__(self):
+        return f"{self.method} {self.target} {self.body or ''} as {self.user}"
+
+
+class Field(NamedTuple):
+    """A field of `Draft` and `Item`. Its `presence` is "required", "optional" or "default"."""
+
+    name: str
+    type: str
+    presence: str = "required"
+
+    def source(self):
+        suffixes = {"required": "", "optional": "?", "default": f" = {TYPES[self.type].default}"}
+        return f"{self.name}: {self.type}{suffixes[self.presence]}"
+
+
+@dataclass
+class Cell:
+    slots: dict = field(default_factory=dict)
+    """The type and the list of properties of each slot, by name."""
+    sections: list = field(default_factory=list)
+
+
+def declared(parameters):
+    """Return the source of a parameter list."""
+    return ", ".join(f"{name}: {type_name}" for name, type_name in parameters.items())
+
+
+class ServiceProgram:
+    """The parts of a program. Constructs add to them, and laws rewrite them."""
+
+    def __init__(self, seed):
+        self.rng = Random(f"service/{seed}")
+        self.traits = set()
+        """The names of its types, key types and constructs, for the coverage report."""
+        self.declarations = list(DECLARATIONS)
+        """The top-level declarations other than `cells`."""
+        self.cells = {MAIN_CELL: Cell()}
+        self.routes = []
+        self.pending = []
+        """Conditions of which one is true while a job or a timeout is about to run."""
+        self.moved = {}
+        """The file of each top-level declaration that is not in the main one, by its position."""
+        self.excluded_laws = set()
+        """The laws that do not hold for the variant of a construct that it has drawn."""
+        self.samples = {
+            name: self.rng.sample(kind.samples, min(_SAMPLES_PER_TYPE, len(kind.samples)))
+            for name, kind in TYPES.items()
+        }
+        """The values that calls send, by the name of the parameter or else by its type."""
+        self.key = self.draw_key("key")
+        self.fields = [self._draw_field(f"f{number}") for number in range(4)]
+
+    def draw_type(self):
+        name = self.rng.choice(list(TYPES))
+        self.traits.add(f"type {name}")
+        return name
+
+    def draw_key(self, name):
+        """Return the parameters that make up a key of a random type."""
+        parts = self.rng.choice(KEY_TYPES)
+        self.traits.add(f"key {tuple_of(parts)}")
+        for number, part in enumerate(parts):
+            self.samples[f"{name}{number}"] = self.samples[part][: 2 if len(parts) > 1 else None]
+        return {f"{name}{number}": part for number, part in enumerate(parts)}
+
+    def _draw_field(self, name):
+        type_name = self.draw_type()
+        presences = ["required", "optional"] + ["default"] * bool(TYPES[type_name].default)
+        presence = self.rng.choice(presences)
+        self.traits.add(f"{presence} field")
+        return Field(name, type_name, presence)
+
+    def add_slot(self, name, type_source, *properties, cell=MAIN_CELL):
+        self.cells.setdefault(cell, Cell()).slots[name] = type_source, ["persistent", *properties]
+
+    def add_property(self, slot, source):
+        self.cells[MAIN_CELL].slots[slot][1].append(source)
+
+    def add_section(self, source, cell=MAIN_CELL):
+        self.cells.setdefault(cell, Cell()).sections.append(self._expanded(source))
+
+    def add_route(self, signature, parameters, body, **options):
+        """Add a route with a `signature` such as "GET show -> Item"."""
+        method, name, *result = signature.replace(" -> ", " ").split(" ", 2)
+        route = Route(name, method, parameters, self._expanded(body), *result, **options)
+        self.cells.setdefault(route.cell, Cell())
+        self.routes.append(route)
+
+    def _expanded(self, source):
+        """Replace `$key`, `$args` and `$params` by the key of `items` in that form."""
+        source = source.replace("$key", tuple_of(list(self.key)))
+        return source.replace("$args", ", ".join(self.key)).replace("$params", declared(self.key))
+
+    def top_level(self):
+        """Return the source of each top-level declaration."""
+        fields = "\n".join(field.source() for field in self.fields)
+        cells = [self._cell_source(name, cell) for name, cell in self.cells.items()]
+        return [f"cell type Draft {{\n{fields}\n}}", *self.declarations, *cells]
+
+    def _cell_source(self, name, cell):
+        slots = [f"{slot}: {kind} [{', '.join(rest)}]" for slot, (kind, rest) in cell.slots.items()]
+        memory = ["memory {", *slots, "}"] if slots else []
+        routes = [route.source() for route in self.routes if route.cell == name]
+        return "\n".join([f"cell {name} {{", *memory, *cell.sections, *routes, "}"])
+
+    def files(self):
+        """Return the text of each source file, by its path."""
+        parts = {"app.cell": [f"use lib::{name}" for name in sorted(set(self.moved.values()))]}
+        for position, source in enumerate(self.top_level()):
+            path = f"lib/{self.moved[position]}.cell" if position in self.moved else "app.cell"
+            parts.setdefault(path, []).append(re.sub("[«»]", "", source))
+        return {path: indented("\n".join(sources)) for path, sources in parts.items()}
+
+    def draw_calls(self):
+        """Return a scenario: some writes, all routes in a random order, and then every read."""
+        mixed = [route for route in self.routes for _ in range(route.weight)]
+        self.rng.shuffle(mixed)
+        first = [route for route in self.routes[::-1] if route.method == "PUT" for _ in range(3)]
+        last = [route for route in self.routes if route.method == "GET" and route.weight]
+        return [self._draw_call(route) for route in first + mixed + last]
+
+    def _draw_call(self, route):
+        arguments = {
+            name: self._draw_value(name, type_name)
+            for name, type_name in route.parameters.items()
+            if type_name != "Request"
+        }
+        if arguments and self.rng.random() < 0.04:
+            arguments[self.rng.choice(list(arguments))] = [["invalid"]]
+        (user,) = self.rng.choices([*USERS, None], [24, 6, 1])
+        if route.method != "GET":
+            return Call(route.method, f"/{route.name}", json.dumps(arguments), user)
+        query = {k: v if isinstance(v, str) else json.dumps(v) for k, v in arguments.items()}
+        return Call("GET", f"/{route.name}?{urlencode(query)}", None, user)
+
+    def _draw_value(self, name, type_name):
+        rng = self.rng
+        if type_name not in ("Draft", "Patch<Draft>"):
+            return rng.choice(self.samples.get(name) or self.samples[type_name])
+        return {
+            name: rng.choice(self.samples[kind] + [None] * (presence == "optional"))
+            for name, kind, presence in self.fields
+            if (type_name, presence) == ("Draft", "required") or rng.random() < 0.6
+        }
