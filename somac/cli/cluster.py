@@ -176,6 +176,10 @@ def _print_status(status: Mapping[str, Any]) -> None:
     print_stdout("")
     head, row_of = (_DATABASE_HEAD, _database_row) if status.get("database") else (_HEAD, _row)
     _print_table([head, *map(row_of, status["members"])])
+    for node, reason in status.get("unready", {}).items():
+        print_stdout(printable(f"warning: {node} is not ready: {reason or 'starting or stopping'}"))
+    for work in status.get("degraded", ()):
+        print_stdout(printable(f"warning: degraded: {work} keeps failing"))
     if status.get("shards"):
         _print_shards(status)
     if status.get("deploy", {}).get("phase"):

@@ -726,6 +726,9 @@ POSTGRES_SCAN_SECONDS = 60.0
 POSTGRES_ROWS_PER_SECOND = 2_000
 """A large commit gets one more second for this many rows."""
 
+POSTGRES_CANCEL_SECONDS = 1.0
+"""The time in which a server that is only busy acknowledges the cancellation of a statement."""
+
 POSTGRES_RETRY_SECONDS = 0.2
 """The pause between attempts to reach a server that is unavailable."""
 
@@ -773,7 +776,7 @@ POSTGRES_SNAPSHOT_ROWS = 1_000
 """Rows from which validating a read-only handler costs more than giving it a snapshot."""
 
 POSTGRES_POLL_SECONDS = 0.05
-POSTGRES_IDLE_POLL_SECONDS = 0.25
+POSTGRES_IDLE_POLL_SECONDS = 0.5
 """Intervals at which a node reads the other nodes' events and jobs: while it has subscribers or has
 just received some, and otherwise.
 """
@@ -782,7 +785,8 @@ POSTGRES_URGENT_POLL_SECONDS = 0.01
 """The interval while a client of this node follows a progress stream."""
 
 POSTGRES_REFRESH_SECONDS = 1.0
-"""The interval at which a node reads the tables' sizes and indexes."""
+POSTGRES_IDLE_REFRESH_SECONDS = 5.0
+"""How often a node reads the tables' sizes and indexes while it writes, and otherwise."""
 
 POSTGRES_FEED_SECONDS = 60
 POSTGRES_FEED_ROWS = 10_000

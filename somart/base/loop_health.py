@@ -26,6 +26,8 @@ class LoopHealth:
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
         self._failures: dict[str, LoopFailure] = {}
+        self._degraded_until = float("-inf")
+        """Until then, failures are put down to a database that has failed all nodes alike."""
         self.obstacles: dict[object, str] = {}
         """Why the node cannot serve although its loops work, by who says so. "" is none."""
         self.is_partial_outage: Callable[[], bool] = lambda: False
@@ -36,6 +38,8 @@ class LoopHealth:
         if failure is None or now - failure.last > limits.LOOP_QUIET_SECONDS:
             failure = self._failures[loop] = LoopFailure(loop, now)
         failure.last, failure.count, failure.error = now, failure.count + 1, str(error)
+        if getattr(error, "is_shared", False):
+            self._degraded_until = now + 2 * limits.LOOP_QUIET_SECONDS
 
     def succeeded(self, loop: str) -> None:
         self._failures.pop(loop, None)
@@ -52,6 +56,7 @@ class LoopHealth:
 
     def unready(self) -> str:
         """Return why the node should receive no requests, without any error text, or ""."""
-        failing = [] if self.is_partial_outage() else self.failing()
+        is_degraded = self.is_partial_outage() or self._clock() < self._degraded_until
+        failing = [] if is_degraded else self.failing()
         obstacle = "; ".join(filter(None, self.obstacles.values()))
         return obstacle or "; ".join(f"{one.loop} keeps failing" for one in failing)

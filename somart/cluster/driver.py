@@ -8,7 +8,7 @@ different voter.
 from __future__ import annotations
 
 import random
-from collections.abc import Collection
+from collections.abc import Collection, Container
 from typing import get_args
 
 from ..backends.cluster_engine import ClusterEngine
@@ -190,6 +190,11 @@ class NodeDriver:
         if service is not None and self.voting is not None and service.leads:
             self.voting.transfer_leadership(self._clock.monotonic())
         self.core.leave(for_good)
+
+    def stand_aside(self, capable: Container[str]) -> None:
+        """Hand the leadership, and with it the timers, to one of the `capable` members."""
+        if self.voting is not None:
+            self.voting.transfer_leadership(self._clock.monotonic(), capable)
 
     @property
     def is_transferring_leadership(self) -> bool:

@@ -8,7 +8,7 @@ and §4.3).
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Container
 
 from ..protocols.raft.autopilot import DesiredConfiguration, next_change
 from ..protocols.raft.messages import Here
@@ -218,13 +218,16 @@ class VoterManager:
         }
         return sum(voter in answering for voter in wanted.voters) > len(wanted.voters) // 2
 
-    def transfer_leadership(self, now: int) -> None:
+    def transfer_leadership(self, now: int, among: Container[str] | None = None) -> None:
         """Transfer leadership to the most up-to-date active voter, preferring one that stays."""
         raft = self._service.raft
         known = [
             voter
             for voter in raft.configuration.voters
-            if voter != raft.node and voter in raft.progress and raft.progress[voter].active
+            if voter != raft.node
+            and voter in raft.progress
+            and raft.progress[voter].active
+            and (among is None or member_of(voter) in among)
         ]
         if known:
             staying = [one for one in known if member_of(one) not in self._leavers]

@@ -268,6 +268,11 @@ class App:
         rows = rows_of(method, (args,))
         return rows if self.migrations is None else rows + self.migrations.fences_of(rows)
 
+    @property
+    def is_capable(self) -> bool:
+        """Whether nothing speaks against taking timers and jobs that other nodes could run."""
+        return not (self.start_failure or any(self.loops.obstacles.values()))
+
     def hints(self) -> TransactionReader:
         """Return `Store.hints` with rows in the form that the program declares."""
         hints, migrations = self.engine.hints(), self.migrations

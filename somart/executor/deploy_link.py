@@ -25,13 +25,17 @@ async def _alone() -> None:
 
 @dataclass
 class DeployLink:
-    """The backend supplies `census`, `build_indexes` and `publish`, and the deploy the rest."""
+    """The backend supplies the first four members, and the deploy the rest."""
 
     census: Census = _alone
     build_indexes: Callable[[Callable[[str], None]], Awaitable[None]] | None = None
     """Returns once all indexes are complete, and reports its progress to its argument."""
     publish: Callable[[], Awaitable[None]] | None = None
     """Shows this version to other tools, through SQL views."""
+    announce_work: Callable[[], Awaitable[None]] | None = None
+    """Tells the other nodes at once that this one `is_working`."""
+    is_working: bool = False
+    """Whether the node has started its timers and jobs, and has not stopped them."""
     version: str = ""
     is_open: bool = False
     """Whether another version may write. Migrations and validations wait until that ends."""

@@ -16,7 +16,7 @@ from .asgi_adapter import HostedResponse
 from .asgi_types import Application
 from .message import LAST_ID, Request, Response, encode, encode_stream_head
 from .request_parser import RequestParser
-from .response_builder import error_reply, rejection_reply
+from .response_builder import RETRY_LATER, error_reply, rejection_reply
 from .socket_streams import HOLD, LEAVE, LINGER_SECONDS, MORE, Disconnected, Pipe
 from .sse import EventStream
 
@@ -45,6 +45,7 @@ class ConnectionHost(Protocol):
     site: Site
     limits: ServeLimits
     commit_waiter: CommitWaiter
+    streams: set[HttpConnection]
     stopping: bool
     now: float
 
@@ -322,7 +323,13 @@ class HttpConnection:
         server = self._server
         if response.shaped is not None:
             response = await response.shaped()
-        if response.stream is not None and request.method != "HEAD":
+        is_stream = response.stream is not None and request.method != "HEAD"
+        if is_stream and len(server.streams) >= server.limits.streams:
+            response = rejection_reply(503, "too many event streams", headers=RETRY_LATER)
+            server.site.allow_origin(request, response)
+            keep_alive = False
+        elif is_stream:
+            server.streams.add(self)
             server.log_request(request, response, started, self._pipe.address)
             await self._stream(request, response)
             return False

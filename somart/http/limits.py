@@ -45,6 +45,9 @@ class ServeLimits:
     connections: int = 960
     """The number of open connections (else 503), below the usual limit of 1024 open files."""
 
+    streams: int = 10_000
+    """The number of event streams (else 503), and of WebSockets. They are not `connections`."""
+
     running_calls: int | None = None
     """The concurrent calls of each handler, instead of the defaults of `call_queue.py`."""
 

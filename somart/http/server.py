@@ -40,6 +40,7 @@ class HttpServer:
         self.commit_waiter = CommitWaiter(site.app.engine)
         self._poller: Poller | None = None
         self._connections: set[HttpConnection] = set()
+        self.streams: set[HttpConnection] = set()
         self._reserved: dict[trio.CancelScope, None] = {}
         self._accepting = trio.CancelScope()
         self._all_gone = trio.Event()
@@ -156,7 +157,7 @@ class HttpServer:
         pipe = pipe_for(stream, self._poller)
         connection = HttpConnection(self, pipe)
         try:
-            if len(self._connections) >= self.limits.connections:
+            if len(self._connections) - len(self.streams) >= self.limits.connections:
                 await self._serve_probe(pipe)
                 return
             self._connections.add(connection)
@@ -165,6 +166,7 @@ class HttpServer:
             self.site.log.fault(error)
         finally:
             self._connections.discard(connection)
+            self.streams.discard(connection)
             if self.stopping and not self._connections:
                 self._all_gone.set()
             await pipe.close()

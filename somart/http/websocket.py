@@ -348,7 +348,7 @@ class SocketServer:
         pipe = pipe_for(stream)
         self._sessions += 1
         try:
-            if self._sessions <= self._limits.connections:
+            if self._sessions <= self._limits.streams:
                 await SocketSession(self._site, pipe).run()
         except Exception as error:  # a server bug must affect only this client
             self._site.log.fault(error)

@@ -152,6 +152,12 @@ class JobDispatcher:
         self._queue.recheck_all()
         self._wake()
 
+    @property
+    def _takes_jobs(self) -> bool:
+        """A node that cannot serve leaves the jobs to the others, if there can be any."""
+        app = self._app
+        return app.runs_jobs and (app.is_capable or not (app.engine.fences or self._job_owner))
+
     def _wake(self) -> None:
         if self._changed is not None:
             self._changed.set()
@@ -159,7 +165,7 @@ class JobDispatcher:
     async def _update(self) -> None:
         """Read what has changed. All jobs are judged again if the cluster or the clock has."""
         now, ownership = self._now(), self._job_owner
-        state = STOPPED if self._stopping else ACCEPTING if self._app.runs_jobs else PAUSED
+        state = STOPPED if self._stopping else ACCEPTING if self._takes_jobs else PAUSED
         view = state, None if ownership is None else ownership.view()
         if now < self._last_update - limits.CLOCK_BACK_MS or view != self._view:
             self._search_again()
@@ -318,7 +324,7 @@ class JobDispatcher:
             if table not in self._failing:
                 yield from maintenance.duties(self._queue.running, self._recover)
         node, actions = self._app.node, self._app.operator_actions
-        is_idle = not (self._app.runs_jobs or self._queue.running)
+        is_idle = not (self._takes_jobs or self._queue.running)
         for outbox in self._outboxes.values():
             if outbox.rows.is_convergent and outbox.is_node_paused(node) != is_idle:
                 yield outbox, partial(actions.pause, outbox.owner, NODE, node, node, not is_idle)
@@ -342,7 +348,7 @@ class JobDispatcher:
     # --- Claims and attempts ----------------------------------------------------------------------
 
     def _start_due(self, nursery: trio.Nursery) -> None:
-        most = limits.CALLS_AT_ONCE if self._app.runs_jobs and not self._stopping else 0
+        most = limits.CALLS_AT_ONCE if self._takes_jobs and not self._stopping else 0
         batches: dict[TableHandle, list[ClaimRequest]] = {}
         for ref in self._queue.take(self._now(), most):
             schedule, ledger = self._queue.running[ref].schedule, self._ledger_of(ref)

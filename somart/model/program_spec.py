@@ -473,6 +473,7 @@ class ServeSpec:
     * `max_rows_read`: the rows that one transaction of a call may read.
     * `max_running`: the concurrent calls of each handler.
     * `queue_timeout`: the seconds that a call may wait for others.
+    * `max_streams`: the open event streams of a process, and likewise its WebSockets.
     * `complete`: whether a deploy completes by itself ("auto") or only by a command ("manual").
     * `complete_after`: the seconds without another version after which it does so by itself.
     """
@@ -489,6 +490,7 @@ class ServeSpec:
     max_rows_read: int | None = None
     max_running: int | None = None
     queue_timeout: float | None = None
+    max_streams: int | None = None
     complete: str = "auto"
     complete_after: float | None = None
 

@@ -159,6 +159,8 @@ class DatabaseNode:
         identify(app)  # before the first heartbeat
         app.deploy.census, app.deploy.build_indexes = self._census, self.store.build_indexes
         app.deploy.publish = self.store.publish
+        app.deploy.announce_work = lambda: leadership.beat(self._report())
+        leadership.is_capable = lambda: app.deploy.is_working and app.is_capable
         self.store.node.loops = leadership.loops = app.loops
         app.loops.is_partial_outage = self.store.has_failed_shard
         for warning in per_process_warnings(self._spec, self.store.tables):
@@ -193,6 +195,9 @@ class DatabaseNode:
 
     def _report(self) -> str:
         unready = self.store.local.health_problem() or self._app.loops.unready()
+        unready = (
+            unready or self._app.start_failure or "not serving" * (not self._app.deploy.is_working)
+        )
         report = report_of(self._app, self._build, unready or None)._replace(contact=self._contact)
         if any(table.rules.encrypted for table in self.store.tables.values()):
             # An error may quote a value that must not reach the database unencrypted.

@@ -10,22 +10,19 @@ from dataclasses import replace
 from functools import partial
 from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import trio
 
 from ..backends.sqlite.engine import StandaloneEngine
 from ..backends.sqlite.file_rewrite import rewrite_if_small
-from ..base import limits
 from ..cluster.bus.program_links import Links
 from ..cluster.bus.server import Bus
-from ..cluster.membership.member_table import DEAD, LEFT
 from ..cluster.peer_errors import fetch_peer_errors
 from ..cluster.single_node import NodeAddresses, StandaloneStatus, in_cluster
 from ..errors import SomaError
-from ..executor.admin.error_stats import TROUBLES, reported_version
+from ..executor.admin.error_stats import TROUBLES
 from ..executor.admin.node_overview import deploy_status
-from ..executor.deploy_link import Peer
 from ..http.application import JOIN_SECONDS, NodeStatusSource, Site
 from ..http.auth.credentials import Credentials, credentials_of
 from ..http.idempotency import IdempotencyStore
@@ -36,10 +33,9 @@ from ..protocols.wire.cluster_options import BUS_OFFSET
 from ..protocols.wire.handshake import Hello
 from ..protocols.wire.messages import DATA_COMMANDS, PURGE_STEPS, Command, Done, Status
 from ..protocols.wire.transport_security import bus_security_of, check_bus_security
-from ..schema.check import identify
-from ..storage.hints import yield_to_requests
 from .backend_interface import Listeners, StartupError, advertised_address, port_of
 from .data_commands import run_data_command
+from .member_deploy import MemberDeploy
 from .options import DEFAULT_HOST, MAX_PORT, ServeOptions
 from .purge import run_purge
 
@@ -88,6 +84,7 @@ class EmbeddedBackend:
         self._listeners: Listeners = []
         self._addresses = NodeAddresses("", advertised_address(options, http_port))
         self._begins_anew = False
+        self._running = trio.CancelScope()
         self._app: App | None = None
         self._bus: Bus
         self._dashboard: Dashboard
@@ -165,9 +162,8 @@ class EmbeddedBackend:
         self._dashboard = site.dashboard
         if member is not None:
             site.dashboard.neighbors.query_peer = self._query_member
-            identify(site.app)  # before any peer can ask
-            site.app.deploy.census = self._census
-            site.app.deploy.build_indexes = self._build_indexes
+            peers = MemberDeploy(site.app, member, self._query_member)
+            nursery.start_soon(peers.leave_timers_to_others, self._running)
         await self._load()
         nursery.start_soon(self._bus.run, self._listeners)
         if member is None:
@@ -175,35 +171,6 @@ class EmbeddedBackend:
         nursery.start_soon(member.run)
         await member.wait_ready(JOIN_SECONDS, lambda: stopper.requests > 0)
         return not (stopper.requests and member.outside())
-
-    def _other_members(self) -> list[dict[str, str]]:
-        members: Any = self.status_source().status()["members"]
-        return [member for member in members if member["id"] != self.name]
-
-    async def _census(self) -> list[Peer] | None:
-        """Ask the live members for their versions. One that does not respond counts as another."""
-        members, peers = self._other_members(), []
-
-        async def ask(member: dict[str, str]) -> None:
-            report, is_alive = None, member["status"] != DEAD
-            with trio.move_on_after(limits.DEPLOY_GAP_SECONDS / 2):
-                report = (
-                    await self._query_member(member["id"], member["address"]) if is_alive else None
-                )
-            peers.append(Peer(member["id"], reported_version(report), is_alive))
-
-        async with trio.open_nursery() as nursery:
-            for member in (member for member in members if member["status"] != LEFT):
-                nursery.start_soon(ask, member)
-        return sorted(peers) if members else None
-
-    async def _build_indexes(self, report: Callable[[str], None]) -> None:
-        """A node without peers scans instead, as nobody else could take its requests."""
-        began = trio.current_time()
-        while self._other_members() and self._engine.index_some():
-            if trio.current_time() - began > limits.DEPLOY_POLL_SECONDS:
-                report("indexes are being built")
-            await yield_to_requests()
 
     async def _load(self) -> None:
         """Load the stored data while health probes are already being served.
@@ -226,6 +193,7 @@ class EmbeddedBackend:
         return None if self._member is None else self._member.job_ownership()
 
     async def stop(self) -> None:
+        self._running.cancel()
         if self._member is not None:
             from ..cluster.log_purge import purge_before_stop
 

@@ -350,6 +350,8 @@ def limits_of(declared: ServeSpec) -> ServeLimits:
     found = replace(DEFAULT_LIMITS, running_calls=declared.max_running)
     if declared.queue_timeout is not None:
         found = replace(found, queue_seconds=declared.queue_timeout)
+    if declared.max_streams is not None:
+        found = replace(found, streams=declared.max_streams)
     if declared.max_body is not None:
         found = replace(found, body_bytes=declared.max_body)
     if declared.timeout is not None:

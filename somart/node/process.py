@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Sequence
 from contextlib import redirect_stdout
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -15,7 +16,7 @@ from ..backends.sqlite.disk_health import is_disk_full
 from ..base import limits
 from ..base.gc_tuning import tuned_gc
 from ..base.standard_streams import replace_closed_streams
-from ..base.system import allow_open_files
+from ..base.system import allow_open_files, soft_limit
 from ..base.thread_stacks import recursion_limit
 from ..errors import SomaError, ungrouped
 from ..executor.app import App, configured
@@ -113,8 +114,7 @@ def serve_program(spec: ProgramSpec, options: ServeOptions, worker: Worker | Non
         log.error(str(error))
         log.close()
         return 1
-    # Full HTTP and WebSocket ports must leave descriptors for probes, the data and the bus.
-    allow_open_files(4 * options.limits.connections)
+    options = _within_open_files(spec, options, log)
     if options.workers > 1 and worker is None:
         return _supervise(spec, options, log)
     stopper = worker or ShutdownController()
@@ -139,6 +139,20 @@ def serve_program(spec: ProgramSpec, options: ServeOptions, worker: Worker | Non
     if failure:
         raise failure[0]
     return outcome[0]
+
+
+def _within_open_files(spec: ProgramSpec, options: ServeOptions, log: ServerLog) -> ServeOptions:
+    """Allow only as many streams as leave descriptors for requests, the data and the bus."""
+    cell, wanted = served_cell(spec), options.limits.streams
+    kinds = 1 + (cell is not None and websocket_port(cell, options) is not None)
+    reserved = 2 * options.limits.connections
+    allow_open_files(reserved + kinds * wanted)
+    if (files := soft_limit("NOFILE")) is None or files >= reserved + kinds * wanted:
+        return options
+    streams = min(wanted, max(files - reserved, files // 2) // kinds)
+    if spec.manifest.serve.max_streams and streams < wanted:
+        log.line(f"warning: {files} open files allow only {streams} streams: raise `ulimit -Hn`")
+    return replace(options, limits=replace(options.limits, streams=streams))
 
 
 def _supervise(spec: ProgramSpec, options: ServeOptions, log: ServerLog) -> int:

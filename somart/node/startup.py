@@ -84,6 +84,10 @@ class BackgroundWork:
             for cell in app.top_level[:1]:
                 await app.run(cell, False, app.node_events.begin)
         await self._start_program(tasks)
+        app.deploy.is_working = True
+        if app.deploy.announce_work is not None:
+            with suppress(SomaError):  # the next heartbeat repeats it
+                await app.deploy.announce_work()
         if app.outboxes:
             self._jobs = JobDispatcher(app, self._log_failure, grace, job_owner=job_owner)
             self._nursery.start_soon(self._jobs.run)
@@ -101,6 +105,7 @@ class BackgroundWork:
 
     def stop(self) -> None:
         """Cancel the timers and migrations. Running jobs get the grace period to finish."""
+        self._app.deploy.is_working = False
         self._scope.cancel()
         if self._jobs is not None:
             self._jobs.stop()
@@ -132,7 +137,9 @@ class BackgroundWork:
         while True:
             await trio.sleep(RETRY_SECONDS)
             if not await self._attempt_start_hook():
-                return
+                break
+        for wake in self._app.operator_actions.on_change:  # the node may take jobs now
+            wake()
 
     async def _attempt_start_hook(self) -> bool:
         """Call the start hook, and return whether to retry. Raises SomaError to stop the node."""

@@ -105,10 +105,13 @@ def register_process(connection: Blocking, committer: int, pinned: bool) -> str:
     if not is_read_only(connection):
         insert = "insert into soma.committers values (%s, 0, 0, now(), %s) on conflict do nothing"
         connection.execute(insert, (committer, pinned))
+        # The guard gets a row of its own. Each commit rewrites the other, and an open snapshot
+        # keeps all those versions.
+        connection.execute(insert, (-committer, pinned))
     else:
         committer = 0
     ((instance,),) = connection.execute("select soma.instance()")
-    return f"soma.require_instance('{instance}', {committer})"
+    return f"soma.require_instance('{instance}', {-committer})"
 
 
 def _check_meta(meta: Mapping[str, str], program: str) -> None:

@@ -402,7 +402,7 @@ class Committer:
     def _reject(self, members: Sequence[Member], error: SomaError) -> None:
         # A client must not be able to make the node unready by sending data that is too large.
         if not (isinstance(error, DatabaseError) and error.state.startswith(_BAD_INPUT)):
-            self._node.loops.failed(self._loop, error.message)
+            self._node.loops.failed(self._loop, error)
         self._fail(members, error)
 
     async def _settle(self, batch: Batch, applied: bool, deadline: float) -> bool:
@@ -420,7 +420,7 @@ class Committer:
                     await self._local.finish(self._name, batch.members)
                 break
             except SomaError as error:
-                self._node.loops.failed(self._loop, error.message)
+                self._node.loops.failed(self._loop, error)
                 self._fail_queue(error)
                 if trio.current_time() >= give_up:
                     for member in batch.members:

@@ -6,8 +6,10 @@ become a `DatabaseError`, whose message never contains the password.
 
 from __future__ import annotations
 
+import os
 from collections.abc import AsyncIterator, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, suppress
+from functools import partial
 from itertools import chain, repeat, takewhile
 from struct import Struct, pack
 from typing import Any, NamedTuple
@@ -16,7 +18,7 @@ import psycopg
 import trio
 from psycopg import pq
 from psycopg.adapt import PyFormat, Transformer
-from psycopg.conninfo import conninfo_to_dict
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from psycopg.pq.abc import PGresult
 
 from ...base import limits
@@ -28,23 +30,25 @@ Blocking = psycopg.Connection[tuple[Any, ...]]
 
 _DEFAULTS = {
     "application_name": "soma",
-    "client_encoding": "UTF8",
     "connect_timeout": "2",
     "target_session_attrs": "primary",
     "keepalives_idle": "5",
     "keepalives_interval": "1",
     "tcp_user_timeout": "10000",
 }
-"""Connection parameters that apply unless the URL has its own."""
+"""Connection parameters that apply unless the URL, a service file or the environment sets them."""
 
 _DATA_ERRORS = ("22", "23", "54", "XX")
 """The SQLSTATE classes that a retry of the same statement would meet again."""
+_WRITE_OUTAGES = ("25006", "53100", "55P03", "57014", "58030")
+"""Read-only, disk full, two timeouts and an I/O error: all nodes meet them alike."""
 _HINTS = {
     "25006": "point the URL at the primary, and make the database writable",
     "42501": "the role needs CREATE on the database, or must own the schemas soma and soma_views",
     "53300": "raise max_connections, or put PgBouncer in front of the database",
 }
 
+_NOT_SERIALIZABLE = "40001"
 REPLACED = "SM001"
 """The SQLSTATE of `soma.require_instance`."""
 _NO_SCHEMA = ("3F000", "42883", "42P01")
@@ -56,7 +60,8 @@ _RESTART = (
 
 GUARD = "/* guard */ true"
 """A condition that stands for the pool's guard. It saves a frequent query the extra statement."""
-_UTILITIES = ("begin", "set ", "commit", "rollback", "prepare ")
+_COMMITS = ("commit", "rollback", "prepare ")
+_UTILITIES = ("begin", "set ", *_COMMITS)
 _BOOL, _BYTEA, _BIGINT, _INT, _TEXT = 16, 17, 20, 23, 25
 _HEADER, _LENGTH = Struct(">5i"), Struct(">i")
 _NULL = _LENGTH.pack(-1)
@@ -103,7 +108,7 @@ def texts(values: Sequence[str | None]) -> Array:
 class DatabaseError(SomaError):
     """A statement failed. If the server `rejected` it, its transaction has certainly not committed.
 
-    `state` is the SQLSTATE, if there is one.
+    `state` is the SQLSTATE, if there is one. A failure that `is_shared` is not this node's own.
     """
 
     def __init__(self, url: DatabaseUrl, reason: str, state: str = "", rejected: bool = False):
@@ -114,6 +119,7 @@ class DatabaseError(SomaError):
             super().__init__(f"the database {url} is unavailable: {reason}", UNAVAILABLE)
         self.state = state
         self.rejected = rejected
+        self.is_shared = state in _WRITE_OUTAGES or not rejected
 
 
 class Statement(NamedTuple):
@@ -143,12 +149,28 @@ def _url_problem(url: DatabaseUrl) -> str:
     return f"it must look like {EXAMPLE}"
 
 
+def _configured(url: DatabaseUrl) -> dict[str, str]:
+    """Return the `_DEFAULTS`, overridden by all the sources that libpq reads."""
+    # libpq resolves the sources, and then stops at the invalid mode before it connects.
+    attempt = pq.PGconn.connect_start(make_conninfo(url.secret, sslmode="?").encode())
+    chosen = {
+        option.keyword.decode(): option.val.decode()
+        for option in attempt.info
+        if option.val
+        and (option.val != option.compiled or (option.envvar or b"").decode() in os.environ)
+    }
+    attempt.finish()
+    return {"client_encoding": "UTF8"} | {
+        name: chosen.get(name, value) for name, value in _DEFAULTS.items()
+    }
+
+
 def _open(url: DatabaseUrl) -> Blocking:
     try:
         given = conninfo_to_dict(url.secret)
     except psycopg.Error:  # its message quotes the URL
         raise SomaError(f"the database URL is not valid: {_url_problem(url)}") from None
-    defaults: dict[str, Any] = {k: v for k, v in _DEFAULTS.items() if k not in given}
+    defaults: dict[str, Any] = {k: v for k, v in _configured(url).items() if k not in given}
     try:
         return psycopg.connect(url.secret, autocommit=True, prepare_threshold=None, **defaults)
     except psycopg.Error as error:
@@ -174,10 +196,30 @@ def connect(url: DatabaseUrl) -> Iterator[Blocking]:
         connection.close()
 
 
+class ConnectionGroup:
+    """The open connections of a node to one database, in all its pools.
+
+    After a failover behind a proxy, they all stay open and carry nothing. So once one is silent,
+    the others are abandoned instead of each waiting for its own timeout.
+    """
+
+    def __init__(self) -> None:
+        self.members: set[Connection] = set()
+
+    def abandon(self) -> None:
+        members, self.members = self.members, set()
+        for connection in members:
+            connection.hurry()
+
+
 class Connection:
     """A connection for one task at a time. It closes itself after any failure or cancellation."""
 
-    def __init__(self, url: DatabaseUrl, opened: Blocking, guard: str) -> None:
+    def __init__(
+        self, url: DatabaseUrl, opened: Blocking, guard: str, group: ConnectionGroup
+    ) -> None:
+        self._group, self._timeout = group, trio.CancelScope()
+        group.members.add(self)
         self._guard = guard
         self._url = url
         self._opened = opened
@@ -196,29 +238,62 @@ class Connection:
             self._pg.consume_input()
         except psycopg.Error:
             return False
-        return True
+        return self in self._group.members
+
+    def hurry(self) -> None:
+        """Give the running statement only a moment to end."""
+        soon = trio.current_time() + limits.POSTGRES_CANCEL_SECONDS
+        self._timeout.deadline = min(self._timeout.deadline, soon)
 
     def close(self) -> None:
+        self._group.members.discard(self)
         self._opened.close()
 
     async def run(
         self, *statements: Statement, seconds: float = limits.POSTGRES_SECONDS
     ) -> list[Rows]:
         """Run statements in one round trip, and return their rows. Raises DatabaseError."""
+        commits = any(sql.startswith(_COMMITS) for sql, _ in statements)
         guarded, added = self._guarded(statements)
+        if commits and added == 1 and statements[0] is BEGIN:
+            wait = max(1, round(1000 * (seconds - limits.POSTGRES_CANCEL_SECONDS)))
+            guarded[1] = Statement(
+                f"select set_config('lock_timeout', '{wait}', true), {self._guard}"
+            )
+        if self not in self._group.members:
+            seconds = min(seconds, limits.POSTGRES_SECONDS)
+        began = trio.current_time()
         try:
-            with trio.fail_after(seconds):
+            with trio.move_on_at(began + seconds) as self._timeout:
                 await self._send(guarded)
                 return [
                     self._rows(one) for n, one in enumerate(await self._receive()) if n != added
                 ]
+            waited = self._timeout.deadline - began
+            await self._give_up(cancels=not commits)
+            raise DatabaseError(self._url, f"no response within {waited:.0f} s")
         except BaseException as error:
             self.close()
-            if isinstance(error, trio.TooSlowError):
-                raise DatabaseError(self._url, f"no response within {seconds:.0f} s") from None
             if isinstance(error, psycopg.Error | OSError):
                 raise DatabaseError(self._url, "the connection was lost") from None
             raise
+
+    async def _give_up(self, cancels: bool) -> None:
+        """Cancel a statement that has timed out, which the server would otherwise keep running.
+
+        A commit has a lock timeout instead. Cancelling its wait for a synchronous standby would
+        show other nodes rows that a failover can still lose.
+        """
+        seconds = limits.POSTGRES_CANCEL_SECONDS
+        with trio.move_on_after(seconds if cancels else seconds / 10) as silence:
+            if cancels and psycopg.capabilities.has_cancel_safe():
+                with suppress(psycopg.Error):
+                    await trio.to_thread.run_sync(
+                        partial(self._opened.cancel_safe, timeout=seconds)
+                    )
+            await trio.lowlevel.wait_readable(self._pg.socket)
+        if silence.cancelled_caught and self in self._group.members:
+            self._group.abandon()
 
     def _guarded(self, statements: Sequence[Statement]) -> tuple[list[Statement], int | None]:
         """Return the statements with the guard, and its position if it is one of its own.
@@ -297,7 +372,8 @@ class Pool:
     `guard` is an SQL condition that raises an error in any database but the expected one.
     """
 
-    def __init__(self, url: DatabaseUrl, size: int) -> None:
+    def __init__(self, url: DatabaseUrl, size: int, group: ConnectionGroup | None = None) -> None:
+        self.group = group or ConnectionGroup()
         self.url = url
         self.guard = ""
         self._free = trio.Semaphore(size)
@@ -332,7 +408,7 @@ class Pool:
 
     async def _connect(self) -> Connection:
         opened = await trio.to_thread.run_sync(_open, self.url)  # name resolution blocks
-        return Connection(self.url, opened, self.guard)
+        return Connection(self.url, opened, self.guard, self.group)
 
     async def run(
         self, *statements: Statement, seconds: float = limits.POSTGRES_SECONDS
@@ -349,6 +425,18 @@ class Pool:
     async def execute(self, sql: str, *params: Any) -> Rows:
         """Run one statement as a transaction, and return its rows. Raises DatabaseError."""
         return (await self.run(BEGIN, Statement(sql, params), COMMIT))[1]
+
+    async def execute_alone(self, query: str, *params: Any) -> Rows:
+        """Like `execute` in one statement instead of four, for a query without a `where`.
+
+        It is cancelled on a timeout, so it must write nothing that a failover has to keep.
+        """
+        try:
+            return (await self.run(Statement(f"{query} where {GUARD}", params)))[0]
+        except DatabaseError as error:
+            if error.state != _NOT_SERIALIZABLE:  # the server has a stricter default isolation
+                raise
+        return await self.execute(query, *params)
 
     def close(self) -> None:
         """Close the idle connections now, and all others when they are returned."""

@@ -58,7 +58,7 @@ class Database:
         node.hints.databases[name] = self.tables
         self.guards: list[RowId] = []
         self.pool = Pool(url, limits.POSTGRES_CONNECTIONS)
-        self.snapshot_pool = Pool(url, limits.POSTGRES_SNAPSHOTS)
+        self.snapshot_pool = Pool(url, limits.POSTGRES_SNAPSHOTS, self.pool.group)
         self.pools = [self.pool, self.snapshot_pool]
         self._reloading = trio.Lock()
         self.fetcher = Fetcher(self.pool.run, node.cache)
@@ -164,7 +164,14 @@ class Database:
 
     async def _refresh(self) -> None:
         while True:
-            await trio.sleep(limits.POSTGRES_REFRESH_SECONDS)
+            writes, due = (
+                self.committer.writes,
+                trio.current_time() + limits.POSTGRES_IDLE_REFRESH_SECONDS,
+            )
+            while True:
+                await trio.sleep(limits.POSTGRES_REFRESH_SECONDS)
+                if self.committer.writes != writes or trio.current_time() >= due:
+                    break
             with suppress(SomaError):  # the feed reports it
                 await self.reload()
 

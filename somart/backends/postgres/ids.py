@@ -31,6 +31,7 @@ class IdBlocks:
         self.floor = 0
         """The highest imported id."""
         self._reserved_at = float("-inf")
+        self._round_trip = 0.0
         self._lock = trio.Lock()
 
     def after(self, drawn: list[int], last: int) -> int | None:
@@ -60,8 +61,11 @@ class IdBlocks:
         async with self._lock:
             if self._reserved_at != before:
                 return
-            is_busy = trio.current_time() - before < limits.POSTGRES_ID_SECONDS
+            # The commit of the last ids takes about two round trips before the next are drawn.
+            began = trio.current_time()
+            is_busy = began - before < limits.POSTGRES_ID_SECONDS + 2 * self._round_trip
             self._size = min(2 * self._size, limits.POSTGRES_IDS) if is_busy else 1
             ((last,),) = await self._pool.execute(_RESERVE, self._name, self._size, self.floor)
             self._free.extend(range(last - self._size + 1, last + 1))
             self._reserved_at = trio.current_time()
+            self._round_trip = self._reserved_at - began

@@ -1,7 +1,7 @@
 """The live nodes of a database and the lease of their leader, which runs the timers.
 
 Each node sends one statement a second, and all times are the database's, so neither session state
-nor synchronized clocks are needed. The oldest live node takes a lease that has ended. Two leaders
+nor synchronized clocks are needed. The oldest capable node takes an ended lease. Two leaders
 could not repeat a transaction, since each checks its due time; the lease keeps them from
 calling other services twice.
 """
@@ -20,7 +20,7 @@ from ...base.loop_health import LoopHealth
 from ...errors import SomaError
 
 if TYPE_CHECKING:
-    from .connection import Pool
+    from .connection import Pool, Rows
 
 TABLES = """
 -- `report` holds the node's errors, for the dashboards of the others.
@@ -85,6 +85,24 @@ begin
 end $$;
 """
 
+_STAND_ASIDE = """
+with me as (
+    insert into soma.nodes as n
+    values ($1::bigint, $2::text, $3::text, soma.now(), soma.now() + $5::bigint, $4::text)
+    on conflict (id) do update set started = excluded.started, expires = excluded.expires,
+        report = coalesce(excluded.report, n.report)
+    returning *
+), released as (
+    update soma.lease set holder = 0, expires = 0, renewed = soma.now() where holder = $1
+)
+select n.id, n.name, n.address, n.started, l.term, l.acquired, l.epoch
+from (table me union all select * from soma.nodes where id <> $1 and expires > soma.now()) n
+left join soma.lease l on l.holder = n.id and n.id <> $1 and l.expires > soma.now()
+order by n.started, n.id
+"""
+"""The heartbeat of a node that cannot lead. It stays the youngest, also for earlier releases."""
+_AWAIT_STANDBY = "select from pg_stat_activity where wait_event = 'SyncRep'"
+
 _LOOP = "the heartbeat that timers depend on"
 
 _HEARTBEAT = """
@@ -127,6 +145,8 @@ class Leadership:
         self._pool = pool
         self._log = log
         self.loops = LoopHealth()
+        self.is_capable: Callable[[], bool] = lambda: True
+        self._beating = trio.Lock()
         self.me = LiveNode(secrets.randbits(62) + 1, name, address, 0)
         self.nodes = [self.me]
         self.lease: Lease | None = None
@@ -156,16 +176,37 @@ class Leadership:
             except SomaError as error:
                 self.loops.failed(_LOOP, error)
                 if not self.failure:
-                    self._log(f"warning: cluster: cannot send a heartbeat: {error}")
+                    self._log(
+                        f"warning: cluster: cannot send a heartbeat: {error}{await self._cause()}"
+                    )
                 self.failure = str(error)
 
     async def beat(self, report: str) -> None:
         """Send one heartbeat. Raises SomaError."""
+        async with self._beating:
+            await self._beat(report)
+
+    async def _cause(self) -> str:
+        """Return what explains a timeout, if the server shows it."""
+        with suppress(SomaError):
+            if await self._pool.execute(_AWAIT_STANDBY):
+                return " (commits are waiting for a synchronous standby)"
+        return ""
+
+    async def _send(self, report: str | None) -> Rows:
+        me = self.me
+        if not self.is_capable():
+            self._leads_until = 0.0
+            return await self._pool.execute(_STAND_ASIDE, *me[:3], report, limits.LEASE_MS)
+        return await self._pool.execute_alone(
+            _HEARTBEAT, *me[:3], me.started or None, report, limits.LEASE_MS
+        )
+
+    async def _beat(self, report: str) -> None:
         me, sent, led = self.me, trio.current_time(), self.lease
         changed = None if report == self._report else report
         self._report = ""  # unknown, if this fails
-        arguments = me.id, me.name, me.address, me.started or None, changed, limits.LEASE_MS
-        rows = await self._pool.execute(_HEARTBEAT, *arguments)
+        rows = await self._send(changed)
         self._report = report
         self.nodes = [LiveNode(*row[:4]) for row in rows]
         self.me = next(node for node in self.nodes if node.id == me.id)

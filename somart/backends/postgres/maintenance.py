@@ -29,8 +29,10 @@ _CLEAN_UP = f"""
 with feed as (
     delete from soma.feed where at < now() - interval '{limits.POSTGRES_FEED_SECONDS} s'
 ), own as (
-    update soma.committers set used = now() where id = $1 and used < now() - interval '1 day'
-) delete from soma.committers where used < now() - interval '30 days' and not pinned and id <> $1
+    update soma.committers set used = now()
+    where id in ($1, -$1) and used < now() - interval '1 day'
+) delete from soma.committers
+where used < now() - interval '30 days' and not pinned and abs(id) <> $1
 """
 
 

@@ -75,7 +75,7 @@ class Shard(Database):
 
     def __init__(self, url: DatabaseUrl, node: NodeState, name: str) -> None:
         super().__init__(url, node, name)
-        self.part_pool = Pool(url, limits.SHARD_CONNECTIONS)
+        self.part_pool = Pool(url, limits.SHARD_CONNECTIONS, self.pool.group)
         self.pools.append(self.part_pool)
         self.stale = ""
         self.failure = f"the database {url} has not been opened"

@@ -17,7 +17,7 @@ import trio
 
 from ...errors import SomaError, as_soma_error
 from ...executor.admin.entity_view import describe_entity
-from ...executor.admin.error_stats import encode_report, report_of
+from ...executor.admin.error_stats import encode_report, failing_work, report_of
 from ...executor.admin.node_overview import deploy_status, machine_summaries, read_briefly, state_of
 from ...executor.admin.slot_browser import browse
 from ...executor.node_events import build_of
@@ -232,7 +232,14 @@ class Dashboard:
                 raise RequestRejected(403, "this command must be signed", closes=False)
             self._authorize(COMMAND, request, local, sender)
         if wanted.name == STATUS:
+            await self._refresh_peers()
             status = {**self._cluster(), "deploy": deploy_status(self._app)}
+            reasons = {
+                name: report.unready for name, report in self.neighbors.reports.items() if report
+            }
+            reasons[status["node"]] = self._unready()
+            status["unready"] = {name: why for name, why in reasons.items() if why is not None}
+            status["degraded"] = failing_work(self._app)
             return _json_response(to_json({"status": to_json(status)}))
         if wanted.name == LIST:
             self._audit("job list", request, sender, "all jobs")
