@@ -15,6 +15,7 @@ from somac.frontend.program import sections
 from somac.manifest import Manifest
 from somac.reports.describe import describe
 from somart import App, SomaError
+from somart.base.editions import LATEST
 from somart.executor.operator_actions import manual_transition
 
 SHOP = """cell Shop {
@@ -42,7 +43,7 @@ def shop(condition):
 
 
 def app_of(source, **options):
-    program = load_text(source).program
+    program = load_text(source, edition=None).program
     assert not list(enforcement_errors(program))
     return App(load_in_memory(generate(program, Manifest(), runtime="somart", **options)))
 
@@ -171,7 +172,9 @@ def test_an_existing_violation_blocks_only_writes_that_leave_it_unfixed(soma):
 )
 def test_an_unenforceable_rule_is_rejected(soma, old, new, code):
     source = shop(BALANCED).replace(old, new, 1)
-    assert [found.code for found in enforcement_errors(load_text(source).program)] == [code]
+    assert [
+        found.code for found in enforcement_errors(load_text(source, edition=LATEST).program)
+    ] == [code]
     status, output = soma(source, "run", "booked")
     assert status == 1
     assert 'rule "r" cannot be enforced' in output
@@ -191,7 +194,7 @@ def test_an_unenforceable_rule_is_rejected(soma, old, new, code):
     ],
 )
 def test_a_list_literal_stays_an_expression(written, annotations):
-    program = load_text(f'cell A {{ rule "r" {written} }}').program
+    program = load_text(f'cell A {{ rule "r" {written} }}', edition=LATEST).program
     [rule] = sections(program.cells[0], n.DataRule)
     assert rule.annotations == annotations
     assert describe(program)["cells"][0]["rules"][0]["properties"] == list(annotations)

@@ -173,7 +173,7 @@ cell Leases {
 @pytest.mark.slow
 @pytest.mark.parametrize("renewed", [False, True])
 def test_a_timeout_from_an_earlier_visit_does_not_fire(machine: Machine, renewed: bool) -> None:
-    with machine.process(compiled(LEASES)) as app:
+    with machine.process(compiled(LEASES, edition=None)) as app:
         for entity in ("a", "b", "__c"):
             app.Leases.take(entity)
             app.clock.move(seconds=1)

@@ -144,10 +144,10 @@ def test_removing_all_persistent_slots_is_detected(data, migrate):
     assert migrate(data, {" [persistent]": ""})[0] == 1
     with (
         pytest.raises(SchemaMismatch, match=r"no longer be stored \(5 rows"),
-        started(data, volatile),
+        started(data, volatile, edition="2027"),
     ):
         pass
-    with started(data, "cell Other { on run() { 1 } }") as app:
+    with started(data, "cell Other { on run() { 1 } }", edition="2027") as app:
         assert app.warnings == []
 
 

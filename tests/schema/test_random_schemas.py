@@ -7,6 +7,7 @@ import pytest
 from schema_programs import started
 
 from somart.schema.check import SchemaMismatch
+from somart.txn.transaction import drive
 from somart.values import Variant
 
 SCALARS = {"Int": (int,), "Float": (float, int), "String": (str,), "Bool": (bool,)}
@@ -125,7 +126,7 @@ def test_a_program_that_starts_reads_every_row_as_its_type(tmp_path, pairs):
         new = mutated(rng, old)
         with started(folder, source_of(old)) as app, app.transaction():
             for key in "123":
-                app.A.put(key, sample(rng, old, old["slot"]))
+                drive(app.A.put(key, sample(rng, old, old["slot"])))
         try:
             with started(folder, source_of(new)) as app:
                 rows = app.call("A", "every_row")

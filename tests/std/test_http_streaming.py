@@ -15,6 +15,7 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError, std
 from somart.base import limits
+from somart.base.editions import LATEST
 from somart.std.http_response_body import BodyTooLarge
 from somart.std.http_stream_parsers import EventParser, LineParser
 from somart.values import Lambda
@@ -186,7 +187,7 @@ def test_a_transaction_lets_others_run_while_it_waits_for_a_line():
         }
         on size() { lines.len }
     }"""
-    program = load_text(source, "feed.cell").program
+    program = load_text(source, "feed.cell", edition=LATEST).program
     spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
 
     async def main():
