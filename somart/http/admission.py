@@ -15,11 +15,7 @@ from .auth.credentials import Credentials
 from .authenticator import Authenticator, Caller
 from .cors import CorsPolicy
 from .message import Request
-from .routing import (
-    GuardedRoute,
-    HandlerCall,
-    path_of,
-)
+from .routing import GuardedRoute, HandlerCall, path_of
 from .trusted_proxies import TrustedProxies
 
 if TYPE_CHECKING:

@@ -44,21 +44,10 @@ from .message import Request, RequestRejected, Response
 from .oauth import is_token_endpoint
 from .prometheus import MetricFamily, metrics, queue_metrics
 from .request_head_cache import FastPath
-from .response_builder import (
-    error_reply,
-    rejection_reply,
-    reply,
-    validation_reply,
-)
+from .response_builder import error_reply, rejection_reply, reply, validation_reply
 from .result_encoding import encoding_result
 from .route_table import Endpoint, RouteTable
-from .routing import (
-    GuardedRoute,
-    HandlerCall,
-    Router,
-    StaticFile,
-    SystemPage,
-)
+from .routing import GuardedRoute, HandlerCall, Router, StaticFile, SystemPage
 from .static_files import StaticFolder
 from .stream_guard import StreamGuard
 from .system_pages import ApiDocs, SystemPages

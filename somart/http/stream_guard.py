@@ -21,12 +21,7 @@ from .authenticator import NOBODY, Caller
 from .dry_run import with_rollback
 from .event_access import AccessCheck, EventAccess, EventFilter
 from .message import Request, RequestRejected, Response
-from .routing import (
-    GuardedRoute,
-    HandlerCall,
-    Router,
-    path_of,
-)
+from .routing import GuardedRoute, HandlerCall, Router, path_of
 from .stream_access import StreamAccess
 
 if TYPE_CHECKING:

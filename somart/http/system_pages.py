@@ -16,15 +16,8 @@ from .dashboard.signed_commands import NO_BUS_HEADER
 from .disclosure import Disclosure
 from .message import Request, Response
 from .prometheus import MetricFamily, metrics_response
-from .response_builder import (
-    not_ready,
-    plain,
-)
-from .routing import (
-    DOCS,
-    DOCUMENT,
-    Router,
-)
+from .response_builder import not_ready, plain
+from .routing import DOCS, DOCUMENT, Router
 
 if TYPE_CHECKING:
     from ..executor.app import App
