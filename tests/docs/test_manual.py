@@ -122,7 +122,7 @@ def test_pages_for_contributors_name_files_that_exist() -> None:
         ("URL", f"{SERVER.target_bytes >> 10} KiB"),
         ("URL and headers", f"{SERVER.head_bytes >> 10} KiB, {SERVER.header_count} headers"),
         ("Request body", f"{SERVER.body_bytes >> 20} MiB"),
-        ("Open connections", f"{SERVER.connections}"),
+        ("Open connections, apart from streams", f"{SERVER.connections}"),
         ("`strong` transaction", f"{runtime.STRONG_ROWS:,} rows; {runtime.STRONG_BYTES >> 20} MiB"),
         ("`eventual` or `causal` transaction", f"{runtime.REPLICATED_BYTES >> 20} MiB"),
         ("Cache for persistent slots", f"{runtime.CACHE_BYTES >> 20} MiB"),

@@ -6,8 +6,8 @@ import random
 from pathlib import Path
 
 import pytest
+from formatting_laws import assert_formats
 from grammar_programs import program
-from laws import assert_formats
 
 from somac.frontend.lexer import scan
 

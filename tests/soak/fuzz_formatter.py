@@ -13,8 +13,8 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "formatter"))
 
+from formatting_laws import assert_formats
 from grammar_programs import program
-from laws import assert_formats
 
 COMMENTS = (0.0, 0.03, 0.3)
 
