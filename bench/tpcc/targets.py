@@ -11,6 +11,7 @@ import subprocess
 import sys
 import urllib.request
 from collections import Counter
+from functools import partial
 from pathlib import Path
 
 from processes import BUS_ABOVE_HTTP, Server, complete, wait_for
@@ -131,6 +132,7 @@ class Soma(Target):
         return int(self.name.partition("-pg")[2] or 0)
 
     def start(self):
+        self._nodes = []
         size = self.name.split("-")[1]
         nodes = 1 if size == "plain" else int(size)
         program = self.folder / Path(self.options.program).name
@@ -150,6 +152,7 @@ class Soma(Target):
                 command += ["--join", f"127.0.0.1:{self.ports[0]}"] if self.ports else []
                 self.data.append(self.folder / name)
             self.spawn(name, command, port)
+            self._nodes.append((self.servers[-1], name, command, port))
             self.ports.append(port)
             wait_for(lambda: request(self.ports[-1], "/__soma/ready", None, 5), name, START_SECONDS)
         if nodes > 1 and not urls:
@@ -182,6 +185,12 @@ class Soma(Target):
     def load(self, bodies):
         for body in bodies:
             request(self.ports[0], "/load_rows", body)
+        if self.options.restart:
+            for server, name, command, port in self._nodes:
+                server.stop()
+                self.spawn(name, command, port)
+                self.servers[self.servers.index(server)] = self.servers.pop()
+                wait_for(partial(request, port, "/__soma/ready", None, 5), name, START_SECONDS)
 
 
 class Postgres(Target):

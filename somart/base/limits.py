@@ -159,6 +159,9 @@ message.
 TIMER_RETRY_MS = 500
 """Delay before rechecking a timer that another node may still have to run."""
 
+RECOVERY_IDLE_MS = 5_000
+"""How often a database is searched for interrupted runs while it has no run at all."""
+
 CLOCK_SKEW_MS = 900_000
 """The largest difference between clocks that strong timers wait out. A due time that was served
 further in the future than this came from a wrong clock, and does not hold the timer back.
@@ -746,8 +749,9 @@ POSTGRES_KEY_LOCKS = 512
 per connection by default, shared by all.
 """
 
-POSTGRES_RESERVATION_SECONDS = 1.5
-"""How long a call that keeps losing can keep other commits out of its tables."""
+POSTGRES_TURNS = 2
+POSTGRES_TURN_SECONDS = 1.5
+"""How many calls of a node can keep rivals away from their rows at once, and for how long."""
 POSTGRES_SNAPSHOT_WAIT_SECONDS = 1.5
 """How long a read-only call waits for a snapshot before it runs without one."""
 POSTGRES_CACHED_PAGE_ROWS = 1_000
@@ -802,9 +806,8 @@ SHARD_CONNECTIONS = 4
 SHARD_LOCK_SECONDS = 1.0
 """How long a cross-shard transaction waits for a lock. It then runs again, which ends deadlocks."""
 
-SHARD_RESERVATION_SECONDS = 0.05
 SHARD_PAUSE_SECONDS = 0.25
-"""How long other commits wait at most for a starving cross-shard transaction, and for a snapshot
+"""How long other commits wait at most for a snapshot
 that cannot get a database's lock.
 """
 

@@ -221,6 +221,8 @@ def _next_look(app: App, recovery: Timer, hints: Reader) -> int | None:
     Without other nodes, a run that fails for lack of storage is finished by its block's next run.
     """
     store = app.engine
+    if store.has_remote_tables and not recovery.runs.stored(hints):
+        return limits.RECOVERY_IDLE_MS
     shared = store.has_remote_tables or (
         store.fences and type(recovery.cell).soma_scale is not None
     )

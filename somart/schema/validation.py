@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from functools import partial
+from itertools import compress
 from time import monotonic
 from typing import TYPE_CHECKING, Any
 
@@ -14,6 +15,7 @@ from ..executor.schema_tables import is_shared
 from ..jobs.transactions import transact
 from ..rules.constraint import Constraint
 from ..rules.status import Status, advance, violations_text
+from ..storage.fetching import gather
 from ..storage.hints import hinted, yield_to_requests
 from ..storage.interface import TRANSIENT, Reader
 from ..storage.rows import TableEntry
@@ -51,12 +53,26 @@ class Validation:
         has_more, migrations = False, self._app.migrations
         if migrations and any(one["phase"] == "converting" for one in migrations.status.values()):
             return False  # the indexes of converted fields are unusable until it ends
-        for one in self._rules.constraints:
+        unchanged = await self._still_valid()
+        for one in (one for one in self._rules.constraints if one not in unchanged):
             try:
                 has_more |= await self._step(one)
             except SomaError as error:
                 self._failed(one, error)
         return has_more
+
+    async def _still_valid(self) -> list[Constraint]:
+        """Return the validated constraints that nobody has reset, with one read for all."""
+        valid = [constraint for constraint, status in self._rules.status.items() if status.is_valid]
+
+        def load(reader: Reader) -> list[Status]:
+            return gather(partial(self._load, constraint, reader) for constraint in valid)
+
+        try:
+            statuses = await hinted(self._app.engine, load)
+        except SomaError:  # their own steps report it
+            return []
+        return list(compress(valid, (status.is_valid for status in statuses)))
 
     async def _step(self, one: Constraint) -> bool:
         if any(invariant.is_suspect for invariant in one.needs):

@@ -232,6 +232,21 @@ def test_connections_beyond_the_limit_are_rejected() -> None:
     run(test)
 
 
+def test_streams_have_their_own_limit():
+    async def test():
+        async with serving(limits=ServeLimits(connections=1, streams=2)) as server:
+            statuses = []
+            for _ in range(3):
+                await (client := server.client()).send(b"GET /feed HTTP/1.1\r\nHost: here\r\n\r\n")
+                statuses.append((await client.answer())[0])
+            await client.stream.aclose()
+            await trio.testing.wait_all_tasks_blocked()
+            assert statuses == [200, 200, 503]
+            assert (await server.client().ask("GET", "/add/1/2"))[0] == 200
+
+    run(test)
+
+
 def test_probes_are_served_beyond_the_connection_limit():
     async def test():
         async with serving(limits=ServeLimits(connections=1, probe_connections=2)) as server:

@@ -1,7 +1,8 @@
 """Decides when a transaction runs and what it reads from, so that it is unlikely to run in vain.
 
 * A rerun first waits for the pending writes that it cannot read.
-* A call that keeps losing reserves its tables, so that it cannot starve.
+* A call that keeps losing gets a turn at its rows, so that it cannot starve (`turns.py`).
+* Calls that consume the same range rerun one by one, and newcomers queue behind them.
 * A call that only reads gets a snapshot if it has lost or has read much (`snapshots.py`). After a
   loss, its handler's next calls read pending writes and are validated in the commit queue.
 * A rerun gets what the last run read in one round trip, so it leaves little time for conflicts.
@@ -19,20 +20,22 @@ from ...storage.interface import Busy, Conflict, Prefetching, RunPlan
 from .cache import RISK
 from .fetcher import Fetch
 from .local_writes import LocalBusy
-from .member import Member, Outcome, Overtaken
+from .locks import turn_lock
+from .member import Member, Outcome, Overtaken, Rivalry
 from .reader import PostgresReader
 from .snapshots import Snapshot
 from .table import PostgresTable, RowId
+from .turns import Queued, Turn
 
 if TYPE_CHECKING:
-    from .committer import Committer, Reservation
+    from .committer import Committer
     from .connection import Pool
     from .fetcher import Fetcher
     from .node_state import NodeState
     from .snapshots import Snapshots
 
 _LOSSES_WITH_CACHE = 2
-_RUNS_BEFORE_RESERVATION = 4
+_RUNS_BEFORE_TURN = 4
 """Twice as many while another call has one, whose commit usually lets the node's others win too."""
 
 
@@ -55,18 +58,34 @@ class Grant:
     its last run, and `lost` has the tables on which it has conflicted.
     """
 
-    __slots__ = ("lost", "reader", "reservation", "since", "snapshot")
+    __slots__ = ("had_turn", "lost", "reader", "since", "snapshot", "turn")
 
     def __init__(self, since: int) -> None:
         self.since = since
         self.reader: PostgresReader | None = None
         self.lost: set[PostgresTable] = set()
         self.snapshot: Snapshot | None = None
-        self.reservation: Reservation | None = None
+        self.turn: Turn | None = None
+        self.had_turn = False
 
     @property
-    def is_reserved(self) -> bool:
-        return self.reservation is not None and not self.reservation.ended.is_set()
+    def has_turn(self) -> bool:
+        return self.turn is not None and not self.turn.ended.is_set()
+
+    def contested_rows(self) -> list[RowId]:
+        """Return what the last run has read of the `lost` tables, for a `Turn`.
+
+        That is a whole table if the next run may depend on other rows of it.
+        """
+        if self.reader is None or self.had_turn:
+            return [(table, None) for table in self.lost]
+        rows = [row for row in self.reader.reads if row[0] in self.lost]
+        ranged = {table for read in self.reader.ranges.values() for table in read.tables}
+        keyed = {table for table, _ in rows if len(rows) <= limits.POSTGRES_KEY_LOCKS} - ranged
+        return [
+            *(row for row in rows if row[0] in keyed),
+            *((table, None) for table in self.lost - keyed),
+        ]
 
 
 class Admission(Prefetching):
@@ -87,6 +106,8 @@ class Admission(Prefetching):
         """For the inline run that is about to begin: its rows, and from before their fetch the tick
         and the number of local commits.
         """
+        self._reruns: dict[Hashable, RunPlan] = {}
+        """The call that is running again for each `Rivalry`."""
         self._large: dict[Hashable, float] = {}
         """The handlers that read from a snapshot, and until when."""
 
@@ -136,18 +157,19 @@ class Admission(Prefetching):
         await self.prepare(plan, snapshot, local_commits)
 
     async def prepare(self, plan: RunPlan, snapshot: Snapshot | None, local_commits: int) -> None:
-        """Wait for a reservation if one is needed, and get the reader of the next run ready."""
+        """Wait for a turn if one is needed, and get the reader of the next run ready."""
         grant = self.grant(plan)
         grant.snapshot = snapshot
         if grant.lost and not (plan.read_only or plan.nested):
-            await self._reserve(plan, grant)
-        at_once = isinstance(plan.conflict, Overtaken) and grant.reservation is None
+            await self._take_turn(plan, grant)
+        at_once = isinstance(plan.conflict, Overtaken) and grant.turn is None
         at_once = at_once and plan.memory_only and snapshot is None
         last = grant.reader
         fetcher = self._fetcher if snapshot is None else snapshot.fetchers[self._snapshot_pool]
         reader = PostgresReader(fetcher, local_commits, () if snapshot is None else self._guards)
         if last is not None and at_once:
-            reader.inherit(last)
+            if plan not in self._reruns.values():  # else rivals have consumed what it has fetched
+                reader.inherit(last)
         elif last is not None and (plan.memory_only or plan.sliced or snapshot is not None):
             await reader.prefetch(last)
         elif plan.memory_only and (rows := self._to_fetch(plan, plan.args)):
@@ -155,15 +177,24 @@ class Admission(Prefetching):
         plan.prefetches += bool(reader.sources) and not at_once
         grant.reader = reader
 
-    async def _reserve(self, plan: RunPlan, grant: Grant) -> None:
-        """Reserve the tables of a call that starves, or let one that has done so go first."""
-        rivals = [one for one in self._committer.reservations if one.tables & grant.lost]
-        if plan.runs >= _RUNS_BEFORE_RESERVATION * (2 if rivals else 1):
-            grant.reservation = self._committer.reserve(grant.lost)
-            await grant.reservation.begun.wait()
+    async def _take_turn(self, plan: RunPlan, grant: Grant) -> None:
+        """Give a call that starves its turn, or let a rival that has one go first."""
+        turns = self._committer.turns
+        if plan.runs < _RUNS_BEFORE_TURN and not turns.wanted:
+            return
+        rows = grant.contested_rows()
+        locks = {turn_lock(*row) for row in rows}
+        rivals = [turn for turn in turns.wanted if turn.locks & locks]
+        if plan.runs >= _RUNS_BEFORE_TURN * (2 if rivals else 1):
+            grant.turn, grant.had_turn = turns.request(rows), True
+            await grant.turn.begun.wait()
             grant.since = self._cache.tick()
         elif rivals:
             await rivals[-1].ended.wait()
+
+    def overtakes(self, plan: RunPlan, member: Member) -> bool:
+        """Return whether a member would make a rerun that is still reading lose again."""
+        return bool(self._reruns) and self._reruns.get(member.rivalry, plan) is not plan
 
     def prefetch(self, plan: RunPlan, args: Sequence[Any], then: Callable[[], None]) -> bool:
         """See `Prefetching.prefetch`."""
@@ -197,7 +228,12 @@ class Admission(Prefetching):
             grant.lost.add(self._tables[conflict.table])
         if isinstance(conflict, LocalBusy):
             await conflict.wait()
+        elif isinstance(conflict, Queued):
+            await self._committer.turns.wait(conflict)
+            grant.since = self._cache.tick()
         elif isinstance(conflict, Busy):
+            if isinstance(conflict.row, Rivalry) and plan.memory_only and not plan.nested:
+                self._reruns[conflict.row] = plan
             if not isinstance(conflict, Overtaken):
                 await self._committer.wait_for_writes(conflict.table)
         else:
@@ -218,20 +254,22 @@ class Admission(Prefetching):
                 self._prefetched = None
                 reader.receive(request)
                 plan.prefetches += 1
-            is_reserved = grant is not None and grant.is_reserved
-            reader.risk = 0.0 if is_reserved or plan.conflicts >= _LOSSES_WITH_CACHE else RISK
-            reader.assumes = not is_reserved
+            has_turn = grant is not None and grant.has_turn
+            reader.risk = 0.0 if has_turn or plan.conflicts >= _LOSSES_WITH_CACHE else RISK
+            reader.assumes = not has_turn
             is_queued = not plan.read_only or monotonic() < self._queued.get(plan.name, 0)
-            if is_queued and not (plan.sliced or is_reserved):
+            if is_queued and not (plan.sliced or has_turn):
                 reader.pending = self._committer.pending
         return reader
 
     def leave(self, plan: RunPlan) -> None:
         """See `AdmissionControl.leave`."""
+        if isinstance(plan.conflict, Busy) and self._reruns.get(plan.conflict.row) is plan:
+            del self._reruns[plan.conflict.row]
         if (grant := self.grant_of(plan)) is None:
             return
         if grant.snapshot is not None:
             grant.snapshot.release()
-        if grant.reservation is not None:
-            grant.reservation.end()
-        grant.snapshot = grant.reservation = None
+        if grant.turn is not None:
+            grant.turn.leave()
+        grant.snapshot = grant.turn = None

@@ -22,7 +22,7 @@ from .cached_read import CachedRead
 from .connection import GUARD, Array, Statement, bigints, byteas, ints, texts
 from .index_schema import MAINTAINED
 from .legacy_layout import array_literal
-from .locks import Locks, reservation_lock
+from .locks import Locks
 from .member import ForeignConflict, Member, Overtaken
 from .ranges import RangeRead
 from .table import PostgresTable, RowId, Write
@@ -32,6 +32,8 @@ _CALL = (
     "select soma.indexed(soma.commit($1, $2, '{}', '{}', $3, $4, $5, $6, $7, $8, $9, $10, $11, "
     "$12, $13, $14, $15, $16, $17, $18, $19, $20, $21::jsonb, $22::jsonb, $23, $24), "
     f"$10 || $19, $11 || $20, $25, $26, $27, $28) where {MAINTAINED} and {GUARD} "
+    "and not exists (select from unnest($35::bigint[]) flag "
+    "where not pg_try_advisory_xact_lock_shared(flag)) "
     "and soma.lock_batch($29, $30, $31, $32, $33, $8, $25, $34)"
 )
 
@@ -127,7 +129,7 @@ class Outdated:
         for version in member.depends:
             if (lost := self.versions.get(version)) is not None:
                 return (
-                    Overtaken(lost.table, None)
+                    Overtaken(lost.table, member.rivalry)
                     if isinstance(lost, Busy)
                     else type(lost)(lost.table)
                 )
@@ -194,7 +196,7 @@ class Batch:
         written = sum(len(keys) * (1 + len(table.indexes)) for table, keys in self.writes.items())
         return ranges + len(self.reads.rows) + written
 
-    def locks(self, most: int, awaits_reservations: bool = False) -> Locks:
+    def locks(self, most: int) -> Locks:
         """Return its locks, of which at `most` so many are of rows and prefixes."""
         rows = dict.fromkeys((row for row, _ in self.reads.rows), False)
         for writes in self.writes.values():
@@ -202,20 +204,24 @@ class Batch:
         rows.update((row, True) for member in self.members for row in member.uses)
         rows.update(((t, key), True) for t, keys in self.writes.items() for key in keys)
         ranges = (read for member in self.members for read in member.ranges)
-        locks = Locks(rows, ranges, self.log, most)
-        if awaits_reservations:
-            locks.modes.update((reservation_lock(table), False) for table in self.writes)
-        return locks
+        return Locks(rows, ranges, self.log, most)
 
     @property
     def seconds(self) -> float:
         """How long the server may take for it."""
         return limits.POSTGRES_SECONDS + self.size / limits.POSTGRES_ROWS_PER_SECOND
 
-    def call(self, committer: int, number: int, locks: Locks, seconds: float) -> Statement:
-        """Return the call of `soma.commit`, which waits for each lock for some `seconds`."""
+    def call(
+        self, committer: int, number: int, locks: Locks, seconds: float, flags: Sequence[int] = ()
+    ) -> Statement:
+        """Return the call of `soma.commit`, which waits for each lock for some `seconds`.
+
+        It does nothing and has no result if one of the `flags` of turns is taken.
+        """
         commit = committer, number, *self.reads.arguments(), *self._effects(), *_encode_feed(self)
-        return Statement(_CALL, (*commit, *self._entries(), *locks.arguments(), f"{seconds}s"))
+        return Statement(
+            _CALL, (*commit, *self._entries(), *locks.arguments(), f"{seconds}s", bigints(flags))
+        )
 
     def _entries(self) -> list[Array]:
         """Return the indexes that it maintains, and the arguments of `soma.write_entries`."""

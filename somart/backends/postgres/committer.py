@@ -6,7 +6,7 @@ Transactions that finish while a batch is under way form the next one.
 from __future__ import annotations
 
 import secrets
-from collections import Counter, deque
+from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 
 import trio
@@ -18,14 +18,13 @@ from ..tables.row_cache import size_of
 from .batch import Batch, Outdated, notify_changes, take_batch
 from .connection import BEGIN, COMMIT, REPLACED, Connection, DatabaseError, Pool, Statement
 from .fetcher import Fetcher
-from .locks import reservation_lock, table_lock
+from .locks import table_lock
 from .member import ForeignConflict, Member, are_conflicting, at_front, split_queue
 from .node_state import NodeState
-from .table import PostgresTable
+from .turns import Turns
 from .url import FIRST
 from .write_log import WriteLog
 
-_LOCK = "select soma.lock($1, $2)"
 _LOCK_SECONDS = 4
 _STEPS_PER_HANDLER = 3
 """The steps of the event loop in which a handler that waits for its cell's lock commits."""
@@ -55,22 +54,6 @@ Reload = Callable[[], Awaitable[None]]
 
 class _InDoubt(Exception):
     """The connection was lost after a batch had been sent."""
-
-
-class Reservation:
-    """The last resort of a call that keeps losing: nobody else writes to `tables` during its run.
-
-    That only prevents conflicts. Its commit is validated like all others.
-    """
-
-    def __init__(self, tables: set[PostgresTable]) -> None:
-        self.tables = tables
-        self.begun, self.ended = trio.Event(), trio.Event()
-
-    def end(self) -> None:
-        """End it. If it has not begun, its call runs without it."""
-        self.begun.set()
-        self.ended.set()
 
 
 class Committer:
@@ -104,7 +87,7 @@ class Committer:
         self._sending: Sequence[Member] = ()
         self._has_held = False
         self._pending: WriteLog | None = None
-        self.reservations: deque[Reservation] = deque()
+        self.turns = Turns(pool)
         self._wake = trio.Event()
 
     def add(self, member: Member, first: bool = False) -> None:
@@ -200,12 +183,6 @@ class Committer:
         if self.blocked and are_conflicting(self._locks_of(member), self.blocked):
             raise SomaError(_IN_DOUBT.format(self._pool.url), UNAVAILABLE)
 
-    def reserve(self, tables: set[PostgresTable]) -> Reservation:
-        """Queue a reservation."""
-        self.reservations.append(reservation := Reservation(tables))
-        self._wake.set()
-        return reservation
-
     async def wait_for_writes(self, table: str) -> None:
         """Wait until the last pending write to a table is decided."""
         for member in self._unfinished()[::-1]:
@@ -224,9 +201,8 @@ class Committer:
             while True:
                 await self._wake.wait()
                 self._wake = trio.Event()
-                while (self._queue and await self._gather_and_commit()) or self.reservations:
-                    if self.reservations:
-                        await self._grant(self.reservations[0])
+                while self._queue and await self._gather_and_commit():
+                    pass
         finally:
             self._fail(self._sending, SomaError("the node stopped during the commit", UNKNOWN))
             self._fail_queue(SomaError("the node has stopped", UNAVAILABLE))
@@ -237,7 +213,7 @@ class Committer:
         A round trip costs the node and the server as much as several transactions. The wait is no
         longer than the last one took, so it at most doubles the latency of a commit.
         """
-        if not self.reservations:
+        if not self.turns.wanted:
             with trio.move_on_after(min(self._last_seconds, limits.POSTGRES_GATHER_SECONDS)):
                 await self._fetcher.wait_idle()
                 size = 1  # a single member shows no sign that others will follow
@@ -250,39 +226,12 @@ class Committer:
             self._last_seconds = trio.current_time() - began
         return bool(members)
 
-    async def _grant(self, reservation: Reservation) -> None:
-        try:
-            async with self._pool.connection() as connection:
-                locks = sorted(map(reservation_lock, reservation.tables))
-                await connection.run(BEGIN, Statement(_LOCK, (locks, [True] * len(locks))))
-                reservation.begun.set()
-                with trio.move_on_after(limits.POSTGRES_RESERVATION_SECONDS):
-                    await reservation.ended.wait()
-                self.reservations.popleft().end()
-                await self._wait_for_held()
-                await self._commit(self._take(), connection)
-                if connection.in_transaction:
-                    await connection.run(COMMIT)
-        except SomaError:  # the calls run anyway, and report the failure themselves
-            while self.reservations:
-                self.reservations.popleft().end()
-
-    async def _wait_for_held(self) -> None:
-        """Keep a reservation a little longer, so that a cross-shard transaction can use it too.
-
-        That one may be waiting for another, which in turn waits for this to end.
-        """
-        with trio.move_on_after(limits.SHARD_RESERVATION_SECONDS):
-            while any(member.is_held for member in self._queue):
-                self._wake = trio.Event()
-                await self._wake.wait()
-
     # --- one batch --------------------------------------------------------------------------------
 
-    async def _commit(self, members: list[Member], reserved: Connection | None = None) -> None:
-        """Decide each member. The transaction of `reserved` holds a reservation."""
+    async def _commit(self, members: list[Member]) -> None:
+        """Decide each member."""
         self._sending = members
-        key_locks = limits.POSTGRES_KEY_LOCKS
+        key_locks, tries_flags = limits.POSTGRES_KEY_LOCKS, True
         deadline = trio.current_time() + limits.POSTGRES_SECONDS
         attempts: Counter[int] = Counter()  # by size: a batch that loses a member makes progress
         while (batch := self._batch_of(members)).members:
@@ -292,7 +241,11 @@ class Committer:
                 self._reject(members, too_many_attempts(self._pool))
                 break
             try:
-                outdated = await self._send(batch, reserved, key_locks)
+                outdated = await self._send(batch, key_locks, tries_flags)
+                if outdated is None:
+                    members = self._without_losers(members, await self.turns.rivals(members))
+                    tries_flags = False
+                    continue
             except _InDoubt:  # sending it again is safe only once the fence has ruled it out
                 if await self._settle(batch, applied=False, deadline=deadline):
                     break
@@ -330,12 +283,18 @@ class Committer:
     def _batch_of(self, members: list[Member]) -> Batch:
         members = list(filter(self._is_unblocked, members)) if self.blocked else members
         while (batch := Batch(members, self._cache)).losers:
-            lost = Outdated()
-            for member, conflict in batch.losers:
-                lost.versions[member.version] = conflict
-                self._finish(member, conflict)
-            members = self._without(batch.members, lost)
+            members = self._without_losers(batch.members, batch.losers)
         return batch
+
+    def _without_losers(
+        self, members: list[Member], losers: Sequence[tuple[Member, Conflict]]
+    ) -> list[Member]:
+        lost = Outdated()
+        for member, conflict in losers:
+            lost.versions[member.version] = conflict
+            self._finish(member, conflict)
+        failed = dict(losers)
+        return self._without([member for member in members if member not in failed], lost)
 
     def _is_unblocked(self, member: Member) -> bool:
         try:
@@ -345,17 +304,14 @@ class Committer:
             return False
         return True
 
-    async def _send(self, batch: Batch, reserved: Connection | None, key_locks: int) -> list[int]:
-        """Return the result of `soma.commit`. Raises SomaError if nothing was written."""
+    async def _send(self, batch: Batch, key_locks: int, tries_flags: bool) -> list[int] | None:
+        """Return the result of `Batch.call`. Raises SomaError if nothing was written."""
         self._number += 1  # each attempt has its own, so a fenced one cannot arrive late
         number = self._number if batch.has_effects else 0
         # The intent is durable first, so after a crash the fence decides the local writes too.
         await self._local.prepare(self._name, batch.members, self.id, number)
-        is_reserved = reserved is not None and reserved.in_transaction
-        locks = batch.locks(key_locks, awaits_reservations=not is_reserved)
-        call = batch.call(self.id, number, locks, _LOCK_SECONDS)
-        if reserved is not None and is_reserved:
-            return await _call(reserved, call, batch.seconds)
+        flags = self.turns.flags_to_try(batch.writes) if tries_flags else ()
+        call = batch.call(self.id, number, batch.locks(key_locks), _LOCK_SECONDS, flags)
         async with self._pool.connection() as connection:
             return await _call(connection, call, batch.seconds)
 
@@ -477,8 +433,8 @@ class Committer:
     def _fail_queue(self, error: SomaError) -> None:
         queued, self._queue = self._queue, []
         self._fail(queued, SomaError(error.message, UNAVAILABLE))
-        while self.reservations:
-            self.reservations.popleft().end()
+        for turn in self.turns.wanted:
+            turn.end()
 
 
 def too_many_attempts(pool: Pool) -> DatabaseError:
@@ -490,17 +446,12 @@ def too_many_attempts(pool: Pool) -> DatabaseError:
     return DatabaseError(pool.url, reason, rejected=True)
 
 
-async def _call(connection: Connection, call: Statement, seconds: float) -> list[int]:
-    """Run `soma.commit` and commit. A reservation is kept if the batch has to be sent again."""
+async def _call(connection: Connection, call: Statement, seconds: float) -> list[int] | None:
+    """Run `soma.commit` and commit."""
     try:
-        if not connection.in_transaction:
-            ((outdated,),) = (await connection.run(BEGIN, call, COMMIT, seconds=seconds))[1]
-            return list(outdated)
-        (((outdated,),),) = await connection.run(call, seconds=seconds)
-        if not outdated:
-            await connection.run(COMMIT)
+        rows = (await connection.run(BEGIN, call, COMMIT, seconds=seconds))[1]
     except DatabaseError as error:
         if error.rejected:
             raise
         raise _InDoubt from None
-    return list(outdated)
+    return list(rows[0][0]) if rows else None

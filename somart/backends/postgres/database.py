@@ -150,7 +150,7 @@ class Database:
 
     def start(self, nursery: trio.Nursery, events: EventHub, notify: Callable[[str], None]) -> None:
         """Start the tasks that read, commit and follow the other nodes."""
-        self.snapshots.nursery = nursery
+        self.snapshots.nursery = self.committer.turns.nursery = nursery
         self.fetcher.start(nursery)
         nursery.start_soon(self.committer.run)
         nursery.start_soon(self.feed.run, events, notify, self.name == FIRST)

@@ -21,13 +21,14 @@ from ...base import limits
 from ...storage.index_keys import FAILED, successor
 from ...storage.index_ranges import IndexRange
 from ...storage.indexes import Index
+from ...storage.rows import Key
 from .connection import Array, bigints, bools, byteas
 from .ranges import RangeRead, Request
 from .schema import PLANS
 from .table import PostgresTable, RowId
 from .write_log import IndexChanges, WriteLog
 
-_RESERVATION, _TABLE, _KEY, _PREFIX = (0x534F << 48 | kind << 46 for kind in range(4))
+_TURN, _TABLE, _KEY, _PREFIX = (0x534F << 48 | kind << 46 for kind in range(4))
 """The ranges of advisory locks, which are taken in ascending order."""
 
 _WORD = re.compile(rb"[\0-/]*+[^\0-/]++(?=[\0-/])")
@@ -82,8 +83,14 @@ end $$;
 """
 
 
-def reservation_lock(table: PostgresTable) -> int:
-    return _RESERVATION | table.id
+def turn_flag(table: PostgresTable) -> int:
+    """Return the lock that says that a call has its turn at rows of a table (`turns.py`)."""
+    return _TURN | table.id
+
+
+def turn_lock(table: PostgresTable, key: Key | None) -> int:
+    """Return the lock of a turn at a row, or with None at all rows. It follows all flags."""
+    return _TURN | 1 << 32 | crc32(ascii((table.name, key)).encode())
 
 
 def table_lock(table: PostgresTable | None) -> int:

@@ -9,7 +9,7 @@ import trio
 
 from ...base import limits
 from ...errors import SomaError
-from .connection import BEGIN, BY_INDEX, COMMIT, Pool, Rows, Statement
+from .connection import BEGIN, BY_INDEX, COMMIT, GUARD, Pool, Rows, Statement
 from .index_maintenance import IndexMaintenance
 from .locks import table_lock
 from .schema import PRIMARY_KEYS, VISIBLE
@@ -74,8 +74,12 @@ class Maintenance:
         has_more = False
         for table in self._tables.values():
             params = table.id, self._clock()
-            any_row = f"select from soma.rows where {_EXPIRED} order by expires limit 1"
-            if table.rules.ttl is not None and await self._pool.execute(any_row, *params):
+            any_row = f"select from soma.rows where {_EXPIRED} and {GUARD}"
+            any_row += " order by expires limit 1"
+            if (
+                table.rules.ttl is not None
+                and (await self._pool.run(Statement(any_row, params)))[0]
+            ):
                 has_more |= (await self._locked(table, _DELETE_EXPIRED, *params))[0][0] == _PAGE
         if not has_more:
             await self._pool.execute(PRIMARY_KEYS)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from ...storage.interface import DURABLE, Busy, Conflict
 from ...storage.table_writes import TableWrites
@@ -53,6 +53,13 @@ class Outcome:
             await event.wait()
 
 
+class Rivalry(NamedTuple):
+    """The start of a range from which calls take rows, as from a queue."""
+
+    source: object
+    low: bytes
+
+
 @dataclass(eq=False, slots=True)
 class Member:
     """A transaction's reads, by version, and its effects.
@@ -86,18 +93,28 @@ class Member:
     def rows_read(self) -> int:
         return len(self.reads) + sum(read.size for read in self.ranges)
 
+    @property
+    def rivalry(self) -> Rivalry | None:
+        """Its first range in which it changes a row. All its reruns queue there."""
+        for read in self.ranges:
+            if isinstance(read, CachedRead) and any(
+                write.table in read.tables and write.key in read.seen for write in self.writes
+            ):
+                return Rivalry(read.index, read.request.low)
+        return None
+
     def row_conflict(self, row: RowId) -> Busy:
         """Return the conflict with a write of this node to a row that it has read."""
         for read in self.ranges:
             if row[0] in read.tables and row[1] in read.seen:
                 return self._busy(row[0], read)
-        return (Overtaken if self.speculates else Busy)(row[0].name, row)
+        return (Overtaken if self.speculates else Busy)(row[0].name, self.rivalry or row)
 
     def _busy(self, table: PostgresTable, read: RangeRead) -> Busy:
         """Return a conflict whose reruns queue for a range, since each may use another row."""
         if isinstance(read, CachedRead):
             kind = Overtaken if self.speculates else Busy
-            return kind(table.name, (read.index, read.request.low))
+            return kind(table.name, self.rivalry or (read.index, read.request.low))
         return Busy(table.name, read.query)
 
     def range_conflict(

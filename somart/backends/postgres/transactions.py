@@ -18,7 +18,7 @@ from .cache import version_of
 from .cached_read import CachedRead
 from .event_order import encode_event
 from .fetcher import Fetch
-from .member import Member, Outcome
+from .member import Member, Outcome, Overtaken
 from .reader import NodeTable, PostgresReader
 from .receipts import add_receipt
 from .table import NEW_RECORDS, PostgresTable, RemoteTable, Write
@@ -62,8 +62,8 @@ class Transactions:
         return self._enqueue(reader, member)
 
     def _enqueue(self, reader: PostgresReader, member: Member) -> int:
-        is_reserved = check_member(self._database, reader, member)
-        self._database.committer.add(member, first=is_reserved)
+        has_turn = check_member(self._database, reader, member)
+        self._database.committer.add(member, first=has_turn)
         return self._node.ticket(member.outcome)
 
     def confirm(self, reader: PostgresReader) -> int:
@@ -200,11 +200,20 @@ def may_be_torn(node: NodeState, reader: PostgresReader) -> bool:
 def check_member(database: Database, reader: PostgresReader, member: Member) -> bool:
     """Raise Conflict if this node already knows that a member would be rejected.
 
-    Return whether it has a reservation, and so goes before the node's other commits.
+    Return whether it has its turn, and so goes before the node's other commits.
     """
     grant = None if reader.plan is None else database.admission.grant_of(reader.plan)
-    if grant is not None and grant.is_reserved:
+    if grant is not None and grant.turn is not None and grant.has_turn:
+        grant.turn.member = member
         return True
+    plan = reader.plan
+    if (
+        plan is not None
+        and member.speculates
+        and not plan.nested
+        and database.admission.overtakes(plan, member)
+    ):
+        raise Overtaken(member.writes[0].table.name, member.rivalry)
     if (conflict := _known_conflict(database, member)) is None:
         return False
     is_queued_reader = member.speculates and reader.plan is not None and reader.plan.read_only
