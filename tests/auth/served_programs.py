@@ -14,6 +14,7 @@ from somac.codegen.in_memory import load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.backends.sqlite.engine import StandaloneEngine
+from somart.base.editions import LATEST
 from somart.executor.app import App
 from somart.http.access_log import ServerLog
 from somart.http.application import Site, SiteOptions, served_cell
@@ -42,7 +43,7 @@ class Served:
         environment: Mapping[str, str] | None = None,
         cors: tuple[str, ...] = (),
         data: Path | None = None,
-        edition: str | None = None,
+        edition: str | None = LATEST,
         path: str = "app.cell",
     ) -> None:
         program = load_text(text, path, edition=edition).program

@@ -9,11 +9,12 @@ from somac.check import check
 from somac.frontend.builtins import BUILTINS
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
+from somart.base.editions import LATEST
 from somart.errors import SomaError
 
 
-def result(text: str) -> object:
-    served = Served(text)
+def result(text: str, edition: str | None = LATEST) -> object:
+    served = Served(text, edition=edition)
     return served.app.call("A", "run")
 
 
@@ -25,8 +26,8 @@ def test_a_handler_shadows_a_builtin_of_the_same_name() -> None:
     }
     cell B { on sign_out() { "of another cell" } }
     """
-    assert result(text) == ["mine x", "mine y", "of another cell"]
-    program = load_text(text).program
+    assert result(text, edition=None) == ["mine x", "mine y", "of another cell"]
+    program = load_text(text, edition=None).program
     assert program is not None
     assert check(program, Manifest()) == ()
 
@@ -38,7 +39,7 @@ def test_a_variable_shadows_a_late_builtin() -> None:
 
 def test_text_in_braces_stays_text() -> None:
     page = 'cell A { on run() { "<script>function f() {sign_out()}</script>" } }'
-    assert result(page) == "<script>function f() {sign_out()}</script>"
+    assert result(page, edition=None) == "<script>function f() {sign_out()}</script>"
 
 
 LATE = sorted(name for name, builtin in BUILTINS.items() if builtin.late)
@@ -52,11 +53,13 @@ def test_programs_can_shadow_every_late_builtin(name: str) -> None:
         on run() {{ list({name}("x", "y"), "x" |> {name}("y"), "{{{name}(1, 2)}}") }}
     }}
     """
-    assert result(text) == ["mine xy", "mine xy", "mine 12"]
-    assert result(f"cell A {{ on run() {{ let {name} = x => x + 1  {name}(1) }} }}") == 2
-    assert result(f"cell A {{ on run() {{ let {name} = 5  {name} + 1 }} }}") == 6
+    assert result(text, edition=None) == ["mine xy", "mine xy", "mine 12"]
+    assert (
+        result(f"cell A {{ on run() {{ let {name} = x => x + 1  {name}(1) }} }}", edition=None) == 2
+    )
+    assert result(f"cell A {{ on run() {{ let {name} = 5  {name} + 1 }} }}", edition=None) == 6
     page = f"{{{name}(1, 2)}}"
-    assert result(f'cell A {{ on run() {{ "{page}" }} }}') == page
+    assert result(f'cell A {{ on run() {{ "{page}" }} }}', edition=None) == page
 
 
 @pytest.mark.slow

@@ -12,6 +12,7 @@ from somac.check import check
 from somac.cli import run_command
 from somac.frontend.load import load_text
 from somac.manifest import Manifest, ServeSection
+from somart.base.editions import LATEST
 from somart.http.access_log import ServerLog
 
 SHOP = """
@@ -158,7 +159,7 @@ def test_secrets_of_a_query_are_not_logged() -> None:
 def test_a_face_lists_only_caller_supplied_parameters() -> None:
     text = "cell A {{ face {{ signal f({}) }} on f(x: Int, req: Request) {{ x }} }}"
     for declared, right in (("x: Int", True), ("x: Int, req: Request", True), ("", False)):
-        program = load_text(text.format(declared)).program
+        program = load_text(text.format(declared), edition=LATEST).program
         assert program is not None
         assert (check(program, Manifest()) == ()) is right, declared
 

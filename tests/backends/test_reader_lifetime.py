@@ -9,6 +9,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.backends.postgres.reader import PostgresReader
+from somart.base.editions import LATEST
 
 SOURCE = """cell Shop {
     memory { rows: Map<String, Int> [persistent] }
@@ -29,7 +30,9 @@ def test_readers_do_not_accumulate(database_url):
             await calls("add", f"k{number}")
         assert readers() - before < 10
 
-    spec = load_in_memory(generate(load_text(SOURCE).program, Manifest(), runtime="somart"))
+    spec = load_in_memory(
+        generate(load_text(SOURCE, edition=LATEST).program, Manifest(), runtime="somart")
+    )
     gc.disable()
     try:
         run(on_postgres(database_url, 1), spec, scenario)

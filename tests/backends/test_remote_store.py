@@ -16,6 +16,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError
+from somart.base.editions import LATEST
 from somart.executor.admin.entity_view import describe_entity
 from somart.executor.admin.node_overview import state_of
 from somart.sim.trio_scheduler import deterministic_scheduling
@@ -56,7 +57,7 @@ SOURCE = """cell Bank {
 
 @cache
 def spec():
-    loaded = load_text(SOURCE, "bank.cell")
+    loaded = load_text(SOURCE, "bank.cell", edition=LATEST)
     assert loaded.program is not None, loaded.diagnostics
     return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
 

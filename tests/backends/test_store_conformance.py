@@ -18,6 +18,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.base import limits
+from somart.base.editions import LATEST
 from somart.errors import NO_QUORUM, SomaError
 from somart.storage.cursor import Cursor, count, exists, groups
 from somart.storage.index_ranges import select
@@ -66,7 +67,7 @@ def host_of(name, request):
 
 @cache
 def compiled(scale):
-    loaded = load_text(SOURCE.replace("SCALE", scale), "shop.cell")
+    loaded = load_text(SOURCE.replace("SCALE", scale), "shop.cell", edition=LATEST)
     assert loaded.program is not None, loaded.diagnostics
     return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
 

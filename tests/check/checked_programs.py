@@ -6,26 +6,29 @@ from somac.codegen.in_memory import load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.backends.sqlite.engine import StandaloneEngine
+from somart.base.editions import LATEST
 from somart.executor.app import App
 
 
-def findings(text):
+def findings(text, edition=LATEST):
     """Return the diagnostics of a program that parses."""
-    loaded = load_text(text)
+    loaded = load_text(text, edition=edition)
     assert loaded.program is not None, loaded.diagnostics
     return check(loaded.program, Manifest())
 
 
-def errors(text):
+def errors(text, edition=LATEST):
     """Return the error codes that `check` reports, in order."""
-    return [d.code for d in findings(text) if d.code.startswith("E")]
+    return [d.code for d in findings(text, edition=edition) if d.code.startswith("E")]
 
 
-def compiled(text):
+def compiled(text, edition=LATEST):
     """Compile and load a program."""
-    return load_in_memory(generate(load_text(text).program, Manifest(), runtime="somart"))
+    return load_in_memory(
+        generate(load_text(text, edition=edition).program, Manifest(), runtime="somart")
+    )
 
 
-def app_of(text):
+def app_of(text, edition=LATEST):
     """Return an app for the program, with empty memory."""
-    return App(compiled(text), StandaloneEngine(None))
+    return App(compiled(text, edition=edition), StandaloneEngine(None))

@@ -182,13 +182,13 @@ def test_check_rejects_an_extra_argument(name):
     unconfigured = ["E405"] if name == "issue_token" else []
     builtin = BUILTINS[name]
     args = [*["p"] * builtin.max_args, "x => x" if builtin.lambda_only else "p"]
-    assert errors(f"cell A {{ on f(p: Int) {{ {name}({', '.join(args)}) }} }}") == [
+    assert errors(f"cell A {{ on f(p: Int) {{ {name}({', '.join(args)}) }} }}", edition=None) == [
         *unconfigured,
         "E203",
     ]
     if builtin.pipe and builtin.max_args:  # the pipe supplies one argument
         text = f"cell A {{ on f(p: Int) {{ p |> {name}({', '.join(args[1:])}) }} }}"
-        assert errors(text) == [*unconfigured, "E203"]
+        assert errors(text, edition=None) == [*unconfigured, "E203"]
 
 
 @pytest.mark.parametrize("written", OPERATIONS)
@@ -200,5 +200,5 @@ def test_check_rejects_an_extra_slot_argument(written):
 
 
 def test_extra_arguments_are_ignored_at_run_time():
-    with app_of("cell A { on f() { round(1.257, 2) } }") as app:
+    with app_of("cell A { on f() { round(1.257, 2) } }", edition=None) as app:
         assert app.call("A", "f", []) == 1

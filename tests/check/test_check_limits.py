@@ -10,6 +10,7 @@ from somac.check import check
 from somac.frontend import limits
 from somac.frontend.load import load, load_text
 from somac.manifest import Manifest
+from somart.base.editions import LATEST
 
 ROOT = Path(__file__).resolve().parents[2]
 BUDGET_CALLS = 72_000
@@ -21,7 +22,7 @@ def test_a_file_that_cannot_be_read(tmp_path: Path) -> None:
 
 
 def test_a_file_that_is_too_large() -> None:
-    loaded = load_text(" " * (limits.FILE_CHARACTERS + 1))
+    loaded = load_text(" " * (limits.FILE_CHARACTERS + 1), edition=LATEST)
     assert [d.code for d in loaded.diagnostics] == ["E021"]
 
 

@@ -10,18 +10,21 @@ from somac.check import check
 from somac.frontend.builtins import BUILTINS
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
+from somart.base.editions import LATEST
 
 
-def codes(text: str) -> list[str]:
-    loaded = load_text(text)
+def codes(text: str, edition: str | None = LATEST) -> list[str]:
+    loaded = load_text(text, edition=edition)
     assert loaded.program is not None, loaded.diagnostics
     return [d.code for d in check(loaded.program, Manifest())]
 
 
-def body(text: str, more: str = "") -> list[str]:
+def body(text: str, more: str = "", edition: str | None = LATEST) -> list[str]:
     memory = "memory { jobs: Map<String, Int> [persistent] }"
     machine = "state job { initial: Open Open -> Solved }"
-    return codes(f"cell A {{ {memory} {machine} on f(p: Int) {{ {text} }} {more} }}")
+    return codes(
+        f"cell A {{ {memory} {machine} on f(p: Int) {{ {text} }} {more} }}", edition=edition
+    )
 
 
 @pytest.mark.parametrize(
@@ -52,7 +55,7 @@ def body(text: str, more: str = "") -> list[str]:
     ],
 )
 def test_code_that_may_succeed_is_not_an_error(text: str) -> None:
-    assert [c for c in body(text, "on other(x: Int) { x }") if c[0] == "E"] == []
+    assert [c for c in body(text, "on other(x: Int) { x }", edition=None) if c[0] == "E"] == []
 
 
 @pytest.mark.parametrize(
@@ -83,7 +86,7 @@ def test_code_that_may_succeed_is_not_an_error(text: str) -> None:
     ],
 )
 def test_code_that_must_fail_is_an_error(text: str, code: str) -> None:
-    assert body(text, "on other(x: Int) { x }") == [code]
+    assert body(text, "on other(x: Int) { x }", edition=None) == [code]
 
 
 def test_handlers_of_other_cells_and_of_interiors_are_known() -> None:
@@ -126,6 +129,8 @@ def test_builtins_are_known(name: str) -> None:
 @given(st.text("abcdefgh(){}[]\"'.|>=+-*/<!?:, \n0123456789ifletmachornw_", max_size=60))
 @settings(max_examples=60, deadline=None)
 def test_checking_never_raises(text: str) -> None:
-    loaded = load_text(f"cell A {{ memory {{ jobs: List }} on f(p: Int) {{ {text} }} }}")
+    loaded = load_text(
+        f"cell A {{ memory {{ jobs: List }} on f(p: Int) {{ {text} }} }}", edition=LATEST
+    )
     if loaded.program is not None:
         assert isinstance(check(loaded.program, Manifest()), tuple)

@@ -18,13 +18,16 @@ from somac.check.storage.slot_properties import (
 from somac.frontend.diagnostics import Severity
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
+from somart.base.editions import LATEST
 
 TABLE = PropertyTable({info.name: info for info in BUILT_IN})
 NAMES = [info.name for info in BUILT_IN]
 
 
 def messages(properties: str, extra: str = "") -> list[str]:
-    loaded = load_text(f"{extra} cell A {{ memory {{ s: Map<String, Int> [{properties}] }} }}")
+    loaded = load_text(
+        f"{extra} cell A {{ memory {{ s: Map<String, Int> [{properties}] }} }}", edition=LATEST
+    )
     assert loaded.program is not None
     found = check(loaded.program, Manifest())
     return [f"{d.severity.value}: {d.message}" for d in found]
@@ -86,12 +89,12 @@ def test_a_program_replaces_a_built_in_property() -> None:
         # Contradiction is symmetric, so the rule declared by `ephemeral` still applies.
         "error: contradictory memory properties on 's': persistent and ephemeral cannot coexist"
     ]
-    program = load_text(f"{own} cell A {{ }}").program
+    program = load_text(f"{own} cell A {{ }}", edition=LATEST).program
     assert program is not None
     assert property_table(program).by_name["persistent"].group is None
 
 
 def test_property_errors_have_error_severity() -> None:
-    loaded = load_text("cell A { memory { s: Int [persistent, ephemeral] } }")
+    loaded = load_text("cell A { memory { s: Int [persistent, ephemeral] } }", edition=LATEST)
     assert loaded.program is not None
     assert [d.severity for d in check(loaded.program, Manifest())] == [Severity.ERROR]

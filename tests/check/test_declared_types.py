@@ -5,6 +5,7 @@ from checked_programs import app_of, errors, findings
 
 from somac.frontend.load import load_text
 from somac.reports.describe import describe
+from somart.base.editions import LATEST
 from somart.errors import SomaError
 
 ORDER = "cell type Order { id: String amount: Int note: String? price: Money } "
@@ -93,7 +94,9 @@ def test_a_call_with_too_few_or_too_many_arguments_is_rejected():
 
 
 def test_describe_shows_defaults_and_records():
-    outline = describe(load_text(ORDER + "cell A { on f(a: Order, b: Int = 5) { a } }").program)
+    outline = describe(
+        load_text(ORDER + "cell A { on f(a: Order, b: Int = 5) { a } }", edition=LATEST).program
+    )
     assert outline["cells"][0]["handlers"][0]["params"] == [
         {"name": "a", "type": "Order"},
         {"default": "5", "name": "b", "type": "Int"},

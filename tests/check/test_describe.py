@@ -6,6 +6,7 @@ import json
 
 from somac.frontend.load import load_text
 from somac.reports.describe import describe, props_text
+from somart.base.editions import LATEST
 
 TEXT = """\
 cell agent Shop {
@@ -27,7 +28,7 @@ cell type T { variants { A } }
 
 
 def test_outline_contents() -> None:
-    program = load_text(TEXT, "shop.cell").program
+    program = load_text(TEXT, "shop.cell", edition=LATEST).program
     assert program is not None
     outline = describe(program)
     assert (outline["file"], outline["imports"]) == ("shop.cell", [])
@@ -61,7 +62,7 @@ def test_outline_contents() -> None:
 
 
 def test_an_outline_is_json_with_ascending_keys() -> None:
-    program = load_text(TEXT, "shop.cell").program
+    program = load_text(TEXT, "shop.cell", edition=LATEST).program
     assert program is not None
     outline = describe(program)
     assert json.dumps(outline) == json.dumps(outline, sort_keys=True)

@@ -21,6 +21,7 @@ from foreign_programs import (
 
 from somac.frontend.foreign_syntax import Hint, code_only, hints
 from somac.frontend.load import load_text
+from somart.base.editions import LATEST
 
 HABITS = Path(__file__).parent / "habits.txt"
 CASES = read_cases(HABITS)
@@ -35,12 +36,12 @@ WITH_USERS = read_cases(HABITS.with_name("habits_with_users.txt"), USERS)
     ids=lambda case: case.written.splitlines()[0][:40],
 )
 def test_foreign_syntax_gets_a_located_hint(case: Case) -> None:
-    assert summary(case.text) == case.diagnostics
-    assert all(found.fix for found in messages(case.text))
+    assert summary(case.text, edition=None) == case.diagnostics
+    assert all(found.fix for found in messages(case.text, edition=None))
     rewritten = fixed(case.text)
-    assert (not messages(rewritten)) == case.is_fixable
+    assert (not messages(rewritten, edition=None)) == case.is_fixable
     if case.is_fixable:
-        assert result(rewritten) == case.meant
+        assert result(rewritten, edition=None) == case.meant
 
 
 def program(body: str = "", section: str = "", item: str = "") -> str:
@@ -173,7 +174,7 @@ def test_corrupted_programs_do_not_crash_hints_or_fixes() -> None:
             put = rng.choice(["", "(", "}", "[", ":", "\n", f" {rng.choice(words)} "])
             text = text[:start] + put + text[start + rng.randrange(8) :]
         assert all(d.message for d in messages(text))
-        assert fixed(text) == text or load_text(fixed(text)).program is not None
+        assert fixed(text) == text or load_text(fixed(text), edition=LATEST).program is not None
 
 
 def test_a_destructuring_let_is_not_an_element_assignment() -> None:

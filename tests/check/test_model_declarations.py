@@ -6,6 +6,7 @@ from somac.check import check
 from somac.frontend.load import load_text
 from somac.frontend.printer import params_text
 from somac.manifest import Manifest
+from somart.base.editions import LATEST
 
 ENUMS = "cell type A { variants { On, Off } } cell type B { variants { On, Lit } }"
 
@@ -61,7 +62,7 @@ def test_derived_records_are_expanded():
         cell type Own { ...Base, b: Bool }
         cell type Tree<T> { value: T?, children: List<Tree<T>> }
         cell C { on f(tree: Tree<Own>, change: Patch<Own>) { } }"""
-    records = load_text(text).program.records
+    records = load_text(text, edition=LATEST).program.records
     assert {name: (params_text(one.fields), one.partial) for name, one in records.items()} == {
         "Base": ("a: Int = 1, b: String", False),
         "Own": ("a: Int = 1, b: Bool", False),

@@ -3,6 +3,7 @@
 import pytest
 from checked_programs import app_of, findings
 
+from somart.base.editions import LATEST
 from somart.errors import SomaError
 
 CELL = """
@@ -14,8 +15,12 @@ cell A {{
 """
 
 
-def told(body):
-    return [found.fix for found in findings(CELL.format(body=body)) if found.code == "A347"]
+def told(body, edition=LATEST):
+    return [
+        found.fix
+        for found in findings(CELL.format(body=body), edition=edition)
+        if found.code == "A347"
+    ]
 
 
 @pytest.mark.parametrize(
@@ -28,14 +33,14 @@ def told(body):
     ],
 )
 def test_a_missing_value_fails_and_the_suggested_fix_does_not(body):
-    (fix,) = told(body)
+    (fix,) = told(body, edition=None)
     fails = pytest.raises(SomaError, match="cannot access field 'n' on Unit")
-    with app_of(CELL.format(body=body)) as app, fails:
+    with app_of(CELL.format(body=body), edition=None) as app, fails:
         app.call("A", "f", ["x", []])
     begin = body[: body.index("row?.n")] if "row?.n" in body else ""
     mended = begin + fix.removeprefix("write `").removesuffix("`")
-    assert told(mended) == []
-    with app_of(CELL.format(body=mended)) as app:
+    assert told(mended, edition=None) == []
+    with app_of(CELL.format(body=mended), edition=None) as app:
         assert app.call("A", "f", ["x", []]) is None
 
 

@@ -9,6 +9,7 @@ from somac.codegen.in_memory import load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.backends.sqlite.engine import StandaloneEngine
+from somart.base.editions import LATEST
 from somart.executor.app import App
 from somart.txn.entity_state_machine import volatile_machines as forgotten_at_run_time
 
@@ -26,7 +27,7 @@ MACHINE = "state m { initial: a a -> b }"
     ],
 )
 def test_states_persist_if_any_slot_does(memory, forgotten):
-    program = load_text(f"cell A {{ {memory} {MACHINE} }}").program
+    program = load_text(f"cell A {{ {memory} {MACHINE} }}", edition=LATEST).program
     assert [machine.name for _, machine in volatile_machines(program)] == forgotten
     with App(
         load_in_memory(generate(program, Manifest(), runtime="somart")), StandaloneEngine(None)
@@ -37,7 +38,7 @@ def test_states_persist_if_any_slot_does(memory, forgotten):
 
 def test_a_slot_of_another_cell_counts():
     other = "cell B { memory { s: Map<String, Int> [persistent] } }"
-    program = load_text(f"cell A {{ {MACHINE} }} {other}").program
+    program = load_text(f"cell A {{ {MACHINE} }} {other}", edition=LATEST).program
     assert volatile_machines(program) == ()
 
 
@@ -50,7 +51,7 @@ def test_a_slot_of_another_cell_counts():
     ],
 )
 def test_consensus_persists_replicated_states(scale, forgotten):
-    program = load_text(f"cell A {{ {MACHINE} scale {{ {scale} }} }}").program
+    program = load_text(f"cell A {{ {MACHINE} scale {{ {scale} }} }}", edition=LATEST).program
     assert [machine.name for _, machine in volatile_machines(program)] == forgotten
 
 

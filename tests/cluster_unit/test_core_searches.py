@@ -12,6 +12,7 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import SomaError
 from somart.backends.eventual.shard_search import ShardQuery
+from somart.base.editions import LATEST
 from somart.cluster.replication import remote_reads
 from somart.protocols.wire.cluster_config import ClusterConfig
 from somart.protocols.wire.messages import Search, Values, ValuesReply
@@ -35,7 +36,9 @@ BY_CUSTOMER, BY_BOTH, BY_TIME = INDEXES
 
 @cache
 def shop(consistency):
-    program = load_text(TEXT.replace("CONSISTENCY", consistency), "shop.cell").program
+    program = load_text(
+        TEXT.replace("CONSISTENCY", consistency), "shop.cell", edition=LATEST
+    ).program
     return load_in_memory(generate(program, Manifest(), runtime="somart"))
 
 

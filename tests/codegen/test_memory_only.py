@@ -8,6 +8,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import ProgramSpec
+from somart.base.editions import LATEST
 
 HEAD = "cell Store { memory { items: Map<String, Int> [persistent] } scale { replicas: 3 }\n"
 BODIES = {
@@ -34,7 +35,7 @@ cell Ears { on told(n: Int) { n } on rung(n: Int) { sleep(n) } }
 
 
 def program(body: str) -> ProgramSpec:
-    loaded = load_text(f"{HEAD} on run() {{ {body} }}{REST}", "app.cell")
+    loaded = load_text(f"{HEAD} on run() {{ {body} }}{REST}", "app.cell", edition=LATEST)
     assert loaded.program is not None, loaded.diagnostics
     return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
 

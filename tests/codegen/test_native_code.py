@@ -7,11 +7,12 @@ import pytest
 from somac.codegen import generate
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
+from somart.base.editions import LATEST
 
 
 def module_of(body: str) -> str:
     """The generated module of a cell with these handlers."""
-    loaded = load_text(f"cell C {{ {body} }}", "c.cell")
+    loaded = load_text(f"cell C {{ {body} }}", "c.cell", edition=LATEST)
     assert loaded.program is not None, loaded.diagnostics
     return next(
         m.text for m in generate(loaded.program, Manifest()).modules if "class C(" in m.text

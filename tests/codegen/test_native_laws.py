@@ -14,6 +14,7 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError
 from somart.backends.sqlite.engine import StandaloneEngine
+from somart.base.editions import LATEST
 
 
 def quotient(a: int, b: int) -> int:
@@ -117,7 +118,7 @@ def outcome_in_soma(body: list[Twin], n: int) -> Any:
         f" for i in range(0, 3) {{ {lines} if abs(x) > 1000000 {{ x = x % 1000 }} }}"
         " return x * 1000003 + y + buf_get(b, 1) } }"
     )
-    loaded = load_text(text, "c.cell")
+    loaded = load_text(text, "c.cell", edition=LATEST)
     assert loaded.program is not None, (text, loaded.diagnostics)
     app = App(
         load_in_memory(generate(loaded.program, Manifest(), runtime="somart")),

@@ -11,6 +11,7 @@ from somac.codegen import generate, load_in_memory, native_handlers
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App
+from somart.base.editions import LATEST
 from somart.std.native import forget_half, no_results
 
 SOURCE = """
@@ -45,7 +46,7 @@ cell C {
 def app(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[App]:
     if request.param:
         monkeypatch.setattr(native_handlers, "KNOWN_MOST", request.param)
-    loaded = load_text(SOURCE, "c.cell")
+    loaded = load_text(SOURCE, "c.cell", edition=LATEST)
     assert loaded.program is not None, loaded.diagnostics
     with App(load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))) as app:
         yield app

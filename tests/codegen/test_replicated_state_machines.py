@@ -8,6 +8,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.backends.placement import placements_of, strong_tables_of
+from somart.base.editions import LATEST
 from somart.txn.program import ProgramSpec
 
 TEXT = """
@@ -19,8 +20,8 @@ cell Desk {
 """
 
 
-def compiled(scale: str) -> ProgramSpec:
-    loaded = load_text(TEXT % scale, "desk.cell")
+def compiled(scale: str, edition: str | None = LATEST) -> ProgramSpec:
+    loaded = load_text(TEXT % scale, "desk.cell", edition=edition)
     assert loaded.program is not None
     return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
 
@@ -34,4 +35,4 @@ def test_a_machine_of_a_cell_with_scale_is_shared(consistency: str) -> None:
 
 
 def test_a_machine_without_scale_is_local() -> None:
-    assert not compiled("").cells[0].soma_machines["ticket"].shared
+    assert not compiled("", edition=None).cells[0].soma_machines["ticket"].shared

@@ -5,10 +5,11 @@ import pytest
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
+from somart.base.editions import LATEST
 
 
-def told(source, name="f"):
-    program = load_text(source).program
+def told(source, name="f", edition=LATEST):
+    program = load_text(source, edition=edition).program
     spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
     info = spec.cells[0].soma_handlers[name]
     return info.returns, info.answers
@@ -34,7 +35,7 @@ def told(source, name="f"):
     ],
 )
 def test_response_types(source, expected):
-    assert told(f"cell A {{ {source} }}") == expected
+    assert told(f"cell A {{ {source} }}", edition=None) == expected
 
 
 def test_a_transition_may_be_rejected():

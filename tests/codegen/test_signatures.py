@@ -9,11 +9,12 @@ import pytest
 from somac.codegen import generate
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
+from somart.base.editions import LATEST
 
 
-def signature(source: str, name: str) -> str:
+def signature(source: str, name: str, edition: str | None = LATEST) -> str:
     """Return the parameter list of a generated method."""
-    program = load_text(source).program
+    program = load_text(source, edition=edition).program
     assert program is not None
     text = generate(program, Manifest()).modules[0].text
     found = re.search(rf"def {name}\(self(?:, )?(.*)\) -> Value:", text)
@@ -36,7 +37,7 @@ def signature(source: str, name: str) -> str:
 )
 def test_declared_types(params, written):
     source = f"cell type Order {{ id: String }} cell A {{ on f({params}) {{ a }} }}"
-    modules = generate(load_text(source).program, Manifest()).modules
+    modules = generate(load_text(source, edition=LATEST).program, Manifest()).modules
     text = next(m.text for m in modules if "def f(" in m.text)
     assert f"def f(self, {written}) -> Value:" in text.replace('"x"', "'x'")
 
@@ -58,4 +59,4 @@ def test_argument_types_of_internal_calls(body, call, written):
     source = (
         f"cell A {{ on f(n: Int) {{ {body} }} on g(n: Int) {{ {call} }} on h() {{ random(5) }} }}"
     )
-    assert signature(source, "f") == f"n: {written}"
+    assert signature(source, "f", edition=None) == f"n: {written}"

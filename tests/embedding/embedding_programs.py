@@ -6,6 +6,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import ProgramSpec
+from somart.base.editions import LATEST
 
 ORDERS = """
 cell Orders {
@@ -50,6 +51,6 @@ cell Stock {
 
 def compiled(text: str) -> ProgramSpec:
     """Compile and load a program from source."""
-    loaded = load_text(text)
+    loaded = load_text(text, edition=LATEST)
     assert loaded.program is not None, loaded.diagnostics
     return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))

@@ -13,6 +13,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import SomaError, StandaloneEngine
+from somart.base.editions import LATEST
 from somart.executor import call_queue
 from somart.http.limits import ServeLimits
 
@@ -26,7 +27,7 @@ SOURCE = """cell App {
 
 @cache
 def program():
-    loaded = load_text(SOURCE, "app.cell")
+    loaded = load_text(SOURCE, "app.cell", edition=LATEST)
     return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
 
 

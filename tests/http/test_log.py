@@ -17,6 +17,7 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App
 from somart.backends.sqlite.engine import wall_clock
+from somart.base.editions import LATEST
 from somart.context import trace_context
 from somart.http.access_log import LogFile, ServerLog
 from somart.http.log_format import JSON, split_level
@@ -90,7 +91,7 @@ def test_handler_output_and_timer_errors_name_their_source() -> None:
         on pay(id: String) { transition(id, "paid")  print("paid") }
         after 1ms in paid { 1 / 0 }
     }"""
-    program, out = load_text(source, "desk.cell").program, io.StringIO()
+    program, out = load_text(source, "desk.cell", edition=LATEST).program, io.StringIO()
     assert program is not None
     log = log_on(out, JSON)
 

@@ -14,6 +14,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest, ServeSection
 from somart import ProgramSpec
+from somart.base.editions import LATEST
 
 SHOP = """
 cell Shop {
@@ -36,7 +37,7 @@ cell type Order { id: String  amount: Float  note: String?  lines: List<Line>? }
 
 
 def compiled(source: str, docs: bool = True) -> ProgramSpec:
-    program = load_text(source).program
+    program = load_text(source, edition=LATEST).program
     assert program is not None
     return load_in_memory(
         generate(program, Manifest(serve=ServeSection(docs=docs)), runtime="somart")

@@ -63,7 +63,7 @@ class Desk:
 @pytest.fixture
 def at_the_desk(tmp_path: Path) -> Callable[[Test], None]:
     """Return a function that runs a test against a server that dispatches jobs."""
-    loaded = load_text(SOURCE, "till.cell")
+    loaded = load_text(SOURCE, "till.cell", edition=None)
     assert loaded.program is not None, loaded.diagnostics
     spec = load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
     made = {"ann": new_key("ann", ("operator",)), "bob": new_key("bob", ("clerk",))}

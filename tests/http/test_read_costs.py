@@ -13,6 +13,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest, ServeSection
 from somart import App, SomaError
+from somart.base.editions import LATEST
 from somart.errors import READ_LIMIT
 from somart.http.access_log import ServerLog
 from somart.http.application import SiteOptions
@@ -35,7 +36,7 @@ cell Shop {
 @cache
 def program():
     manifest = Manifest(serve=ServeSection(max_rows_read=20))
-    loaded = load_text(SOURCE, "shop.cell").program
+    loaded = load_text(SOURCE, "shop.cell", edition=LATEST).program
     return load_in_memory(generate(loaded, manifest, runtime="somart"))
 
 

@@ -12,20 +12,21 @@ from somac.cli.commands import invoke
 from somac.frontend.load import load_text
 from somac.linter import json_report, lint
 from somac.manifest import Manifest
+from somart.base.editions import LATEST
 
 ROOT = Path(__file__).resolve().parents[2]
 
 
-def rules(text: str) -> list[tuple[str, int]]:
-    program = load_text(text).program
+def rules(text: str, edition: str | None = LATEST) -> list[tuple[str, int]]:
+    program = load_text(text, edition=edition).program
     assert program is not None, text
     return [(found.rule, found.line) for found in lint(program)]
 
 
-def in_handler(body: str) -> list[str]:
+def in_handler(body: str, edition: str | None = LATEST) -> list[str]:
     """The rules that a handler's body breaks, in a cell with the slot `s`."""
     text = "cell A { memory { s: Map<String, Map> } on f(k: String, v: Map) { %s } }"
-    return [rule for rule, _ in rules(text % body)]
+    return [rule for rule, _ in rules(text % body, edition=edition)]
 
 
 @pytest.mark.parametrize(
@@ -56,7 +57,7 @@ def test_to_json_elsewhere_is_fine() -> None:
     ],
 )
 def test_redundant_from_json(body: str) -> None:
-    assert in_handler(body) == ["redundant_from_json"]
+    assert in_handler(body, edition=None) == ["redundant_from_json"]
 
 
 def test_from_json_of_a_string_is_accepted() -> None:
@@ -99,7 +100,7 @@ def test_unchecked_get(body: str) -> None:
     ],
 )
 def test_a_get_that_is_checked_is_fine(body: str) -> None:
-    assert in_handler(body) == []
+    assert in_handler(body, edition=None) == []
 
 
 CHAIN = 'if k == "a" { %s } else if k == "b" { %s } else if "c" == k { %s }'
@@ -143,7 +144,7 @@ def test_empty_handler() -> None:
 
 
 def test_json_has_the_keys_of_the_reference() -> None:
-    program = load_text("cell A { on f() { } }").program
+    program = load_text("cell A { on f() { } }", edition=LATEST).program
     assert program is not None
     (row,) = json.loads(json_report(lint(program)))["lints"]
     assert list(row) == ["line", "message", "rule", "severity", "suggestion"]
@@ -210,6 +211,6 @@ def test_lints_of_the_examples(name: str, lines: list[int]) -> None:
 def test_lint_and_check_agree_on_missing_values(body: str, unchecked: bool) -> None:
     text = "cell A { memory { s: %s } on f(k: String) { %s } }"
     typed, untyped = text % ("Map<String, Int>", body), text % ("Map", body)
-    codes = {found.code for found in check(load_text(typed).program, Manifest())}
+    codes = {found.code for found in check(load_text(typed, edition=LATEST).program, Manifest())}
     assert bool(codes & {"A370", "A371"}) == unchecked
     assert rules(typed) == rules(untyped) == [("unchecked_get", 1)] * unchecked

@@ -10,20 +10,21 @@ from somac.codegen.in_memory import load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.backends.sqlite.engine import StandaloneEngine
+from somart.base.editions import LATEST
 from somart.executor.app import App
 from somart.http.response_builder import reply
 
 
-def codes(text: str) -> list[str]:
+def codes(text: str, edition: str | None = LATEST) -> list[str]:
     """Return the diagnostic codes of a program."""
-    program = load_text(text).program
+    program = load_text(text, edition=edition).program
     assert program is not None
     return [found.code for found in check(program, Manifest())]
 
 
-def app_of(text: str, folder: str | None = None) -> App:
+def app_of(text: str, folder: str | None = None, edition: str | None = LATEST) -> App:
     """Return an app for the program, on a data directory or with empty memory."""
-    program = load_text(text).program
+    program = load_text(text, edition=edition).program
     assert program is not None
     spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
     return App(spec, StandaloneEngine(folder))

@@ -13,6 +13,7 @@ from somac.cli.compile_pipeline import read
 from somac.codegen import generate
 from somac.codegen.in_memory import load_in_memory
 from somac.frontend.diagnostics import Severity
+from somart.base.editions import LATEST
 
 HANDLERS = """
     on put(id: String, user: Map) { users.set(id, user) }
@@ -71,21 +72,21 @@ def strong(source):
     return source.replace("    on put(", f"{STRONG}\n on put(", 1)
 
 
-def loaded(source, edition=True):
+def loaded(source, edition=LATEST):
     with tempfile.TemporaryDirectory() as folder:
-        manifest = '[package]\nname = "shop"\n' + 'edition = "2027"\n' * edition
+        manifest = '[package]\nname = "shop"\n' + (f'edition = "{edition}"\n' if edition else "")
         Path(folder, "soma.toml").write_text(manifest)
         Path(folder, "app.cell").write_text(source)
         return read(f"{folder}/app.cell")
 
 
-def errors_of(source, edition=True):
+def errors_of(source, edition=LATEST):
     unit = loaded(source, edition)
     return [d for d in check(unit.program, unit.manifest) if d.severity is Severity.ERROR]
 
 
 @cache
-def spec_of(source, edition=True):
+def spec_of(source, edition=LATEST):
     unit = loaded(source, edition)
     return load_in_memory(generate(unit.program, unit.manifest, runtime="somart"))
 

@@ -13,6 +13,7 @@ from test_migration_runs import TIMES, counters, finish, opened, started, stored
 from somac.cli import run_command
 from somac.formatter import format_text
 from somart import SomaError
+from somart.base.editions import LATEST
 
 TAXED = """
 cell type Price { net: Int, tax: Int }
@@ -35,9 +36,9 @@ def project(tmp_path, monkeypatch):
     return tmp_path / ".soma_data"
 
 
-def migrate(source, data):
-    started(source, data, "one", "a")
-    with opened(source, data) as app:
+def migrate(source, data, edition=LATEST):
+    started(source, data, "one", "a", edition=edition)
+    with opened(source, data, edition=edition) as app:
         finish(app)
 
 
@@ -124,10 +125,10 @@ def begun(tmp_path):
 
 
 def test_a_migration_that_release_0_2_0_began_finishes_and_gets_a_digest(begun):
-    with opened(counters(TIMES), begun) as app:
+    with opened(counters(TIMES), begun, edition="2027") as app:
         assert sum(type(row) is int for row in stored(app, "cents").values()) == 6
-    migrate(counters(TIMES), begun)
-    with opened(counters(TIMES), begun) as app:
+    migrate(counters(TIMES), begun, edition="2027")
+    with opened(counters(TIMES), begun, edition="2027") as app:
         assert stored(app, "cents") == {str(n): 100 * n for n in range(10)}
     with pytest.raises(SomaError, match="differs"):
-        opened(counters(TIMES.replace("100", "10")), begun)
+        opened(counters(TIMES.replace("100", "10")), begun, edition="2027")

@@ -17,7 +17,7 @@ from somart.jobs.transactions import commit
 from somart.migrations.runner import run_pending
 from somart.schema.start import check_schema_blocking
 from somart.storage.rows import TableEntry
-from somart.txn.transaction import CURRENT
+from somart.txn.transaction import CURRENT, drive
 
 
 def shop(slot, more=""):
@@ -178,7 +178,7 @@ def test_indexes_give_the_converted_rows_at_each_step(tmp_path):
         }"""
     with opened(shop(slot, queries), tmp_path) as app, app.transaction():
         for n in range(rows):
-            app.Shop.put(f"u{n}", {"email": f"e{n}", "age": n})
+            drive(app.Shop.put(f"u{n}", {"email": f"e{n}", "age": n}))
     migration = "migrate 1 { convert rows(u: User) { { ...u, age: 0 - u.age } } }"
     with opened(shop(slot, queries + migration), tmp_path) as app:
         remains = True

@@ -12,16 +12,18 @@ from migration_programs import NEW, OLD, corrected, new_user, old_user, one_quic
 
 from somart import App, SomaError
 from somart.backends.sqlite.engine import StandaloneEngine
+from somart.base.editions import LATEST
 from somart.migrations.runner import CellRunner, run_migrations, run_pending
 from somart.schema.start import check_schema_blocking
+from somart.txn.transaction import drive
 from somart.values.slot_keys import escaped
 
 ROWS = 30
 HELD = NEW.replace("migrate 1", "migrate 1 [hold]")
 
 
-def opened(source, folder):
-    return App(spec_of(source), StandaloneEngine(folder))
+def opened(source, folder, edition=LATEST):
+    return App(spec_of(source, edition=edition), StandaloneEngine(folder))
 
 
 def call(app, handler, *args):
@@ -48,8 +50,8 @@ def finish(app):
 def data(tmp_path):
     with opened(OLD, tmp_path) as app, app.transaction():
         for number in range(ROWS):
-            app.Shop.put(f"u{number:02}", old_user(number))
-            app.Shop.like(f"u{number:02}")
+            drive(app.Shop.put(f"u{number:02}", old_user(number)))
+            drive(app.Shop.like(f"u{number:02}"))
     return tmp_path
 
 
@@ -155,14 +157,14 @@ PLUS = "migrate 2 { convert cents(old: Int, key: String) { old + len(key) } }"
 @pytest.mark.parametrize("steps", one_quick(4, 0, 2, 6, 8))
 @pytest.mark.parametrize("hides", ["", 'on tail() { cents.get("__tail") }'])
 def test_each_conversion_applies_exactly_once_although_the_type_is_the_same(tmp_path, steps, hides):
-    with opened(counters(hides), tmp_path) as app:
+    with opened(counters(hides), tmp_path, edition="2027") as app:
         for key in ("a", "b", "c", "__hidden"):
             call(app, "put", key, 2)
-    with opened(counters(hides, TIMES), tmp_path) as app:
+    with opened(counters(hides, TIMES), tmp_path, edition="2027") as app:
         for _ in range(steps):
             step(app, size=2)
         call(app, "put", "b", 5)
-    with opened(counters(hides, TIMES, PLUS), tmp_path) as app:
+    with opened(counters(hides, TIMES, PLUS), tmp_path, edition="2027") as app:
         call(app, "put", "c", 7)
         call(app, "put", "__new", 9)
         remains = True
@@ -218,8 +220,8 @@ def test_a_check_from_before_a_rollback_is_repeated(data):
         assert call(app, "one", "u00") == old_user(0)
 
 
-def started(source, folder, *words):
-    with opened(source, folder) as app:
+def started(source, folder, *words, edition=LATEST):
+    with opened(source, folder, edition=edition) as app:
         check_schema_blocking(app, pytest.fail)
         return call(app, *words)
 

@@ -12,6 +12,7 @@ from somac.frontend.load import load_text
 from somac.frontend.parser import parse
 from somac.frontend.source import Source
 from somac.lsp.outline import outline
+from somart.base.editions import LATEST
 from somart.cluster.membership.program_fingerprint import difference, digests_of
 
 
@@ -27,7 +28,7 @@ def converting(body):
 
 
 def test_a_migration_passes_the_check_only_with_an_edition():
-    assert errors_of(strong(NEW)) == []
+    assert errors_of(strong(NEW), edition="2027") == []
     assert [d.message for d in errors_of(NEW, edition=False)] == ["migrations need an edition"]
 
 
@@ -98,7 +99,7 @@ def test_the_formatter_and_the_printer_keep_a_migration():
 
 def test_the_new_words_remain_names():
     text = "cell A { on migrate(convert: Int, into: Int) { let hold = convert + into hold } }"
-    assert load_text(text).diagnostics == ()
+    assert load_text(text, edition=LATEST).diagnostics == ()
 
 
 def test_the_outline_shows_a_migration_but_not_its_handlers():

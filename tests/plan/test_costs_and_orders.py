@@ -14,9 +14,10 @@ from somac.verify import verify
 from somac.verify.text_report import cost_lines
 from somart import App, SomaError, StandaloneEngine
 from somart.base import limits
+from somart.base.editions import LATEST
 
 
-def program(handlers, edition="2027", properties=""):
+def program(handlers, edition=LATEST, properties=""):
     text = f"""cell type Level {{ variants {{ Low, High }} }} cell type Place {{ zip: String }}
 cell type Row {{ id: Int [ge(0)], code: String, due: Int?, level: Level, paid: Bool,
     place: Place? }} cell A {{
@@ -41,7 +42,7 @@ def started(*args, engine=None):
     return app
 
 
-def result(body, edition="2027", helpers=""):
+def result(body, edition=LATEST, helpers=""):
     with started(f"on f() {{ {body} }} {helpers}", edition) as app:
         return app.call("A", "f")
 
@@ -72,8 +73,8 @@ def test_declared_types_give_the_order(edition):
 
 def test_untyped_rows_keep_their_order():
     rows = 'split("10 9", " ") |> map(n => map("n", n))'
-    assert result(f'{rows} |> sort_by("n") |> pluck("n")') == ["9", "10"]
-    assert result('[{ n: 1 }] |> agg("n", "count")') == [{"n": "1", "count": 1}]
+    assert result(f'{rows} |> sort_by("n") |> pluck("n")', edition="2027") == ["9", "10"]
+    assert result('[{ n: 1 }] |> agg("n", "count")', edition="2027") == [{"n": "1", "count": 1}]
 
 
 def test_variants_compare_and_int_groups_keep_their_keys_in_2028():

@@ -14,19 +14,20 @@ from somac.manifest import Manifest, load_manifest
 from somac.prove import assumptions, candidates, induction, prove
 from somac.verify.data_rules import with_rules
 from somac.verify.model_cache import ModelCache
+from somart.base.editions import LATEST
 
 RULES = Path(__file__).parents[1] / "verify" / "rules"
 SLOTS = "memory { n: Map<String, Int> [persistent]  m: Map<String, Int> [persistent] }"
 POSITIVE = 'rule "r" (n.get(_id) ?? 0) >= 0'
 
 
-def program_of(body, edition=None, before=""):
+def program_of(body, edition=LATEST, before=""):
     loaded = load_text(f"{before} cell C {{ {body} }}", edition=edition)
     assert loaded.program is not None, loaded.diagnostics
     return loaded.program
 
 
-def proof_of(body, edition=None, before=""):
+def proof_of(body, edition=LATEST, before=""):
     return prove(program_of(body, edition, before), Manifest())["r"]
 
 
@@ -281,7 +282,10 @@ PAIRS = {
 def test_only_the_correct_program_is_proved(name):
     template, right, wrong = PAIRS[name]
     template = template.replace("??", "\0")
-    proofs = [proof_of(template.replace("?", text).replace("\0", "??")) for text in (right, wrong)]
+    proofs = [
+        proof_of(template.replace("?", text).replace("\0", "??"), edition=None)
+        for text in (right, wrong)
+    ]
     assert proofs[0].obstacle is None
     assert not proofs[1].proved
 
@@ -298,7 +302,9 @@ def test_checked_writes_and_validated_input_are_guarantees(tmp_path):
     assert proof_of(body + "on f(id: String, x: Any) { n.set(id, x) }", edition="2027").proved
     (tmp_path / "soma.toml").write_text('[package]\nname = "a"\n[serve]\ntypes = "loose"\n')
     manifest, _ = load_manifest(str(tmp_path / "app.cell"))
-    assert not prove(program_of(body + "on f(x: Int) { n.set(1, x) }"), manifest)["r"].proved
+    assert not prove(program_of(body + "on f(x: Int) { n.set(1, x) }", edition=None), manifest)[
+        "r"
+    ].proved
 
 
 def test_a_proof_names_its_lemmas_and_assumptions():
@@ -344,7 +350,9 @@ def test_a_failed_induction_shows_the_step_and_its_state():
 
 
 def test_a_construct_that_is_not_modelled_is_named():
-    obstacle = proof_of(f"{SLOTS} {POSITIVE} on f(x: Float) {{ n.set(1, x * x) }}").obstacle
+    obstacle = proof_of(
+        f"{SLOTS} {POSITIVE} on f(x: Float) {{ n.set(1, x * x) }}", edition=None
+    ).obstacle
     assert obstacle.kind == "unmodelled"
     assert obstacle.span.source.text[obstacle.span.start : obstacle.span.end] == "x * x"
 

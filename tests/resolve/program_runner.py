@@ -10,19 +10,20 @@ from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.termination import TerminationChecker
 from somart import App, SomaError, StandaloneEngine
+from somart.base.editions import LATEST
 from somart.protocols.capabilities import delivers
 
 
-def loaded(text: str) -> Program:
+def loaded(text: str, edition: str | None = LATEST) -> Program:
     """Load a program that has no syntax errors."""
-    found = load_text(text, "app.cell")
+    found = load_text(text, "app.cell", edition=edition)
     assert found.program is not None, (text, found.diagnostics)
     return found.program
 
 
-def run(text: str, name: str, *args: object) -> object:
+def run(text: str, name: str, *args: object, edition: str | None = LATEST) -> object:
     """Return the result of a handler of cell A, or its error message."""
-    spec = load_in_memory(generate(loaded(text), Manifest(), runtime="somart"))
+    spec = load_in_memory(generate(loaded(text, edition=edition), Manifest(), runtime="somart"))
     with App(spec, StandaloneEngine(None)) as app:
         try:
             return app.call("A", name, list(args))
@@ -30,9 +31,9 @@ def run(text: str, name: str, *args: object) -> object:
             return f"error: {error}"
 
 
-def errors(text: str) -> list[str]:
+def errors(text: str, edition: str | None = LATEST) -> list[str]:
     """The errors of `check`, with their codes."""
-    found = check(loaded(text), Manifest())
+    found = check(loaded(text, edition=edition), Manifest())
     return [f"{d.code} {d.message}" for d in found if d.code.startswith("E")]
 
 
@@ -41,9 +42,9 @@ def advice(text: str) -> list[str]:
     return [d.code for d in check(loaded(text), Manifest()) if d.code.startswith("A")]
 
 
-def about_termination(text: str) -> list[str]:
+def about_termination(text: str, edition: str | None = LATEST) -> list[str]:
     """Return the termination results of `verify`, even for cells without a state machine."""
-    program = loaded(text)
+    program = loaded(text, edition=edition)
     endings = TerminationChecker(program)
     return [c.message for cell in program.live for c in endings.checks(cell)]
 

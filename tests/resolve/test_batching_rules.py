@@ -6,6 +6,7 @@ from somac.frontend import nodes as n
 from somac.frontend.builtins import BUILTINS, Effect
 from somac.frontend.load import load_text
 from somac.resolve.batched_reads import batched_reads
+from somart.base.editions import LATEST
 
 PROGRAM = """cell A {
     memory {
@@ -22,7 +23,9 @@ PROGRAM = """cell A {
 
 
 def analysed(text):
-    reads = batched_reads(load_text(PROGRAM.replace("BODY", text), "a.cell").program)
+    reads = batched_reads(
+        load_text(PROGRAM.replace("BODY", text), "a.cell", edition=LATEST).program
+    )
     body = next(one for one in reads.graph.bodies if one.name == "main")
     return reads, body, reads.resolution.nodes(body)
 

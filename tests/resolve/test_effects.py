@@ -18,6 +18,7 @@ from somac.prove.context import Context
 from somac.resolve import resolve
 from somac.resolve.effects import describe_effects
 from somac.verify.reachable_code import Reachability
+from somart.base.editions import LATEST
 
 PROGRAM = """cell A {
     memory { m: Map<String, Int> [persistent] }
@@ -71,7 +72,7 @@ CHECKS = {
 
 
 def program_of(text):
-    loaded = load_text(text)
+    loaded = load_text(text, edition=LATEST)
     assert loaded.program is not None, loaded.diagnostics
     return loaded.program
 

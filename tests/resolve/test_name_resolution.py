@@ -10,6 +10,7 @@ import pytest
 from program_runner import about_termination, errors, refinement_doubts, run
 
 from somac.frontend.builtins import BUILTINS
+from somart.base.editions import LATEST
 
 LEFT_OUT = sorted(name for name, builtin in BUILTINS.items() if not builtin.supported)
 LATE = sorted(name for name, builtin in BUILTINS.items() if builtin.late)
@@ -34,7 +35,7 @@ def handler(name: str, count: int, body: str) -> str:
     return f"on {name}({params}) {{ {body} }}"
 
 
-def reached(name: str, call: str, count: int) -> dict[str, bool]:
+def reached(name: str, call: str, count: int, edition: str | None = LATEST) -> dict[str, bool]:
     """Return whether the call reaches the handler, according to each of the three."""
     go = f"on go() {{ let r = {call.format(name)} r }}"
     too_many = handler(name, count + 1, "0")
@@ -42,16 +43,26 @@ def reached(name: str, call: str, count: int) -> dict[str, bool]:
     plain = handler(name, count, 'return "reached"')
     wrong = f"E203 {name}() expected"  # the handler's argument count error
     return {
-        "check": any(text.startswith(wrong) for text in errors(f"cell A {{ {too_many} {go} }}")),
-        "verify": any("recursive" in text for text in about_termination(f"cell A {{ {circle} }}")),
-        "run": run(f"cell A {{ {plain} {go} }}", "go") == "reached",
+        "check": any(
+            text.startswith(wrong)
+            for text in errors(f"cell A {{ {too_many} {go} }}", edition=edition)
+        ),
+        "verify": any(
+            "recursive" in text
+            for text in about_termination(f"cell A {{ {circle} }}", edition=edition)
+        ),
+        "run": run(f"cell A {{ {plain} {go} }}", "go", edition=edition) == "reached",
     }
 
 
 @pytest.mark.parametrize("name", [*LEFT_OUT, *LATE])
 def test_handlers_shadow_unsupported_and_late_builtins(name: str) -> None:
     for call, count in CALLS.items():
-        assert reached(name, call, count) == {"check": True, "verify": True, "run": True}, call
+        assert reached(name, call, count, edition=None) == {
+            "check": True,
+            "verify": True,
+            "run": True,
+        }, call
 
 
 @pytest.mark.parametrize("name", LAMBDA_ONLY)
@@ -66,7 +77,7 @@ def test_calls_without_a_lambda_resolve_to_the_handler(name: str) -> None:
 def test_other_builtins_shadow_handlers_given_enough_arguments(name: str) -> None:
     for call, count in CALLS.items():
         expected = count < BUILTINS[name].min_args
-        found = reached(name, call, count)
+        found = reached(name, call, count, edition=None)
         assert found == {"check": expected, "verify": expected, "run": expected}, call
 
 

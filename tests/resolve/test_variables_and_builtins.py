@@ -8,12 +8,13 @@ from somac.codegen.in_memory import load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.backends.sqlite.engine import StandaloneEngine
+from somart.base.editions import LATEST
 from somart.executor.app import App
 
 
 def value(cell):
     """Check a cell and return the result of its `run` handler."""
-    program = load_text(f"cell A {{ {cell} }}").program
+    program = load_text(f"cell A {{ {cell} }}", edition=LATEST).program
     assert not [found for found in check(program, Manifest()) if found.code.startswith("E")]
     compiled = load_in_memory(generate(program, Manifest(), runtime="somart"))
     with App(compiled, StandaloneEngine(None)) as app:

@@ -9,6 +9,7 @@ from engine_hosts import Calls, on_disk, on_postgres
 from schema_programs import compiled
 
 from somart import SomaError
+from somart.base.editions import LATEST
 from somart.schema.deploy import Deploy
 from somart.schema.validation import Validation
 
@@ -54,7 +55,7 @@ class Backend:
             yield [node.app for node in nodes]
 
     @asynccontextmanager
-    async def deploy(self, source, edition="2027"):
+    async def deploy(self, source, edition=LATEST):
         """Start a program, in which `SCALE(a, b)` names the slots to shard."""
         head, _, rest = source.partition("SCALE(")
         slots, _, tail = rest.partition(")")

@@ -16,7 +16,7 @@ from somart.schema.check import SchemaMismatch
 from somart.schema.lifetimes import Lifetimes
 from somart.schema.start import check_schema_blocking
 from somart.storage.rows import TableEntry
-from somart.txn.transaction import CURRENT, fetched
+from somart.txn.transaction import CURRENT, drive, fetched
 
 HOUR = 3_600_000
 ALL = [1, ["0", "1", "2"], 3, [0, 1, 2]]
@@ -103,7 +103,7 @@ def test_an_interrupted_rewrite_continues(tmp_path, monkeypatch):
 @pytest.mark.parametrize(("new", "wanted"), [("", 0), ("ttl(2h)", 2 * HOUR), ("ttl(1min)", HOUR)])
 def test_a_schema_that_has_not_recorded_the_ttl(tmp_path, new, wanted):
     with started(tmp_path, local("ttl(1h)")) as app, app.transaction() as transaction:
-        app.Shop.fill()
+        drive(app.Shop.fill())
         record = json.loads(transaction.get(app.schema_tables[0], "schema").value)
         del record["schemas"][0]["rules"]
         for table in record["schemas"][0]["tables"].values():

@@ -89,7 +89,7 @@ def test_the_check_can_be_limited_to_one_row():
     app = App(compiled(PROGRAM.replace("CONDITION", "a.values |> all(x => x.n > 0)")))
     with app.transaction() as transaction:
         for n in (0, 1):
-            app.Shop.a.set(n, {"to": "", "n": n})
+            drive(app.Shop.a.set(n, {"to": "", "n": n}))
         changes = ({app.Shop.a.table: [key]} for key in "01")
         assert [succeeds(app.rules.check, transaction, one) for one in changes] == [False, True]
         transaction.restart()

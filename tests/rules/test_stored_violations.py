@@ -158,7 +158,7 @@ def test_a_proved_rule_holds_only_on_data_that_fits_its_proof(backend, amount):
     proof = prove(load_text(BANK, edition="2027").program, Manifest())["no overdraft"]
 
     async def test():
-        async with backend.deploy(BANK) as shop:
+        async with backend.deploy(BANK, edition="2027") as shop:
 
             def bypass():
                 shop.app.Shop.deposits.set("a", amount)

@@ -13,13 +13,14 @@ import pytest
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
+from somart.base.editions import LATEST
 from somart.testing import TestApp
 from somart.txn.program import ProgramSpec
 
 BEGIN = datetime(2030, 5, 1, 9, tzinfo=UTC)
 
 
-def compiled(text: str, edition: str | None = None) -> ProgramSpec:
+def compiled(text: str, edition: str | None = LATEST) -> ProgramSpec:
     loaded = load_text(text, "app.cell", edition=edition)
     assert loaded.program is not None
     return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))

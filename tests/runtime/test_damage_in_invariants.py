@@ -10,6 +10,7 @@ from somac.codegen.in_memory import load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError, StandaloneEngine
+from somart.base.editions import LATEST
 
 BUDGET = """
 cell Budget {
@@ -32,7 +33,9 @@ cell Budget {
 
 @pytest.mark.parametrize(("handler", "args"), [("spend", ["a", 501]), ("approve", ["a"])])
 def test_nothing_is_written_when_the_check_cannot_read(tmp_path, handler, args):
-    spec = load_in_memory(generate(load_text(BUDGET).program, Manifest(), runtime="somart"))
+    spec = load_in_memory(
+        generate(load_text(BUDGET, edition=LATEST).program, Manifest(), runtime="somart")
+    )
     with App(spec, StandaloneEngine(tmp_path)) as app:
         app.call("Budget", "cap", ["a", 10])
     with closing(sqlite3.connect(tmp_path / "soma.db")) as database, database:

@@ -73,7 +73,8 @@ def test_timers_of_a_stateless_cell_count_from_startup(machine: Machine) -> None
 def test_a_frequent_timer_does_not_persist_its_schedule(machine: Machine, interval: str) -> None:
     spec = compiled(
         f"cell Poll {{ memory {{ todo: Map<String, Int> [persistent] }} {interval}"
-        " { for id in todo.keys { todo.delete(id) } } }"
+        " { for id in todo.keys { todo.delete(id) } } }",
+        edition=None,
     )
     with machine.process(spec) as app:
         before = app.portal.value.engine.last_ticket

@@ -15,12 +15,14 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError
+from somart.base.editions import LATEST
 from somart.errors import CONFLICT, UNKNOWN
 from somart.http.access_log import ServerLog
 from somart.http.application import Site, SiteOptions
 from somart.http.idempotency import IdempotencyStore
 from somart.http.message import Request, Response
 from somart.http.response_builder import error_reply
+from somart.txn.transaction import drive
 from somart.values.each_steps import Steps
 
 Start = Callable[..., App]
@@ -88,7 +90,7 @@ cell Other {
 
 @cache
 def program() -> ProgramSpec:
-    loaded = load_text(SHOP, "shop.cell")
+    loaded = load_text(SHOP, "shop.cell", edition=LATEST)
     assert loaded.program is not None, loaded.diagnostics
     return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
 
@@ -104,7 +106,7 @@ def run(main: Callable[[], Any]) -> Any:
 
 def log(app: App) -> list[str]:
     with app.transaction():
-        found: list[str] = app.Shop.log.list()  # type: ignore[attr-defined]
+        found: list[str] = drive(app.Shop.log.list())  # type: ignore[attr-defined]
     return found
 
 

@@ -11,6 +11,7 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError
 from somart.backends.sqlite.engine import StandaloneEngine
+from somart.base.editions import LATEST
 from somart.base.limits import DELEGATE_PREFIXES
 
 TEXT = """
@@ -24,7 +25,7 @@ PREFIX = "delegate error: "
 
 @pytest.fixture
 def app() -> App:
-    loaded = load_text(TEXT, "main.cell")
+    loaded = load_text(TEXT, "main.cell", edition=LATEST)
     assert loaded.program is not None
     spec = load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
     return App(spec, StandaloneEngine(None))

@@ -27,7 +27,7 @@ from somart.storage.index_ranges import IndexUnusable
 from somart.storage.interface import RunPlan
 from somart.storage.range_reads import RangeRead
 from somart.txn.replay_recording import Recording
-from somart.txn.transaction import CURRENT, Transaction
+from somart.txn.transaction import CURRENT, Transaction, drive
 
 TEXT = """
 cell Shop {
@@ -182,7 +182,7 @@ def lives(draw: st.DrawFn) -> list[tuple[str, tuple[Any, ...]]]:
 def outcome(call: Callable[..., Any], args: tuple[Any, ...]) -> str:
     """Return the result or error as a string that distinguishes 1, 1.0 and True."""
     try:
-        return repr(call(*args))
+        return repr(drive(call(*args)))
     except SomaError as error:
         return f"error: {error}"
 
@@ -614,7 +614,7 @@ def read_alone(app: App, name: str, args: tuple[Any, ...]) -> Transaction:
     transaction = Transaction(app, app.engine.begin(RunPlan("", atomic=False)))
     token = CURRENT.set(transaction)
     try:
-        getattr(app.cells["Shop"], name)(*args)
+        drive(getattr(app.cells["Shop"], name)(*args))
     finally:
         CURRENT.reset(token)
     return transaction

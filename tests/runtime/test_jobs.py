@@ -17,9 +17,11 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
 from somart.base import limits
+from somart.base.editions import LATEST
 from somart.executor.operator_actions import QUEUE
 from somart.jobs.dispatcher import JobDispatcher, JobOwnership
 from somart.jobs.job_admin import list_jobs, retry_jobs
+from somart.txn.transaction import drive
 
 SHOP = """
 cell Shop {
@@ -119,8 +121,8 @@ class Provider:
 
 
 @cache
-def program() -> ProgramSpec:
-    loaded = load_text(SHOP, "shop.cell")
+def program(edition: str | None = LATEST) -> ProgramSpec:
+    loaded = load_text(SHOP, "shop.cell", edition=edition)
     assert loaded.program is not None, loaded.diagnostics
     return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
 
@@ -180,11 +182,15 @@ def run(
     body: Callable[[Shop], Awaitable[None]],
     app: App | None = None,
     job_owner: JobOwnership | None = None,
+    edition: str | None = LATEST,
 ) -> Shop:
     """Runs the body beside the dispatcher."""
 
     async def main() -> Shop:
-        with app or App(program(), StandaloneEngine(None, clock=WallClock())) as opened:
+        with (
+            app
+            or App(program(edition=edition), StandaloneEngine(None, clock=WallClock())) as opened
+        ):
             shop = Shop(opened, job_owner)
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(shop.carry_out)
@@ -218,7 +224,7 @@ def test_a_job_does_not_start_before_it_is_durable(
 
         with monkeypatch.context() as patch:
             with shop.app.transaction():
-                shop.app.Shop.pay("a")
+                drive(shop.app.Shop.pay("a"))
             commit = shop.app.engine.commit
             patch.setattr(shop.app.engine, "wait_durable", wait)
             patch.setattr(shop.app.engine, "commit", lambda transaction: commit(transaction) + 1)
@@ -247,7 +253,7 @@ def test_a_busy_server_is_retried(provider: Provider) -> None:
         await shop.until(20)
         assert await shop.call("state_of", "a") == "paid"  # by this program, which looks no further
 
-    run(body)
+    run(body, edition=None)
     assert len(provider.asked) == 3
 
 
@@ -287,7 +293,11 @@ def test_the_program_is_notified_after_the_last_attempt(provider: Provider) -> N
         await shop.until(20)
         assert await shop.call("state_of", "a") == "unpaid"
         with shop.app.transaction():
-            assert shop.app.Shop.paid.get("a") == {"error": "broke", "status": 402, "tries": 3}
+            assert drive(shop.app.Shop.paid.get("a")) == {
+                "error": "broke",
+                "status": 402,
+                "tries": 3,
+            }
         assert not shop.waiting()
 
     run(body)
@@ -550,7 +560,7 @@ def test_job_arguments_are_encrypted_if_a_slot_is(tmp_path: Path) -> None:
     }
     """
     for number, secret in enumerate((", encrypted", "")):
-        loaded = load_text(source.replace(" SECRET", secret), "cards.cell")
+        loaded = load_text(source.replace(" SECRET", secret), "cards.cell", edition=LATEST)
         assert loaded.program is not None
         spec = load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
         with App(spec, StandaloneEngine(tmp_path / str(number))) as app:

@@ -17,7 +17,7 @@ from test_indexes import disturbed
 from somart import App, SomaError, StandaloneEngine
 from somart.base import limits
 from somart.storage.interface import RunPlan
-from somart.txn.transaction import CURRENT, Transaction
+from somart.txn.transaction import CURRENT, Transaction, drive
 
 PROGRAM = """
 cell Shop {{
@@ -83,7 +83,7 @@ turns = st.tuples(st.tuples(numbers, texts), st.lists(changes, max_size=1), chan
 def outcome(call: Callable[..., Any], *args: Any) -> str:
     """Return the result or error as a string that distinguishes 1, 1.0 and True."""
     try:
-        return repr(call(*args))
+        return repr(drive(call(*args)))
     except SomaError as error:
         return f"error: {error}"
 
@@ -171,7 +171,8 @@ def test_random_pipelines_give_the_same_results_with_indexes(
     asked: list[str], rows: dict[str, Any], played: list[Any], cache: int
 ) -> None:
     pairs = (PAIR.format(number=n, pipeline=pipeline) for n, pipeline in enumerate(asked))
-    spec = compiled(PROGRAM.format(handlers="".join(pairs)))
+    # Errors are compared too, and an edition may skip the row that causes one (`lazy_queries`).
+    spec = compiled(PROGRAM.format(handlers="".join(pairs)), edition=None)
     with TemporaryDirectory() as folder, App(spec, StandaloneEngine(folder, cache=cache)) as app:
         for key, row in rows.items():
             app.call("Shop", "put", (key, row))

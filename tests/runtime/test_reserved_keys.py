@@ -6,6 +6,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import load_manifest
 from somart import App, SomaError, StandaloneEngine
+from somart.base.editions import LATEST
 
 CLUB = """cell Club {
     memory { members: Map<String, Map> [persistent PROPERTY]  counts: Map<String, Int> }
@@ -22,10 +23,10 @@ RULE = f'rule "r" {COUNTED}'
 KEYED = 'rule "r" (counts.get(_id) ?? 0) >= 0'
 
 
-def unit(tmp_path, more="", prop="", toml=""):
+def unit(tmp_path, more="", prop="", toml="", edition=LATEST):
     (tmp_path / "soma.toml").write_text(f'[package]\nname = "club"\n{toml}')
     source = CLUB.replace("MORE", more).replace(" PROPERTY", prop and f", {prop}")
-    return load_text(source).program, load_manifest(str(tmp_path / "app.cell"))[0]
+    return load_text(source, edition=edition).program, load_manifest(str(tmp_path / "app.cell"))[0]
 
 
 def app_of(program, manifest, engine=None):
@@ -69,7 +70,7 @@ def rejected(app):
     ],
 )
 def test_only_slots_whose_scans_matter_reject_reserved_keys(tmp_path, options, expected):
-    assert rejected(app_of(*unit(tmp_path, **options))) == expected
+    assert rejected(app_of(*unit(tmp_path, **options, edition=None))) == expected
 
 
 def test_a_stored_reserved_key_can_still_be_written(tmp_path):

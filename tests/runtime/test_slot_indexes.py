@@ -10,13 +10,16 @@ from somart.storage.cursor import count
 from somart.storage.rows import TableEntry
 from somart.values import Variant
 
-SPEC = compiled("""
+SPEC = compiled(
+    """
 cell type Status { variants { Open = "open", Done = "done" } }
 cell type Task { status: Status = Status.Open [was phase] }
 cell Site {
     memory { users: Map<String, Map> [persistent]  tasks: Map<String, Task> [persistent] }
     on put(id: String, user: Map) { users.set(id, user) }
-}""")
+}""",
+    edition=None,
+)
 
 
 @pytest.mark.parametrize("cache", [0, 10**6], ids=["on disk", "in memory"])

@@ -10,6 +10,7 @@ from gauge_program import Gauge
 
 from somart import App, TimerInfo
 from somart.backends.sqlite.engine import StandaloneEngine
+from somart.base.editions import LATEST
 from somart.jobs.timers import Timer, TimerSchedule, run_timers
 
 Start = Callable[..., App]
@@ -60,7 +61,9 @@ def test_a_failed_tick_is_reported_with_its_location() -> None:
     from somac.frontend.load import load_text
     from somac.manifest import Manifest
 
-    loaded = load_text("cell A {\n    every 1s {\n        1 / 0\n    }\n    on f() { 1 }\n}\n")
+    loaded = load_text(
+        "cell A {\n    every 1s {\n        1 / 0\n    }\n    on f() { 1 }\n}\n", edition=LATEST
+    )
     assert loaded.program is not None
     spec = load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
     app = App(spec, StandaloneEngine())

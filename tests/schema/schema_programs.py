@@ -9,11 +9,12 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.backends.sqlite.engine import StandaloneEngine
+from somart.base.editions import LATEST
 from somart.schema.start import check_schema_blocking
 
 
 @cache
-def compiled(text, edition="2027"):
+def compiled(text, edition=LATEST):
     loaded = load_text(text, edition=edition if edition == "2028" else None)
     assert not loaded.diagnostics, loaded.diagnostics
     program = replace(loaded.program, edition=edition, analyses={})
@@ -22,7 +23,7 @@ def compiled(text, edition="2027"):
 
 
 @contextmanager
-def started(folder, text, edition="2027"):
+def started(folder, text, edition=LATEST):
     """Yield the app. `app.warnings` has the lines that its start has logged."""
     spec = compiled(text, edition)
     with spec.app_class(spec, StandaloneEngine(folder)) as app:

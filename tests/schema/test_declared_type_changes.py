@@ -50,7 +50,7 @@ def test_strings_and_ints_of_0_2_0_have_their_declared_types(released, edition):
 
 
 def test_a_schema_of_0_2_0_keeps_its_digest(released):
-    spec = compiled(released[1])
+    spec = compiled(released[1], edition="2027")
     with spec.app_class(spec, StandaloneEngine(released[0])) as app:
         record = decode_record(app.hints().get(app.schema_tables[0], KEY).value)
     assert record.recognizing(schema_of(spec)).accepted[-1] == digest_of(schema_of(spec))
@@ -76,7 +76,7 @@ def test_removing_a_variant_that_is_stored_as_a_string_is_detected(released):
 )
 def test_a_narrower_type_starts_only_if_all_rows_fit(tmp_path, old, new, good, bad, seen):
     for name, last in (("good", good), ("bad", bad)):
-        with started(tmp_path / name, program(old)) as app:
+        with started(tmp_path / name, program(old), edition="2027") as app:
             app.call("A", "put", ["a", good])
             app.call("A", "put", ["b", last])
     with started(tmp_path / "good", program(new), "2028") as app:
@@ -116,7 +116,7 @@ def test_a_tighter_constraint_lists_the_rows_to_repair(tmp_path, old, new, good,
 )
 def test_stored_keys_must_have_their_type_in_2028(tmp_path, old, new, good, bad):
     for key, outcome in ((good, nullcontext()), (bad, pytest.raises(SchemaMismatch))):
-        with started(tmp_path / str(key == good), program(key=old)) as app:
+        with started(tmp_path / str(key == good), program(key=old), edition="2027") as app:
             app.call("A", "put", [key, 1])
         with outcome, started(tmp_path / str(key == good), program(key=new), "2028"):
             pass

@@ -4,6 +4,7 @@ import pytest
 from schema_programs import changed, compiled, started
 
 from somart.backends.sqlite.engine import StandaloneEngine
+from somart.base.editions import LATEST
 from somart.schema import survey
 from somart.schema.check import SchemaMismatch
 
@@ -31,7 +32,7 @@ ADD = SHOP[SHOP.index("    on add") : SHOP.index("    on flag")]
 MOVED = {ADD: "", "on ping() { 1 }": ADD}
 
 
-def fill(folder, text=SHOP, edition="2027"):
+def fill(folder, text=SHOP, edition=LATEST):
     with started(folder, text, edition) as app:
         ids = [app.call("Shop", "add", [title]) for title in "abc"]
         app.call("Shop", "flag", [ids[1]])
@@ -64,12 +65,15 @@ BREAKING = [
 
 @pytest.mark.parametrize(("changes", "said", "remedy"), BREAKING)
 def test_a_program_that_would_lose_or_misread_rows_does_not_start(tmp_path, changes, said, remedy):
-    fill(tmp_path)
-    with pytest.raises(SchemaMismatch) as refused, started(tmp_path, changed(SHOP, changes)):
+    fill(tmp_path, edition="2027")
+    with (
+        pytest.raises(SchemaMismatch) as refused,
+        started(tmp_path, changed(SHOP, changes), edition="2027"),
+    ):
         pass
     (line,) = [line for line in str(refused.value).splitlines() if said in line][:1]
     assert remedy in line
-    with started(tmp_path, SHOP) as app:
+    with started(tmp_path, SHOP, edition="2027") as app:
         assert app.warnings == []
 
 
@@ -134,7 +138,7 @@ def test_without_an_edition_the_warning_repeats_until_resolved(tmp_path):
             (warning,) = app.warnings
             assert warning.startswith("warning: ")
             assert "'items' of 'Shop' was removed (3 rows)" in warning
-    with pytest.raises(SchemaMismatch), started(tmp_path, renamed):
+    with pytest.raises(SchemaMismatch), started(tmp_path, renamed, edition="2027"):
         pass
     with started(tmp_path, renamed.replace("Item> [", "Item> [was items, "), None) as app:
         assert app.warnings == []

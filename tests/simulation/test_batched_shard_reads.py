@@ -6,6 +6,7 @@ from scripted import Stage
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
+from somart.base.editions import LATEST
 
 SOURCE = """cell Orders {
     memory { orders: Map<String, Map> [persistent] }
@@ -39,5 +40,5 @@ def test_only_causal_reads_stay_in_sequence(level):
         trips = [metrics["Orders", name].round_trips for name in ("joined", "looped")]
         assert min(trips) > 10 if level == "causal" else max(trips) <= 2, trips
 
-    program = load_text(SOURCE.replace("LEVEL", level), "orders.cell").program
+    program = load_text(SOURCE.replace("LEVEL", level), "orders.cell", edition=LATEST).program
     Stage(load_in_memory(generate(program, Manifest(), runtime="somart")), 3, 1).direct(script)

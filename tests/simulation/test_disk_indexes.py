@@ -18,6 +18,7 @@ from somac.manifest import Manifest
 from somart.backends.cluster_engine import ClusterEngine
 from somart.backends.sqlite.database import Database
 from somart.backends.sqlite.disk_health import storage_error
+from somart.base.editions import LATEST
 from somart.cluster.data_preflight import DataPreflight
 from somart.sim import cluster_node
 
@@ -42,7 +43,9 @@ KEYS = [f"k{number}" for number in range(12)]
 @cache
 def shop(consistency, properties):
     text = TEXT.replace("CONSISTENCY", consistency).replace(" PROPERTIES", properties)
-    return load_in_memory(generate(load_text(text, "a.cell").program, Manifest(), runtime="somart"))
+    return load_in_memory(
+        generate(load_text(text, "a.cell", edition=LATEST).program, Manifest(), runtime="somart")
+    )
 
 
 class Cluster(Stage):

@@ -189,7 +189,7 @@ def test_the_fix_of_a_condition_keeps_its_meaning(test):
     edits = [edit for one in findings(body, "2027", head) for edit in one.edits]
     fixed = apply_edits(PROGRAM % (head, body), edits)
     assert rejections(fixed, "2028") == []
-    with running(PROGRAM % (head, body)) as old, running(fixed, "2028") as new:
+    with running(PROGRAM % (head, body), edition="2027") as old, running(fixed, "2028") as new:
         for args in ([0, "a"], [1, ""], [2, None], [2, "a"]):
             assert old.call("A", "f", args) == new.call("A", "f", args)
 

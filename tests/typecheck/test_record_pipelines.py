@@ -45,7 +45,10 @@ def outcome(app, name, arguments):
 @pytest.mark.slow
 def test_results_and_errors_are_those_of_dynamic_code():
     calls = [[rows, 1, ROW] for rows in ROWS] + [[[ROW], odd, odd] for odd in ODD]
-    with running(program("Row")) as typed, running(program("Any")) as dynamic:
+    with (
+        running(program("Row"), edition="2027") as typed,
+        running(program("Any"), edition="2027") as dynamic,
+    ):
         for name in (f"f{at}" for at in range(len(PIPELINES))):
             assert not outcome(typed, name, calls[0]).startswith("error")
             for arguments in calls:
@@ -53,6 +56,6 @@ def test_results_and_errors_are_those_of_dynamic_code():
 
 
 def test_each_pipeline_has_a_loop_with_plain_operators():
-    modules = generate(loaded(program("Row")), Manifest(), runtime="somart").modules
+    modules = generate(loaded(program("Row"), edition="2027"), Manifest(), runtime="somart").modules
     text = "".join(module.text for module in modules)
     assert text.count("except (KeyError, TypeError):") == len(PIPELINES)

@@ -8,6 +8,7 @@ from typed_programs import loaded
 from somac.frontend import nodes as n
 from somac.frontend.load import load
 from somac.typecheck import infer
+from somart.base.editions import LATEST
 
 PROGRAM = """
 cell type User { name: String, age: Int, bio: String?, boss: User? }
@@ -27,8 +28,11 @@ cell A {
 """
 
 
-def messages(body, result=""):
-    return [found.message for found in infer(loaded(PROGRAM % (result, body))).mismatches]
+def messages(body, result="", edition=LATEST):
+    return [
+        found.message
+        for found in infer(loaded(PROGRAM % (result, body), edition=edition)).mismatches
+    ]
 
 
 @pytest.mark.parametrize(
@@ -101,7 +105,7 @@ def test_inferred_types(body, shown):
     ],
 )
 def test_correct_or_undeclared_code_gets_no_message(body):
-    assert messages(body) == []
+    assert messages(body, edition="2027") == []
 
 
 @pytest.mark.parametrize(
@@ -148,7 +152,7 @@ def test_correct_or_undeclared_code_gets_no_message(body):
     ],
 )
 def test_one_mistake_gets_one_message(body, part):
-    (message,) = messages(body)
+    (message,) = messages(body, edition="2027")
     assert part in message
 
 
@@ -166,7 +170,7 @@ def test_one_mistake_gets_one_message(body, part):
     ],
 )
 def test_every_return_path_matches_the_declared_result(body, count):
-    assert len(messages(body, "-> Int")) == count
+    assert len(messages(body, "-> Int", edition="2027")) == count
 
 
 @pytest.mark.parametrize(

@@ -18,23 +18,24 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.asgi import AsgiApp
 from somart.backends.sqlite.engine import StandaloneEngine
+from somart.base.editions import LATEST
 from somart.executor.app import App
 
 LIBRARY = Path(__file__).with_name("library.cell").read_text("utf-8")
 
 
-def loaded(text, edition="2027"):
+def loaded(text, edition=LATEST):
     result = load_text(text, edition=edition)
     assert result.program is not None, [(d.message, d.span.line) for d in result.diagnostics]
     return result.program
 
 
-def rejections(text, edition="2027"):
+def rejections(text, edition=LATEST):
     """Return the errors that `check` reports."""
     return [d for d in check(loaded(text, edition), Manifest()) if d.severity is Severity.ERROR]
 
 
-def running(text, edition="2027"):
+def running(text, edition=LATEST):
     """Return an app for the program, with empty memory."""
     spec = load_in_memory(generate(loaded(text, edition), Manifest(), runtime="somart"))
     return App(spec, StandaloneEngine(None))

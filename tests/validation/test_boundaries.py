@@ -93,7 +93,7 @@ def test_a_variant_with_fields_comes_back(edition):
 
 def test_a_program_that_compares_a_sum_type_with_strings_keeps_them():
     text = 'cell type Plan { variants { Paid } } cell A { on f(plan: Plan) { plan == "Paid" } }'
-    assert Served(text).ask("GET", "/f/Paid").json == {"result": True}
+    assert Served(text, edition=None).ask("GET", "/f/Paid").json == {"result": True}
 
 
 @EDITIONS

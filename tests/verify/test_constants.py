@@ -10,6 +10,7 @@ from verify_programs import about, report_on
 from somac.frontend.load import load_text
 from somac.frontend.program import handlers_of
 from somac.verify.constant_propagation import VALUES_MAX, ConstantPropagation
+from somart.base.editions import LATEST
 
 MACHINE = "state m { new -> paid paid -> sent new -> gone }"
 
@@ -20,7 +21,7 @@ def program(*handlers: str, more: str = "") -> str:
 
 def known(text: str, name: str = "_go") -> dict[str, list[str]]:
     """Return the possible values of each handler parameter whose values are known."""
-    loaded = load_text(text)
+    loaded = load_text(text, edition=LATEST)
     assert loaded.program is not None, loaded.diagnostics
     handlers = [h for c in loaded.program.all_cells for h in handlers_of(c).values()]
     constants = ConstantPropagation(loaded.program)
@@ -35,7 +36,7 @@ DROP = 'on drop(id: String) { _go(id, "gone") }'
 
 
 def test_literals_of_all_calls_are_the_targets() -> None:
-    report = report_on(program(PAY, SEND, DROP, GO))
+    report = report_on(program(PAY, SEND, DROP, GO), edition=None)
     assert about(report, "refinement") == [
         "P refinement: handler `_go` ⟶ {gone, paid, sent}",
     ]

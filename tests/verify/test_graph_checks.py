@@ -11,6 +11,7 @@ from somac.manifest import Manifest
 from somac.verify import verify
 from somart import App, SomaError
 from somart.backends.sqlite.engine import StandaloneEngine
+from somart.base.editions import LATEST
 
 JOB = "initial: queued queued -> running -> failed -> queued running -> done"
 
@@ -231,7 +232,7 @@ def test_another_cell_can_drive_the_only_machine() -> None:
 
 def test_isolation_needs_literal_targets() -> None:
     body = 'on f() { transition(1, "b") }\non g(t: String) { transition(1, t) }'
-    assert about(report_on(machine("a -> b", body)), "think") == [
+    assert about(report_on(machine("a -> b", body), edition=None), "think") == [
         "W NOT think-isolated: handler `g` uses a dynamic (computed) transition target"
         " — safety under adversarial LLM is not proven for this cell"
     ]
@@ -368,7 +369,7 @@ def test_recursion_through_implicit_calls(sections: str, doubtful: list[str]) ->
     ],
 )
 def test_an_implicit_call_cycle_overflows_the_stack_at_run_time(program: str) -> None:
-    loaded = load_text(program).program
+    loaded = load_text(program, edition=LATEST).program
     assert loaded is not None
     spec = load_in_memory(generate(loaded, Manifest(), runtime="somart"))
     with App(spec, StandaloneEngine(None)) as app, pytest.raises(SomaError) as failure:
@@ -427,7 +428,9 @@ def test_an_unknown_final_state_does_not_make_other_states_final() -> None:
 def test_a_computed_target_in_another_cell_ends_isolation() -> None:
     program = machine("a -> b", 'on f() { transition(1, "b") }')
     foreign = "cell B { on g(t: String) { transition(1, t) } }"
-    found = about(report_on(program + foreign), "think-isolated")
+    found = about(report_on(program + foreign, edition=None), "think-isolated")
     assert found[0].startswith("W NOT think-isolated: handler `B.g` uses a dynamic (computed)")
-    literal = about(report_on(program + 'cell B { on g() { transition(1, "b") } }'), "isolated")
+    literal = about(
+        report_on(program + 'cell B { on g() { transition(1, "b") } }', edition=None), "isolated"
+    )
     assert literal[0].endswith("(2 handlers, 2 literal transitions, 0 dynamic)")

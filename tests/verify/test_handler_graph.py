@@ -26,8 +26,10 @@ from somac.verify.report import VerifyReport, status_of
 from somac.verify.state_graph import state_names
 from somart import App, SomaError
 from somart.backends.sqlite.engine import StandaloneEngine
+from somart.base.editions import LATEST
 from somart.protocols.capabilities import delivers
 from somart.txn.entity_state_machine import Machine
+from somart.txn.transaction import drive
 
 HOLD = 'on hold(id: String) { transition(id, "held") }'
 ROOM = "initial: free free -> held -> free"
@@ -201,7 +203,9 @@ PROGRAMS: dict[str, tuple[str, str, str]] = {
 
 def program_of(arrows: str, body: str, others: str = "") -> Program:
     memory = "memory { log: Map<String, Int> [persistent] }"
-    loaded = load_text(f"cell A {{ {memory} state m {{ {arrows} }} {body} }} {others}")
+    loaded = load_text(
+        f"cell A {{ {memory} state m {{ {arrows} }} {body} }} {others}", edition=LATEST
+    )
     assert loaded.program is not None, loaded.diagnostics
     return loaded.program
 
@@ -222,7 +226,7 @@ def calls(app: App) -> Iterator[tuple[Any, tuple[Any, ...]]]:
 def stay(cell: Any, state: str, body: Callable[[str], Any]) -> None:
     """Run a state timeout's body if the entity is in that state."""
     if cell.soma_bound[0].status("e") == state:
-        body("e")
+        drive(body("e"))
 
 
 def runs(program: Program, monkeypatch: pytest.MonkeyPatch) -> dict[str, list[list[str]]]:

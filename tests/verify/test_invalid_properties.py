@@ -10,6 +10,7 @@ from somac.frontend.load import load_text
 from somac.manifest import parse_manifest
 from somac.verify import verify
 from somac.verify.properties import COMPARED_MAX
+from somart.base.editions import LATEST
 
 PROGRAM = machine("new -> paid paid -> settled")
 
@@ -77,7 +78,7 @@ def test_invalid_toml_is_one_error_with_its_location(tmp_path) -> None:
 
 
 def test_an_oversized_formula_reports_the_limit() -> None:
-    loaded = load_text(PROGRAM)
+    loaded = load_text(PROGRAM, edition=LATEST)
     assert loaded.program is not None
     toml = f'[verify]\nctl = {{ x = "{"!" * 10_001}new" }}'
     (found,) = verify([loaded.program], manifest_of(toml), lambda _: False).diagnostics

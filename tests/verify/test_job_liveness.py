@@ -8,6 +8,7 @@ from verify_programs import manifest_of
 from somac.frontend.load import load_text
 from somac.verify import verify
 from somac.verify.report import VerifyReport, status_of
+from somart.base.editions import LATEST
 from somart.protocols.capabilities import delivers
 
 SHOP = """
@@ -27,7 +28,9 @@ DEMANDS = '[verify]\ndeadlock_free = true\neventually = ["paid", "refused"]\n'
 
 def judged(*handlers: str, transitions: str = ARROWS) -> VerifyReport:
     loaded = load_text(
-        SHOP.format(transitions=transitions, handlers=" ".join(handlers)), "shop.cell"
+        SHOP.format(transitions=transitions, handlers=" ".join(handlers)),
+        "shop.cell",
+        edition=LATEST,
     )
     assert loaded.program is not None, loaded.diagnostics
     return verify([loaded.program], manifest_of(DEMANDS), delivers)

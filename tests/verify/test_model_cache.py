@@ -18,6 +18,7 @@ from somac.frontend.load import load_text
 from somac.verify import precomputed_models, verify
 from somac.verify.json_report import json_report
 from somac.verify.model_cache import ModelCache
+from somart.base.editions import LATEST
 from somart.protocols.capabilities import delivers
 
 TOML = '[verify]\neventually = ["b"]\n[verify.after.b]\neventually = ["c"]\nnever = ["a"]\n'
@@ -29,7 +30,7 @@ def cell(name: str, arrows: str = "a -> b b -> c a -> c") -> str:
 
 
 def report(text: str, memory: ModelCache) -> str:
-    program = load_text(text).program
+    program = load_text(text, edition=LATEST).program
     assert program is not None
     return json_report(verify([program], manifest_of(TOML), delivers, memory))
 

@@ -21,6 +21,7 @@ from somac.frontend.program import Program, sections
 from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.state_graph import MachineGraph
+from somart.base.editions import LATEST
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "tests" / "programs"
 NAMES = ["pricing", "pricing-paper", "jobqueue", "chat", "inventory"]
@@ -168,7 +169,7 @@ def test_mutants_of_handlers_are_caught(name: str) -> None:
 
 def about(text: str) -> list[str]:
     """Return the single-node warnings, since replica results do not depend on handlers."""
-    program = load_text(re.sub(r"replicas: \d+", "replicas: 1", text)).program
+    program = load_text(re.sub(r"replicas: \d+", "replicas: 1", text), edition=LATEST).program
     assert program is not None
     report = verify([program], Manifest(), lambda _: False)
     return [c.message for c in report.checks if c.status != "pass"]

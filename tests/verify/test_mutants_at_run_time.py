@@ -27,6 +27,7 @@ from somac.verify.kripke import Kripke
 from somac.verify.state_graph import MachineGraph
 from somart import App, SomaError
 from somart.backends.sqlite.engine import StandaloneEngine
+from somart.base.editions import LATEST
 
 Steps = Mapping[str, Sequence[str]]  # the observed successors of each state
 
@@ -36,7 +37,8 @@ def program_of(arrows: Arrows, initial: str) -> Program:
     loaded = load_text(
         f"cell A {{\n state m {{ initial: {initial}\n{declared} }}\n"
         " on go(id: String, to: String) { transition(id, to) }\n"
-        " on at(id: String) { get_status(id) }\n}"
+        " on at(id: String) { get_status(id) }\n}",
+        edition=LATEST,
     )
     assert loaded.program is not None, loaded.diagnostics
     return loaded.program

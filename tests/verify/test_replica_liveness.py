@@ -19,6 +19,7 @@ from somac.verify.replica_liveness_model import UnboundedMergeModel, product_of
 from somac.verify.replica_model import HistoryObserver, MergeSystem, ModelBounds
 from somac.verify.state_space import explore, unfold
 from somac.verify.text_report import replica_lines
+from somart.base.editions import LATEST
 from somart.protocols import conflict_resolution
 
 CHAIN = Kripke(["a", "b", "c"], [[1], [2], []])
@@ -28,7 +29,7 @@ LEVELS = ("strong", "causal", "eventual")
 def lines_of(arrows: str, level: str, toml: str) -> list[str]:
     """Return the report for a machine on three replicas, assuming all runtime guarantees."""
     text = f"cell A {{ state m {{ {arrows} }} scale {{ replicas: 3 consistency: {level} }} }}"
-    program = load_text(text).program
+    program = load_text(text, edition=LATEST).program
     assert program is not None
     shown = replica_lines(verify([program], manifest_of(toml), lambda _: True))
     return [line.strip() for line in shown]

@@ -10,6 +10,7 @@ from somac.verify import verify
 from somac.verify.json_report import json_report
 from somac.verify.report import VerifyReport
 from somac.verify.text_report import replica_lines, summary_lines, text_report
+from somart.base.editions import LATEST
 
 TRADE = """\
 cell Pricing {{
@@ -26,7 +27,7 @@ MESSAGE = "holds on one node, fails on replicas (consistency: {})"
 
 
 def trade(level: str, count: int = 3, delivered: bool = False, toml: str = AFTER) -> VerifyReport:
-    program = load_text(TRADE.format(level=level, replicas=count)).program
+    program = load_text(TRADE.format(level=level, replicas=count), edition=LATEST).program
     assert program is not None
     return verify([program], manifest_of(toml), lambda _: delivered)
 

@@ -19,6 +19,7 @@ from somac.verify.composition import composition_blocks, protocol_blocks
 from somac.verify.distribution import distribution_block
 from somac.verify.report import CheckResult
 from somac.verify.termination import TerminationChecker
+from somart.base.editions import LATEST
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "tests" / "programs"
 NAMES = ["pricing", "pricing-paper", "jobqueue", "chat", "inventory", "kv"]
@@ -32,7 +33,7 @@ def text_of(name: str) -> str:
 
 @cache
 def doubts(judge: Judge, text: str) -> frozenset[str]:
-    loaded = load_text(text)
+    loaded = load_text(text, edition=LATEST)
     assert loaded.program is not None, (text, loaded.diagnostics)
     return frozenset(c.message for c in judge(loaded.program) if c.status != "pass")
 

@@ -8,6 +8,7 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest, parse_manifest
 from somac.verify import verify
 from somac.verify.report import VerifyReport
+from somart.base.editions import LATEST
 from somart.protocols.capabilities import delivers
 
 PARCEL = """\
@@ -43,9 +44,9 @@ def manifest_of(text: str) -> Manifest:
     return manifest
 
 
-def report_on(program: str, toml: str = "") -> VerifyReport:
+def report_on(program: str, toml: str = "", edition: str | None = LATEST) -> VerifyReport:
     """Verify a program's source with the given soma.toml text."""
-    loaded = load_text(program)
+    loaded = load_text(program, edition=edition)
     assert loaded.program is not None, loaded.diagnostics
     return verify([loaded.program], manifest_of(toml), delivers)
 
