@@ -33,7 +33,7 @@ from somart.schema.job_changes import callbacks, positions
 from somart.schema.migrated import PendingMigrations
 from somart.schema.model import JOBS, SLOT, Declaration, Schema, Table, schema_of
 from somart.schema.scale_changes import SEVERAL, STOP, scale_changes
-from somart.schema.type_changes import WIDENS
+from somart.schema.type_changes import CONSTRAINS, WIDENS
 from somart.storage.value_codec import decode
 from somart.values import Variant
 from somart.values.json_codec import to_json
@@ -172,10 +172,14 @@ def unreadable_findings(
     old: Schema, new: Schema, reported: Container[str] = ()
 ) -> Iterator[MigrationFinding]:
     """Yield the slots to which the new version cannot write all its values beside the old one."""
-    for name in sorted({write.table for write in unsafe_writes(new, old)}):
-        if name not in reported:
+    writes = [write for write in unsafe_writes(new, old) if write.table not in reported]
+    for name in sorted({write.table for write in writes}):
+        if any(write.table == name and write.harm != CONSTRAINS for write in writes):
             text = f"{new.tables[name]} admits rows that old nodes cannot read"
             yield MigrationFinding("stop", text, STOP)
+        else:
+            hint = "values that only it admits get status 503 until the deploy is complete"
+            yield MigrationFinding("adds", f"{new.tables[name]} has a looser constraint", hint)
 
 
 def _new_constraints(old: Schema, new: Schema) -> Iterator[MigrationFinding]:

@@ -115,7 +115,10 @@ def needs_downtime(old: Schema, new: Schema) -> bool:
     """Return whether a new version cannot do all that it declares while the old one may run."""
     common = old.tables.keys() & new.tables.keys()
     has_other_ttl = any(old.tables[name].ttl != new.tables[name].ttl for name in common)
-    return has_other_ttl or bool(unsafe_writes(new, old))
+    harms = {write.harm for write in unsafe_writes(new, old)}
+    # A looser constraint can wait where completing early would start a migration.
+    is_looser = CONSTRAINS in harms and old.migrations == new.migrations
+    return has_other_ttl or MISREADS in harms or is_looser
 
 
 def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Difference]:

@@ -126,8 +126,8 @@ def test_stored_keys_must_have_their_type_in_2028(tmp_path, old, new, good, bad)
     ("old", "new", "weights"),
     [
         ("Int", "Decimal", ["stop"]),
-        ("Int [gt(1)]", "Int [ge(1)]", []),
-        ("Int [le(9)]", "Int [le(8)]", ["stop"]),
+        ("Int [gt(1)]", "Int [ge(1)]", ["adds"]),
+        ("Int [le(9)]", "Int [le(8)]", ["adds"]),
         ("String", "Plan", ["breaks"]),
     ],
 )
