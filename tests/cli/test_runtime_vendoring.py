@@ -172,7 +172,10 @@ def test_a_package_obeys_constraints_that_only_a_newer_version_has(
             return server
 
         old = start("old", field)
-        start("new", f"{field} {constraint}")
+        new = start("new", f"{field} {constraint}")
+        address = new.url.removeprefix("http://")
+        completed = soma("cluster", "complete", address, "--force", "--database", database_url)
+        assert completed.code == 0, completed.err
         assert httpx.post(f"{old.url}/notes/a", json={"code": allowed}).status_code == 200
         assert httpx.post(f"{old.url}/notes/b", json={"code": forbidden}).status_code == 503
 
