@@ -13,6 +13,7 @@ from somac.check import check
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, StandaloneEngine
+from somart.base.editions import LATEST
 
 ROWS = 6
 PROGRAM = """
@@ -134,7 +135,9 @@ def test_writes_by_the_loop_itself_skip_no_item(work):
     ],
 )
 def test_check_warns_where_rows_cannot_be_read_again(work, warns):
-    found = check(load_text(PROGRAM.format(work=work), "a.cell").program, Manifest())
+    found = check(
+        load_text(PROGRAM.format(work=work), "a.cell", edition=LATEST).program, Manifest()
+    )
     assert ("W225" in [one.code for one in found]) == warns
 
 
