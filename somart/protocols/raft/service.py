@@ -12,7 +12,7 @@ not wait for the deletion of many large entries.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Protocol
 
 import msgspec
@@ -542,7 +542,11 @@ class ConsensusService:
         """Compact a long log, discarding only entries that `changes` records as applied."""
         log, awaited = self.raft.log, self._loading.awaited(self.config.retained_entries, self.now)
         before, written, self._written = log.snapshot_index, self._written, 0
-        wanted = compaction_index(log, self.raft.applied, written, self.config)
+        config, members = self.config, self.raft.configuration
+        is_alone = (*members.voters, *members.outgoing, *members.learners) == (self.raft.node,)
+        if is_alone and log.size > config.lone_log_bytes:
+            config = replace(config, log_bytes=min(config.log_bytes, config.lone_log_bytes))
+        wanted = compaction_index(log, self.raft.applied, written, config)
         self.raft.compact(min(max(wanted, self._compact_to), awaited))
         if log.snapshot_index > before:
             write_snapshot(changes, log, before)

@@ -26,6 +26,8 @@ class ServiceConfig:
     event loop.
     """
     log_bytes: int = 64 * 1024 * 1024
+    lone_log_bytes: int = 2 * 1024 * 1024
+    """Replaces `log_bytes` while no other node could catch up from the log."""
     retained_entries: int = 5_000
     cut_bytes: int = 1024 * 1024
     """The approximate number of bytes compacted at once, unless more were just written."""
