@@ -15,6 +15,7 @@ class GracePeriod:
     def __init__(self, seconds: float) -> None:
         self._seconds = seconds
         self._since = self._observed = -math.inf
+        self._first = math.inf
         self._seen_alive: set[str] = set()
 
     def interrupt(self) -> None:
@@ -25,10 +26,13 @@ class GracePeriod:
         """Note the nodes of other versions, and return the seconds that are left.
 
         A version that `needs_downtime` is of limited use until then, so it waits only for nodes
-        that have vanished. One that did so under its eyes is probably just cut off.
+        that have vanished. One that it has seen alive is probably just cut off.
         """
         alive = {peer.name for peer in others if peer.is_alive}
-        self._seen_alive = (self._seen_alive | alive) & {peer.name for peer in others}
+        self._first = min(self._first, now)
+        if now - self._first > limits.LEASE_MS / 1000:  # until then, a killed node looks alive
+            self._seen_alive |= alive
+        self._seen_alive &= {peer.name for peer in others}
         if now - self._observed > limits.DEPLOY_GAP_SECONDS:
             self._since = now
         self._observed = -math.inf if alive else now

@@ -91,7 +91,6 @@ class OtherVersions(LoopExtension):
         announced = entry.written if entry else 0
         if announced < self._announced or deploy.serial < self._serial:
             return
-        self._announced, self._serial = announced, deploy.serial
         self._is_admitted = deploy.admits(version) or not is_shared(table)
         self._is_newest = self._is_admitted and not (others or (entry and entry.value[1]))
         if self._is_admitted or entry is None:
@@ -107,9 +106,9 @@ class OtherVersions(LoopExtension):
             ]
             self._closed = dict(self._gains(other))
         self._app.loops.obstacles[self] = "another version forbids its writes" * bool(self._closed)
-        self._mark_unreadable(
-            [row for other in others.values() for row in misread_rows(other, own)]
-        )
+        misread = [row for other in others.values() for row in misread_rows(other, own)]
+        self._announced, self._serial = announced, deploy.serial  # last, so a failure is retried
+        self._mark_unreadable(misread)
 
     def _mark_unreadable(self, misread: list[Difference]) -> None:
         for cell in self._cells:

@@ -198,7 +198,7 @@ def test_the_expected_meaning(soma, text, result):
         (r'"a\d\r"', r'"a\\d\\r"'),
         ('"p{color:red} {1} {{x}}"', '"p{{color:red}} {1} {{{{x}}}}"'),
         ('const T = "Hi {who}" @ render(T, "who", 1)', '"Hi {{who}}"'),
-        ("let r = try { { a: 1 } }  return r?.a", "(r?).a"),
+        ("on _a() { let r = try { { a: 1 } }  return r?.a } @ [_a()]", "(r?).a"),
         (r'"{from_json(\"x\")}"', r"\"lenient\""),
         ('["x"] |> map(from_json)', 'x => from_json(x, "lenient")'),
         ("memory { m: Map<Int, Int> } @ m.set(2, 2)  m.set(10, 10)  m.keys", "m: Map<String, Int>"),

@@ -218,6 +218,12 @@ async def test_a_version_that_needs_downtime_waits_for_the_old_nodes(cluster):
     await until(new.is_done)
 
 
+def test_a_node_that_was_killed_before_the_start_causes_only_a_short_downtime():
+    grace = GracePeriod(300)
+    left = [grace.remaining(now, [Peer("old", "", now < 4)], True) for now in range(20)]
+    assert left.index(0) == 14
+
+
 def test_a_manual_deploy_never_completes_by_itself():
     assert GracePeriod(math.inf).remaining(0, [], needs_downtime=True) == math.inf
 
