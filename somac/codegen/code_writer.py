@@ -34,7 +34,8 @@ class CodeWriter:
     def __init__(self, span: Span) -> None:
         self.lines: list[CodeLine] = []
         self.depth = 0
-        self.awaits = self.assignments = 0  # these grow with each `await` and `:=` that is lowered
+        # These grow with each `await`, `:=` and `.get` that is lowered.
+        self.awaits = self.assignments = self.lookups = 0
         self.span = span  # the span of the statement being lowered
 
     def add(self, text: str, raises: bool = False) -> None:

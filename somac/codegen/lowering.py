@@ -281,13 +281,18 @@ class RoutineLowering:
 
     def expr(self, node: n.Node) -> PyExpr:
         out = self.out
-        awaits, assignments = out.awaits, out.assignments
+        before = awaits, assignments, lookups = out.awaits, out.assignments, out.lookups
         ex = self._converted(node, self._unconverted(node))
         out.awaits += ex.awaits  # a substitute was lowered earlier
         out.assignments += ex.assigns
-        if ex.constant or (awaits, assignments) == (out.awaits, out.assignments):
+        out.lookups += ex.looks_up
+        if ex.constant or before == (out.awaits, out.assignments, out.lookups):
             return ex
-        return ex._replace(awaits=out.awaits > awaits, assigns=out.assignments > assignments)
+        return ex._replace(
+            awaits=out.awaits > awaits,
+            assigns=out.assignments > assignments,
+            looks_up=out.lookups > lookups,
+        )
 
     def _converted(self, node: n.Node, ex: PyExpr) -> PyExpr:
         how = self.types.conversion(node)
@@ -568,7 +573,7 @@ class RoutineLowering:
     def _update_map(self, var: Var, args: tuple[n.Expr, ...], in_place: bool) -> None:
         key, value = self.operands(args[:2])
         if in_place:
-            self.out.add(f"{self.py(var)}[{self.string_of(key)}] = {value.text}")
+            self.out.add(f"{self.py(var)}[{self.string_of(key).text}] = {value.text}")
         else:
             text = f"{self.use('std')}.with_({self.py(var)}, {key.text}, {value.text})"
             self.out.add(f"{self.py(var)} = {text}")
@@ -1068,13 +1073,12 @@ class RoutineLowering:
 
     # --- string conversion ------------------------------------------------------------------------
 
-    def string_of(self, ex: PyExpr) -> str:
+    def string_of(self, ex: PyExpr) -> PyExpr:
         """Return a Python expression that converts a value to a string."""
         if ex.kind == k.STRING:
-            return ex.text
-        if ex.kind in INTS:
-            return f"str({ex.text})"
-        return f"{self.use('ops')}.text({ex.text})"
+            return PyExpr(ex.text, k.STRING, ex.level, form=ex.form)
+        function = "str" if ex.kind in INTS else f"{self.use('ops')}.text"
+        return PyExpr(f"{function}({ex.text})", k.STRING, form=Form.TO_STRING)
 
     def atom(self, ex: PyExpr) -> str:
         return ex.at(ATOM)
@@ -1139,11 +1143,11 @@ class RoutineLowering:
         locations = [partial(self._escape_for_context, location) for location in template.contexts]
         return PyExpr(f"{self.use('std')}.markup({self._interpolate(parts, locations).text})")
 
-    def _escape_for_context(self, context: str, ex: PyExpr) -> str:
-        return ex.text if ex.kind in INTS else f"{self.use('std')}.{context}({ex.text})"
+    def _escape_for_context(self, context: str, ex: PyExpr) -> PyExpr:
+        return ex if ex.kind in INTS else PyExpr(f"{self.use('std')}.{context}({ex.text})")
 
     def _interpolate(
-        self, parts: Sequence[str | n.Hole], texts: Sequence[Callable[[PyExpr], str]]
+        self, parts: Sequence[str | n.Hole], texts: Sequence[Callable[[PyExpr], PyExpr]]
     ) -> PyExpr:
         """Build a string from `parts`, converting each interpolation with its entry in `texts`."""
         interpolations = [
@@ -1153,52 +1157,17 @@ class RoutineLowering:
             whole = "".join(part for part in parts if isinstance(part, str))
             return PyExpr(string(whole), k.STRING, constant=True, pure=True)
         values = iter(zip(self.operands(interpolations), texts, strict=False))
-        chunks: list[tuple[str, bool]] = []
+        segments: list[str | PyExpr] = []
         for part in parts:
             if isinstance(part, str):
-                chunks.append((part, False))
+                segments.append(part)
             else:
                 value, text_of = next(values)
-                chunks.append((text_of(value), True))
-        return self._formatted(chunks)
+                segments.append(text_of(value))
+        return _formatted(segments)
 
-    def _interpolation_text(self, ex: PyExpr) -> str:
-        if ex.kind == k.STRING or ex.kind in INTS:
-            return ex.text
-        return f"{self.use('ops')}.text({ex.text})"
-
-    def _formatted(self, segments: Sequence[tuple[str, bool]]) -> PyExpr:
-        """Return an f-string if possible, otherwise a call to `"".join`.
-
-        Python 3.11 allows neither the enclosing quote nor a backslash in a replacement field.
-        """
-        if all(
-            not interpolation or not set(text) & set("\"'\\#{}!:\n")
-            for text, interpolation in segments
-        ):
-            body = "".join(
-                "{" + t + "}" if interpolation else format_text(t) for t, interpolation in segments
-            )
-            return PyExpr(f'f"{body}"', k.STRING)
-        if all(
-            not interpolation or not set(text) & set("'\\{}!#") for text, interpolation in segments
-        ):
-            plain = [(t.replace('"', "'"), True) if h else (t, False) for t, h in segments]
-            body = "".join(
-                "{" + t + "}" if interpolation else format_text(t) for t, interpolation in plain
-            )
-            if not any("[" in t or "lambda" in t or ":" in t for t, h in plain if h):
-                return PyExpr(f'f"{body}"', k.STRING)
-        items = [
-            f"str({t})" if interpolation and not _is_string_call(t) else t
-            for t, interpolation in self._quoted(segments)
-        ]
-        return PyExpr(f'"".join([{", ".join(items)}])', k.STRING)
-
-    def _quoted(self, segments: Sequence[tuple[str, bool]]) -> list[tuple[str, bool]]:
-        return [
-            (t, True) if interpolation else (string(t), False) for t, interpolation in segments if t
-        ]
+    def _interpolation_text(self, ex: PyExpr) -> PyExpr:
+        return ex if ex.kind in INTS else self.string_of(ex)
 
     # --- fields and methods ---
 
@@ -1215,7 +1184,7 @@ class RoutineLowering:
             if known is not None:
                 return PyExpr(f"{self.atom(target)}[{key}]", known or k.ANY, pure=target.pure)
             if target.kind == k.MAP and access == "entry" and not self.trusted:
-                return PyExpr(f"{self.atom(target)}.get({key})")
+                return PyExpr(f"{self.atom(target)}.get({key})", looks_up=True)
         if target.kind in (k.LIST, k.STRING) and node.name in ("len", "length"):
             return PyExpr(f"len({target.text})", k.NAT)
         helper = "field" if node.name in ("first", "last") else _FIELD_READERS[access]
@@ -1290,7 +1259,7 @@ class RoutineLowering:
             method, listed = "insert", [*listed, *map(string, handlers)]
         text = f"{self.slot_path(*found)}.{method}({', '.join(listed)})"
         ex = self.awaited(text, self.routines.shares(*found), operation.result or k.ANY)
-        ex = ex._replace(static="Value") if operation.name == "get" else ex
+        ex = ex._replace(static="Value", looks_up=True) if operation.name == "get" else ex
         surplus = [v for v in values[needed:] if not v.pure]
         return self.before(ex, surplus) if surplus else ex
 
@@ -1434,7 +1403,7 @@ class RoutineLowering:
         return self.awaited(text, routine.is_async)._replace(static="Value")
 
     def _handler_arguments(self, callee: Routine, values: Sequence[PyExpr]) -> str:
-        is_optional = (v.kind == k.ANY and not v.static and ".get(" in v.text for v in values)
+        is_optional = (v.kind == k.ANY and not v.static and v.looks_up for v in values)
         if not (self.routines.shows_types or any(is_optional)):
             return self.argument_list(values)
         pairs = zip(values, self.module.parameters.annotations(callee).values(), strict=False)
@@ -1536,7 +1505,7 @@ class RoutineLowering:
         if name == "len" and values[0].kind in (k.STRING, k.LIST, k.MAP):
             return PyExpr(f"len({values[0].text})", k.NAT, form=Form.LENGTH)
         if name == "to_string" and len(values) == 1:
-            return PyExpr(self.string_of(values[0]), k.STRING)
+            return self.string_of(values[0])
         kind = self.kinds.builtin(self.routine, target, name, args)
         listed = ", ".join(v.text for v in values)
         name = "round_places" if target.builtin is ROUND_PLACES else name
@@ -1570,7 +1539,7 @@ class RoutineLowering:
 
     def _map_display(self, args: Sequence[n.Expr]) -> PyExpr:
         values = self.operands(args)
-        keys = [self.string_of(v) for v in values[::2]]
+        keys = [self.string_of(v).text for v in values[::2]]
         if len(set(keys)) < len(keys):
             listed = ", ".join(v.text for v in values)
             return PyExpr(f"{self.use('std')}.map({listed})", k.MAP)
@@ -2034,7 +2003,10 @@ class RoutineLowering:
         joined = [" and ".join(test) for test in tests]
         if len(joined) == 1:
             return joined[0]
-        return "(" + " or ".join(f"({t})" if " and " in t else t for t in joined) + ")"
+        options = (
+            f"({text})" if test[1:] else text for test, text in zip(tests, joined, strict=True)
+        )
+        return f"({' or '.join(options)})"
 
     # --- patterns ---
 
@@ -2166,8 +2138,27 @@ def _error_span(node: n.Stmt) -> Span:
     return value.span
 
 
-def _is_string_call(text: str) -> bool:
-    return text.startswith(("ops.text(", "str("))
+def _formatted(segments: Sequence[str | PyExpr]) -> PyExpr:
+    """Return an f-string if possible, otherwise a call to `"".join`.
+
+    Python 3.11 allows neither the enclosing quote nor a backslash in a replacement field.
+    """
+    fields = " ".join(part.text for part in segments if isinstance(part, PyExpr))
+    is_readable = '"' not in fields or not ("[" in fields or "lambda" in fields)
+    if is_readable and not set(fields) & set("'\\#{}!:\n"):
+        body = "".join(
+            format_text(part) if isinstance(part, str) else "{" + part.text.replace('"', "'") + "}"
+            for part in segments
+        )
+        return PyExpr(f'f"{body}"', k.STRING)
+    items = ", ".join(_joined_item(part) for part in segments if part)
+    return PyExpr(f'"".join([{items}])', k.STRING)
+
+
+def _joined_item(part: str | PyExpr) -> str:
+    if isinstance(part, str):
+        return string(part)
+    return part.text if part.form is Form.TO_STRING else f"str({part.text})"
 
 
 def needs_statements(node: n.Node) -> bool:

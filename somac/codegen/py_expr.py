@@ -17,6 +17,7 @@ class Form(Enum):
     OTHER = auto()
     HELPER = auto()  # arithmetic by a function of `ops`, instead of Python's operator
     LENGTH = auto()  # the builtin `len`, by Python's
+    TO_STRING = auto()  # a call of `str` or `ops.text`
 
 
 class PyExpr(NamedTuple):
@@ -24,8 +25,8 @@ class PyExpr(NamedTuple):
 
     `error` is the exception of an expression that always raises. `inverse` is the negation of a
     condition, if Python has a simpler form than `not …`. `static` is the type that mypy gives it,
-    if that is known. `awaits` and `assigns` say whether it may contain an `await` or a `:=`;
-    `RoutineLowering.expr` sets them.
+    if that is known. `awaits`, `assigns` and `looks_up` say whether it may contain an `await`, a
+    `:=` or a `.get`, which mypy takes to be optional; `RoutineLowering.expr` sets them.
     """
 
     text: str
@@ -40,6 +41,7 @@ class PyExpr(NamedTuple):
     form: Form = Form.OTHER
     awaits: bool = False
     assigns: bool = False
+    looks_up: bool = False
 
     def at(self, level: int) -> str:
         """Return the source text, parenthesized if its precedence is lower than `level`."""

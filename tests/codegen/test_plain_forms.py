@@ -47,6 +47,10 @@ def test_python_syntax_in_a_string_does_not_change_the_code(code: str, text: str
     assert body(code.replace("TEXT", text)) == body(code).replace("TEXT", text)
 
 
+def test_to_string_of_a_string_keeps_its_parentheses() -> None:
+    assert '"b") + "x"' in body('to_string(if a == b { "a" } else { "b" }) + "x"')
+
+
 def test_a_negated_float_comparison_is_not_inverted() -> None:
     """NaN: `!(x < y)` is not `x >= y`."""
     text = body("let x = sqrt(2.0) + 0.5 let y = 1.5 if !(x < y) { print(1) }")
