@@ -29,7 +29,7 @@ def endpoints(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, .
 
 @pytest.fixture(scope="session")
 def spec() -> ProgramSpec:
-    return program(Path(__file__).with_name("shop.cell"))
+    return program(Path(__file__).with_name("shop.cell"), edition=None)
 
 
 @pytest.fixture(

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(scope="module")
 def spec():
-    return program(Path(__file__).with_name("business_data.cell"))
+    return program(Path(__file__).with_name("business_data.cell"), edition=None)
 
 
 async def race(call, email):

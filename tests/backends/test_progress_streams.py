@@ -21,7 +21,7 @@ from somart.txn.progress_log import Source, stream_id
 
 @pytest.fixture(scope="module")
 def spec():
-    return program(Path(__file__).with_name("streams.cell"))
+    return program(Path(__file__).with_name("streams.cell"), edition=None)
 
 
 class Client:

@@ -10,6 +10,9 @@ from pathlib import Path
 
 import forked
 import pytest
+from manifests import with_edition
+
+from somart.base.editions import LATEST
 
 ROOT = Path(__file__).resolve().parents[2]
 Soma = Callable[..., "Done"]
@@ -64,12 +67,15 @@ def soma(tmp_path: Path, cache: Path, run_module) -> Soma:
 
 @pytest.fixture
 def cell(tmp_path: Path) -> Callable[..., Path]:
-    """Return a function that writes a source file to the test's directory."""
+    """Return a function that writes a file of the test's project, which gets `edition`."""
 
-    def write(text: str, name: str = "app.cell") -> Path:
+    def write(text: str, name: str = "app.cell", edition: str | None = LATEST) -> Path:
         path = tmp_path / name
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(text, "utf-8")
+        manifest = tmp_path / "soma.toml"
+        path.write_text(with_edition(text, edition) if path == manifest else text, "utf-8")
+        if edition and not manifest.exists():
+            manifest.write_text(with_edition("", edition), "utf-8")
         return path.relative_to(tmp_path)
 
     return write

@@ -3,6 +3,7 @@
 import re
 import subprocess
 import sys
+from functools import partial
 
 import pytest
 from postgres_server import wait_until
@@ -24,6 +25,11 @@ COUNTER = """cell Counter {
 CLUSTER = {"protocols/raft", "cluster/replication", "backends/strong"}
 POSTGRES = {"backends/postgres", "backends/sharded"}
 UNUSED_URL = "postgresql://127.0.0.1:1/unused"
+
+
+@pytest.fixture
+def cell(cell):
+    return partial(cell, edition=None)
 
 
 @pytest.fixture

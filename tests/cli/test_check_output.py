@@ -31,7 +31,7 @@ def test_check_rejects_what_build_rejects(soma, cell):
 
 
 def test_without_an_edition_only_a_separate_stdout_gets_the_short_report(soma, cell, tmp_path):
-    done = soma("check", cell(UNUSED_RESULT))
+    done = soma("check", cell(UNUSED_RESULT, edition=None))
     assert done.out == "✓ All checks passed.\n"
     assert done.err.startswith("warning: unused result of `push`")
     command = [sys.executable, "-m", "somac", "check", "app.cell"]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import runpy
 import sys
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -32,6 +33,11 @@ cell Queue {
 }
 """
 PACKAGE = '[package]\nname = "app"\n[verify]\n'
+
+
+@pytest.fixture
+def cell(cell):
+    return partial(cell, edition=None)
 
 
 @pytest.mark.slow

@@ -161,7 +161,7 @@ def test_eval_can_access_only_memory(code, reason):
 @pytest.mark.soak
 def test_a_built_package_evaluates_only_with_its_compiler(flags, soma, cell, tmp_path):
     source = "cell A { memory { n: Map<String, Int> [persistent] } on f() { n.len } }"
-    assert soma("build", cell(source), *flags).code == 0
+    assert soma("build", cell(source, edition=None), *flags).code == 0
     server = Server(python_module("app"), tmp_path / "dist", tmp_path / "data")
     try:
         address = bus_of(server)

@@ -182,7 +182,7 @@ def test_a_package_obeys_constraints_that_only_a_newer_version_has(
 
 @pytest.fixture
 def dist(soma, cell, tmp_path):
-    assert soma("build", cell(COUNTER), "-o", "dist").code == 0
+    assert soma("build", cell(COUNTER, edition=None), "-o", "dist").code == 0
     return tmp_path / "dist"
 
 

@@ -7,6 +7,7 @@ import os
 import pty
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,11 @@ import pytest
 MACHINE = 'cell A { state m { a -> b } on f() { transition(1, "b") } }'
 CLEAN = MACHINE.replace("a -> b", "a -> b { guard { true } }")
 PACKAGE = '[package]\nname = "app"\n'
+
+
+@pytest.fixture
+def cell(cell):
+    return partial(cell, edition=None)
 
 
 @pytest.mark.slow

@@ -51,7 +51,7 @@ def package(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], Path]:
     def of(consistency: str) -> Path:
         if consistency not in built:
             source = PROGRAM.replace("SCALE", SCALES[consistency])
-            built[consistency] = build(source, tmp_path_factory.mktemp(consistency))
+            built[consistency] = build(source, tmp_path_factory.mktemp(consistency), edition=None)
         return built[consistency]
 
     return of

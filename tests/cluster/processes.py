@@ -21,9 +21,12 @@ from pathlib import Path
 from typing import Any
 
 import forked
+from manifests import with_edition
 from ports import free_port
 
 from somac.cli import run_command
+from somart.base.dashboard_token import TOKEN_HEADER, TOKEN_VARIABLE, dashboard_token
+from somart.base.editions import LATEST
 
 WAIT_SECONDS = 60.0
 """Bounds what never comes: on a busy machine all takes its time."""
@@ -41,12 +44,18 @@ sync_interval_ms = 500
 """
 
 
-def build(source: str, folder: Path, manifest: str = MANIFEST, runtime: str = "shared") -> Path:
+def build(
+    source: str,
+    folder: Path,
+    manifest: str = MANIFEST,
+    runtime: str = "shared",
+    edition: str | None = LATEST,
+) -> Path:
     """Builds a program once; gives the folder to run `python -m nodes` in. The runtime is that of
     this repository, which is compiled already, unless it is to be `vendored`."""
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "nodes.cell").write_text(source, encoding="utf-8")
-    (folder / "soma.toml").write_text(manifest, encoding="utf-8")
+    (folder / "soma.toml").write_text(with_edition(manifest, edition), encoding="utf-8")
     dist = folder / "dist"
     command = ["build", str(folder / "nodes.cell"), "-o", str(dist), "--runtime", runtime]
     assert run_command(command) == 0
@@ -109,6 +118,7 @@ class Node:
         if self.namespace:
             command = ["ip", "netns", "exec", self.namespace, *command]
         inherited = {k: v for k, v in os.environ.items() if not k.startswith("SOMA_")}
+        inherited[TOKEN_VARIABLE] = dashboard_token()
         with (self.folder / "log").open("ab") as log:
             self.process = forked.Popen(
                 command, cwd=self.package, stdout=log, stderr=log, env=inherited | self.environment
@@ -120,6 +130,8 @@ class Node:
         try:
             data = None if body is None else json.dumps(body).encode()
             named = {name.replace("_", "-"): value for name, value in headers.items()}
+            if path.startswith("/__soma") and self.process is not None:  # as its operator
+                named[TOKEN_HEADER] = dashboard_token()
             connection.request(method, path, data, named)
             got = connection.getresponse()
             text = got.read()

@@ -311,7 +311,7 @@ def test_backup_of_an_unreachable_node(tmp_path: Path, capsys: pytest.CaptureFix
 
 @pytest.fixture(scope="module")
 def package(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return build(BANK, tmp_path_factory.mktemp("bank"))
+    return build(BANK, tmp_path_factory.mktemp("bank"), edition=None)
 
 
 SHARDED = """
@@ -327,7 +327,7 @@ cell Store {
 
 @pytest.mark.slow
 def test_shards_of_other_nodes_are_in_the_backup(tmp_path: Path) -> None:
-    package, file = build(SHARDED, tmp_path / "store"), tmp_path / "backup"
+    package, file = build(SHARDED, tmp_path / "store", edition=None), tmp_path / "backup"
     names = sorted(f"k{number}" for number in range(30))
     with Cluster(package, tmp_path / "old") as cluster:
         nodes = cluster.of(2)

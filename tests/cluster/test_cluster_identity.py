@@ -98,7 +98,9 @@ def test_a_program_without_replicas_cannot_join_a_cluster(
         ("scale { replicas: 1 }", "`scale` declares `replicas: 1`"),
     ):
         node = nodes.add()
-        node.package = build(source.replace("SCALE", scale), tmp_path / f"build-{node.name}")
+        node.package = build(
+            source.replace("SCALE", scale), tmp_path / f"build-{node.name}", edition=None
+        )
         node.start("--join", one.bus)
         assert node.process is not None
         assert node.process.wait(timeout=60) == 1
@@ -218,7 +220,7 @@ def test_a_copy_of_a_members_data_serves_no_requests(tmp_path: Path) -> None:
         on look(key: String) { notes.get(key) ?? "nothing" }
     }"""
     long_timeouts = '[package]\nname = "nodes"\n'  # the first process may be slow to answer probes
-    with Cluster(build(source, tmp_path / "build", long_timeouts), tmp_path) as nodes:
+    with Cluster(build(source, tmp_path / "build", long_timeouts, edition=None), tmp_path) as nodes:
         one, two = nodes.of(2)
         assert two.request("POST", "/put/a/1").status == 200
         until(lambda: look(one, "a") == 1, "n1 hears of it")

@@ -28,7 +28,7 @@ def worker(node: Node, together: Barrier) -> list[str]:
 
 
 def test_workers_of_two_nodes_share_the_jobs(tmp_path: Path) -> None:
-    package = build(EXAMPLE.read_text("utf-8"), tmp_path / "program")
+    package = build(EXAMPLE.read_text("utf-8"), tmp_path / "program", edition=None)
     with Cluster(package, tmp_path) as cluster:
         nodes = cluster.of(2)
         names = [f"J{number}" for number in range(JOBS)]

@@ -32,7 +32,7 @@ cell Import {
 
 @pytest.fixture
 def nodes(tmp_path: Path) -> Iterator[list[Node]]:
-    package = build(PROGRAM, tmp_path / "package", '[package]\nname = "nodes"\n')
+    package = build(PROGRAM, tmp_path / "package", '[package]\nname = "nodes"\n', edition=None)
     with Cluster(package, tmp_path) as cluster:
         found = list(cluster.of(3))
         until(lambda: len(found[0].status()["consensus"]["voters"]) == 3, "all vote")

@@ -56,7 +56,7 @@ def damaged(cluster: Cluster) -> Node:
 
 
 def test_a_node_with_damaged_data_is_not_ready_and_serves_the_rest(tmp_path: Path) -> None:
-    with Cluster(build(ALONE, tmp_path / "built"), tmp_path) as cluster:
+    with Cluster(build(ALONE, tmp_path / "built", edition=None), tmp_path) as cluster:
         node = damaged(cluster)
         until(lambda: "is damaged" in node.log, "a line about the damage")
         reason = {"status": "not ready", "reason": "damaged data: Notes.texts"}

@@ -47,7 +47,7 @@ def live_an_hour_ago(source: Path, data: Path) -> None:
 
 def test_the_dashboard_of_any_node_shows_five_kinds_of_fault(tmp_path: Path) -> None:
     with (
-        Cluster(build(PROGRAM, tmp_path / "built"), tmp_path) as nodes,
+        Cluster(build(PROGRAM, tmp_path / "built", edition=None), tmp_path) as nodes,
         opened_browser() as browser,
     ):
         live_an_hour_ago(tmp_path / "built" / "nodes.cell", tmp_path / "n1" / "data")

@@ -73,7 +73,7 @@ cell Shop {
 @pytest.mark.parametrize("level", ["eventual", "causal"])
 def test_a_ttl_is_shortened_node_by_node(level, tmp_path):
     old, new = (
-        build(CARTS.replace("LEVEL", level).replace("TTL", ttl), tmp_path / str(at))
+        build(CARTS.replace("LEVEL", level).replace("TTL", ttl), tmp_path / str(at), edition=None)
         for at, ttl in enumerate(("ttl(1h)", "ttl(1ms), expire_existing(1ms)"))
     )
     with Cluster(old, tmp_path) as cluster:

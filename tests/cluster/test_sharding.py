@@ -171,7 +171,7 @@ def test_a_node_joins_under_load_and_another_dies(
     tmp_path: Path,
 ) -> None:
     source = PROGRAM.replace("TOLERANCE", str(tolerance)).replace("CONSISTENCY", consistency)
-    package = build(source, tmp_path / "built")
+    package = build(source, tmp_path / "built", edition=None)
     with Cluster(package, tmp_path) as nodes:
         expected = fill(nodes)
         join_under_load(nodes, expected)

@@ -23,6 +23,7 @@ from somart.backends.cluster_engine import ClusterEngine
 from somart.backends.etcd.engine import EtcdBackend
 from somart.backends.etcd.settings import EtcdOptions, parse_endpoint
 from somart.backends.etcd.transaction_order import EtcdTimeouts
+from somart.base.editions import LATEST
 from somart.node.cell_test_runner import _TestRunner
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -48,7 +49,7 @@ cell Bank {
     }
     on move(from: String, to: String, amount: Int) {
         require (accounts.get(from) ?? 0) >= amount else "not enough"
-        accounts.set(from, accounts.get(from) - amount)
+        accounts.set(from, (accounts.get(from) ?? 0) - amount)
         accounts.set(to, (accounts.get(to) ?? 0) + amount)
     }
     on open_if_fewer(name: String, most: Int) {
@@ -72,9 +73,9 @@ cell Bank {
 """
 
 
-def program(path: Path) -> ProgramSpec:
+def program(path: Path, edition: str | None = LATEST) -> ProgramSpec:
     """A compiled program, in memory."""
-    loaded = load_text(path.read_text(encoding="utf-8"), path.name)
+    loaded = load_text(path.read_text(encoding="utf-8"), path.name, edition=edition)
     assert loaded.program is not None, loaded.diagnostics
     return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
 

@@ -17,7 +17,12 @@ SOURCE = """cell A {
 @needs_etcd
 def test_a_backup_warns_that_it_lacks_strong_memory(member, tmp_path, capfd):
     cluster_section = f'[cluster]\nengine = "etcd"\nendpoints = ["{member.endpoints[0]}"]\n'
-    package = build(SOURCE, tmp_path / "build", f'[package]\nname = "{PACKAGE}"\n{cluster_section}')
+    package = build(
+        SOURCE,
+        tmp_path / "build",
+        f'[package]\nname = "{PACKAGE}"\n{cluster_section}',
+        edition=None,
+    )
     with Cluster(package, tmp_path / "nodes") as cluster:
         address = f"127.0.0.1:{cluster.grow().port}"
         assert run_command(["backup", address, "-o", str(tmp_path / "backup")]) == 0

@@ -65,12 +65,12 @@ def example(request: pytest.FixtureRequest) -> str:
 def example_of(name: str, folder: Path) -> ProgramSpec:
     """A compiled example."""
     if name != "scaled":
-        return program(ROOT / "tests" / "programs" / name / "app.cell")
+        return program(ROOT / "tests" / "programs" / name / "app.cell", edition=None)
     source = (ROOT / "tests" / "programs" / "inventory" / "app.cell").read_text("utf-8")
     assert source.count("    state order {") == 1
     file = folder / "scaled.cell"
     file.write_text(source.replace("    state order {", SCALE + "    state order {"), "utf-8")
-    return program(file)
+    return program(file, edition=None)
 
 
 async def answer(app: App, name: str, handler: str, args: list[Any]) -> str:

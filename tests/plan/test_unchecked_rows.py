@@ -17,6 +17,6 @@ cell A {
 @pytest.mark.parametrize("test", ["!(r.n > 0)", "r.n != 1", "r.done != true"])
 def test_a_negated_condition_matches_unit(test):
     row = dict.fromkeys(("n", "done"))
-    with App(compiled(SOURCE.replace("TEST", test))) as app:
+    with App(compiled(SOURCE.replace("TEST", test), edition=None)) as app:
         app.call("A", "fill", [row])
         assert app.call("A", "counts", [row]) == [1, 1]

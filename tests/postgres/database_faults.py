@@ -61,7 +61,7 @@ def build_histories(folder: Path, sharded: bool = False) -> Path:
         source = source.replace(
             "scale {", "scale { shard: registers, accounts, lists, items, probes,"
         )
-    return build(with_probes(source), folder, MANIFEST)
+    return build(with_probes(source), folder, MANIFEST, edition=None)
 
 
 def start_nodes(cluster: Cluster, *urls: str) -> list[Node]:
@@ -160,7 +160,12 @@ def switch_version(deployed, load: Load) -> None:
     other = folder.parent if folder.name == "next" else folder / "next"
     if not other.exists():
         source = (folder / "nodes.cell").read_text("utf-8")
-        build(source.replace("on clock()", "on version() { 2 }\non clock()"), other, MANIFEST)
+        build(
+            source.replace("on clock()", "on version() { 2 }\non clock()"),
+            other,
+            MANIFEST,
+            edition=None,
+        )
     with killed(node):
         node.package = other / "dist"
 

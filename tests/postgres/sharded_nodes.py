@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from contextlib import asynccontextmanager
-from dataclasses import replace
 from functools import cache
 from random import Random
 
@@ -16,6 +15,7 @@ from somac.manifest import Manifest
 from somart import App, SomaError
 from somart.backends.postgres.url import DatabaseUrl
 from somart.backends.sharded.resharding import Resharding
+from somart.base.editions import LATEST
 from somart.node.database_node import DatabaseSettings, store_of
 
 BANK = """
@@ -67,11 +67,10 @@ cell Bank {
 
 
 @cache
-def compiled(source=BANK, edition=None):
-    loaded = load_text(source, "bank.cell")
+def compiled(source=BANK, edition=LATEST):
+    loaded = load_text(source, "bank.cell", edition=edition)
     assert loaded.program is not None, loaded.diagnostics
-    program = replace(loaded.program, edition=edition, analyses={}) if edition else loaded.program
-    return load_in_memory(generate(program, Manifest(), runtime="somart"))
+    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
 
 
 class Node:
@@ -88,7 +87,7 @@ class Node:
 
 
 @asynccontextmanager
-async def node(urls, source=BANK, data=None, key_file=None, edition=None):
+async def node(urls, source=BANK, data=None, key_file=None, edition=LATEST):
     spec, log = compiled(source, edition), []
     store = store_of(spec, DatabaseSettings(DatabaseUrl.of(urls), data, key_file, 1 << 24))
     store.notify = log.append

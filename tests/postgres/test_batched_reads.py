@@ -36,13 +36,13 @@ cell Bank {
         row.n
     }
     on _card(i: Int) { [likes.keys |> count(k => k[0] == i), _n(i), get_status(i)] }
-    on _bump(i: Int, by: Int) { rows.set(_key(i), { n: rows.get(_key(i)).n + by }) }
+    on _bump(i: Int, by: Int) { rows.set(_key(i), { n: (rows.get(_key(i))?.n ?? 0) + by }) }
     HANDLERS
 }
 """
 CASES = {  # with the round trips for 60 uncached rows
     "ids |> map(i => _n(i))": 1,
-    "ids |> map(i => _n(rows.get(i).next))": 2,
+    "ids |> map(i => _n(rows.get(i)?.next ?? -1))": 2,
     "ids |> filter(i => _n(i) % 2 == 0)": 1,
     "ids |> count(i => likes.has((i, i)))": 1,
     "ids |> sort_by(i => 0 - _n(i))": 1,
@@ -70,6 +70,11 @@ SOURCE = PROGRAM.replace(
 UNSHARDED = SOURCE.replace("shard: rows, likes, ", "")
 
 
+def holds_data(table):
+    """Return whether a table is the program's own, unlike that of the migration fence."""
+    return any(word in table.name for word in ("rows", "likes", "life"))
+
+
 @pytest.fixture
 def statements(monkeypatch):
     """The number of keys and ranges in each statement that reads a handler's data."""
@@ -78,8 +83,8 @@ def statements(monkeypatch):
     async def counted(self, requests):
         tables = [row[0] for one in requests for row in set(one.rows)]
         tables += [wanted.tables[0] for one in requests for wanted in one.ranges]
-        if any(word in table.name for table in tables for word in ("rows", "likes", "life")):
-            sizes.append(len(tables))
+        if size := sum(map(holds_data, tables)):
+            sizes.append(size)
         await read(self, requests)
 
     monkeypatch.setattr(Fetcher, "_read", counted)
@@ -89,7 +94,7 @@ def statements(monkeypatch):
 def forget_rows(one, keep=lambda: False):
     cache = getattr(one.store, "databases", None) or one.store.first
     for row in list(cache.node.cache.rows):
-        if not keep():
+        if holds_data(row[0]) and not keep():
             cache.node.cache.forget(row)
 
 
@@ -112,7 +117,8 @@ def test_round_trips_do_not_grow_with_the_items(database_url, statements):
                 sent[text] = len(statements)
                 reported[text] = one.app.call_metrics.handlers["Bank", f"h{n}"].round_trips
             assert sent == CASES
-            assert reported == CASES
+            # A step of `each` reads the migration fence in a statement of its own.
+            assert reported == {text: n + text.startswith("each") for text, n in CASES.items()}
 
     run(test)
 

@@ -26,7 +26,10 @@ EXAMPLES = sorted(
 
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_the_example_tests_pass_on_postgres(name, database_url):
-    spec, out = program(ROOT / "tests" / "programs" / name / "app.cell"), io.StringIO()
+    spec, out = (
+        program(ROOT / "tests" / "programs" / name / "app.cell", edition=None),
+        io.StringIO(),
+    )
 
     async def run():
         # Without a cache, every read goes to the database.

@@ -72,7 +72,7 @@ class Site:
 
 @pytest.fixture(scope="module")
 def package(tmp_path_factory):
-    return build(PROGRAM, tmp_path_factory.mktemp("counters"), MANIFEST)
+    return build(PROGRAM, tmp_path_factory.mktemp("counters"), MANIFEST, edition=None)
 
 
 @pytest.fixture(scope="module")

@@ -22,6 +22,7 @@ from somac.manifest import Manifest
 from somart import App, SomaError
 from somart.backends.postgres.receipts import Receipts
 from somart.backends.postgres.url import DatabaseUrl
+from somart.base.editions import LATEST
 from somart.cluster.bus.channel import Channel, LinkError, dial
 from somart.executor.call_queue import Permit
 from somart.http.access_log import ServerLog
@@ -73,7 +74,9 @@ SOURCE = """cell App {
 
 @cache
 def program(sharded=False):
-    loaded = load_text(SOURCE.replace("SHARD", "shard: shops," * sharded), "app.cell")
+    loaded = load_text(
+        SOURCE.replace("SHARD", "shard: shops," * sharded), "app.cell", edition=LATEST
+    )
     assert loaded.program is not None, loaded.diagnostics
     return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
 

@@ -24,14 +24,15 @@ from somart.backends.postgres.reader import PostgresReader
 from somart.backends.postgres.store import PostgresStore
 from somart.backends.postgres.url import DatabaseUrl
 from somart.base import limits
+from somart.base.editions import LATEST
 from somart.storage.legacy_index_keys import index_key
 
 SCALE = "scale { replicas: 3, consistency: strong, tolerance: 1 }"
 
 
 @cache
-def compiled(body, name="shop"):
-    loaded = load_text(f"cell Shop {{\n{body}\n{SCALE}\n}}", "shop.cell")
+def compiled(body, name="shop", edition=LATEST):
+    loaded = load_text(f"cell Shop {{\n{body}\n{SCALE}\n}}", "shop.cell", edition=edition)
     assert loaded.program is not None, loaded.diagnostics
     manifest = Manifest(package=PackageSection(name=name))
     return load_in_memory(generate(loaded.program, manifest, runtime="somart"))
@@ -46,8 +47,8 @@ class Node:
 
 
 @asynccontextmanager
-async def node(url, body, **options):
-    spec = compiled(body)
+async def node(url, body, edition=LATEST, **options):
+    spec = compiled(body, edition=edition)
     with App(spec, PostgresStore(spec, DatabaseUrl(url), **options)) as app:
         async with app.engine.running(app.events):
             yield Node(app)
@@ -299,11 +300,11 @@ def test_listed_rows_are_read_ahead_and_a_long_handler_uses_the_cache(database_u
             await writer("fill", 300)
             fetches = counted(monkeypatch, PostgresReader, "fetch")
             assert await one("total") == sum(range(300))
-            assert len(fetches) == 2  # the keys, and then all rows
+            assert len(fetches) == 3  # the migration fence, the keys, and then all rows
             one.app.enable_time_slicing(always=True)
             one.app.slicer.long["Shop", "total"] = one.app.slicer.long["Shop", ""] = (), 0
             assert await one("total") == sum(range(300))
-            assert len(fetches) == 2
+            assert len(fetches) == 3
 
     run(test)
 
@@ -520,7 +521,7 @@ def test_expired_rows_are_deleted_and_counted_correctly(database_url, monkeypatc
 
 
 SECRETS = """memory { rows: Map<String, Map> [persistent, encrypted] }
-on put(key: String) { rows.set(key, map("g", "hunter2"))  rows.append("hunter2") }
+on put(key: String) { rows.set(key, map("g", "hunter2"))  rows.append({ g: "hunter2" }) }
 on of() { [rows.values |> filter(r => r.g == "hunter2"), rows.list] }"""
 
 
@@ -533,9 +534,9 @@ def test_encrypted_slots_need_the_same_key_and_reveal_nothing(database_url, tmp_
         async with node(database_url, SECRETS, key_file=key) as one:
             await one("put", "a")
         async with node(database_url, SECRETS, key_file=key) as one:
-            assert await one("of") == [[{"g": "hunter2"}], ["hunter2"]]
+            assert await one("of") == [[{"g": "hunter2"}], [{"g": "hunter2"}]]
         async with node(database_url, SECRETS.replace(", encrypted", ""), key_file=key) as one:
-            assert await one("of") == [[{"g": "hunter2"}], ["hunter2"]]
+            assert await one("of") == [[{"g": "hunter2"}], [{"g": "hunter2"}]]
 
     run(test)
     assert "hunter2" not in repr(sql(database_url, "select * from soma.rows"))

@@ -38,7 +38,8 @@ def test_handlers_use_the_shards_that_the_compiler_predicts(shard_urls, monkeypa
     monkeypatch.setattr(Cell, "next_id", lambda cell, _home="": draw(cell))
 
     async def test():
-        async with node(shard_urls, SHARDED) as shop:
+        # With an edition, the copy that serves `next_id` also serves the migration fence.
+        async with node(shard_urls, SHARDED, edition=None) as shop:
             for a, b in [(1, 2), (2, 5), (3, 4), (7, 3), (9, 6), (12, 8)]:
                 for name in verdicts:
                     used.clear()

@@ -15,8 +15,8 @@ QUEUES = """
         print("run")
         for queue in range(0, 3) {
             let oldest = waiting.values |> filter(o => o.queue == queue) |> sort_by("id") |> first()
-            waiting.delete("{oldest.id}")
-            totals.set("{oldest.id}", (totals.get("{oldest.id}") ?? 0) + 1)
+            waiting.delete("{oldest?.id}")
+            totals.set("{oldest?.id}", (totals.get("{oldest?.id}") ?? 0) + 1)
         }
     }
 """

@@ -192,7 +192,9 @@ def test_a_stop_drops_no_response(serve, database_url):
 
 
 def test_a_second_signal_ends_the_workers_of_a_built_package(serve, tmp_path, monkeypatch):
-    package = build(SOURCE, tmp_path / "built", '[package]\nname = "nodes"\n', "vendored")
+    package = build(
+        SOURCE, tmp_path / "built", '[package]\nname = "nodes"\n', "vendored", edition=None
+    )
     monkeypatch.setenv("PYTHONPATH", str(package))
     with serve("--workers", "2", command=["-m", "nodes"]) as node:
         assert spread(node, 4) == {"web-1": 2, "web-2": 2}
