@@ -198,7 +198,7 @@ def test_the_expected_meaning(soma, text, result):
         (r'"a\d\r"', r'"a\\d\\r"'),
         ('"p{color:red} {1} {{x}}"', '"p{{color:red}} {1} {{{{x}}}}"'),
         ('const T = "Hi {who}" @ render(T, "who", 1)', '"Hi {{who}}"'),
-        ("on _a() { let r = try { { a: 1 } }  return r?.a } @ [_a()]", "(r?).a"),
+        ("let r = try { { a: 1 } }  return r?.a", "(r?).a"),
         (r'"{from_json(\"x\")}"', r"\"lenient\""),
         ('["x"] |> map(from_json)', 'x => from_json(x, "lenient")'),
         ("memory { m: Map<Int, Int> } @ m.set(2, 2)  m.set(10, 10)  m.keys", "m: Map<String, Int>"),
@@ -227,7 +227,8 @@ def test_the_expected_meaning(soma, text, result):
 def test_fix_keeps_the_meaning(soma, text, rewritten):
     before = soma("run", text, "2027")
     assert before[0] == 0
-    assert soma("fix")[0] == 0
+    # In 2028, a failure that `?` passes on would also roll back.
+    assert soma("fix --accept-changes" if "try {" in text and "?." in text else "fix")[0] == 0
     assert '"2028"' in Path("soma.toml").read_text()
     assert rewritten in Path("main.cell").read_text()
     assert soma("run") == before

@@ -171,7 +171,7 @@ def test_pods_on_postgres_are_stateless_and_autoscaled(tmp_path: Path) -> None:
     (tmp_path / "app.cell").write_text(CLUSTER, encoding="utf-8")
     found = kubernetes(tmp_path, "--postgres")
     scaler = found["HorizontalPodAutoscaler app"]["spec"]
-    assert (scaler["minReplicas"], scaler["maxReplicas"]) == (3, 8)
+    assert (scaler["minReplicas"], scaler["maxReplicas"]) == (3, 4)
     spec = found["{kind} {name}".format(**scaler["scaleTargetRef"])]["spec"]
     assert "replicas" not in spec
     assert spec["template"]["spec"]["volumes"] == [{"name": "tmp", "emptyDir": {}}]

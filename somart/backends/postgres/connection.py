@@ -129,6 +129,10 @@ class Statement(NamedTuple):
     params: Sequence[Any] = ()
 
 
+class _Committing(Statement):
+    """A statement that writes outside a transaction block, and so commits."""
+
+
 BEGIN = Statement("begin isolation level read committed")
 """Each statement after a lock must see the latest data, whatever the server's default is."""
 BEGIN_SNAPSHOT = Statement("begin isolation level repeatable read read only")
@@ -253,7 +257,10 @@ class Connection:
         self, *statements: Statement, seconds: float = limits.POSTGRES_SECONDS
     ) -> list[Rows]:
         """Run statements in one round trip, and return their rows. Raises DatabaseError."""
-        commits = any(sql.startswith(_COMMITS) for sql, _ in statements)
+        commits = any(
+            isinstance(statement, _Committing) or statement.sql.startswith(_COMMITS)
+            for statement in statements
+        )
         guarded, added = self._guarded(statements)
         if commits and added == 1 and statements[0] is BEGIN:
             wait = max(1, round(1000 * (seconds - limits.POSTGRES_CANCEL_SECONDS)))
@@ -429,10 +436,10 @@ class Pool:
     async def execute_alone(self, query: str, *params: Any) -> Rows:
         """Like `execute` in one statement instead of four, for a query without a `where`.
 
-        It is cancelled on a timeout, so it must write nothing that a failover has to keep.
+        The query must limit its own waits for locks.
         """
         try:
-            return (await self.run(Statement(f"{query} where {GUARD}", params)))[0]
+            return (await self.run(_Committing(f"{query} where {GUARD}", params)))[0]
         except DatabaseError as error:
             if error.state != _NOT_SERIALIZABLE:  # the server has a stricter default isolation
                 raise
