@@ -144,6 +144,7 @@ def test_check_imports_only_what_checking_needs(
         "somart.base.system",
         "somart.base.text_decoding",
         "somart.base.thread_stacks",
+        "somart.base.units",
         "somart.base.version",
         "somart.compat",
         "somart.errors",

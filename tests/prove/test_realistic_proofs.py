@@ -151,10 +151,16 @@ def test_only_the_correct_program_is_proved(name):
     ],
 )
 def test_a_condition_that_never_applies_is_reported(rule, said):
-    log = "memory { log: List<Int> [persistent] } on f(x: Int) { log.append(x) }"
+    log = "memory { log: Map<String, Int> [persistent] } on f(x: Int) { log.append(x) }"
     proof = proof_of(f'{CLOSE} {log} rule "r" {rule}')
     assert proof.proved
     assert said in proof.vacuous if said else not proof.vacuous
+
+
+@pytest.mark.parametrize("item", ["1", "x"])
+def test_a_rule_sees_the_values_of_a_list_slot(item):
+    log = f"memory {{ log: List<Int> [persistent] }} on f(x: Int) {{ log.append({item}) }}"
+    assert proof_of(f'{log} rule "r" log.values |> all(x => x > 0)').proved == (item == "1")
 
 
 def test_the_cache_covers_what_a_start_hook_reads():
