@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import random
 import secrets
+import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -48,6 +49,10 @@ if TYPE_CHECKING:
     from .member_options import MemberOptions
 
 READY_POLL_SECONDS = 0.02
+ELECTION_SECONDS = 1.0
+"""How long a node stays ready without a leader. Calls wait out an election, and a balancer would
+otherwise drop all nodes at once whenever the leader is replaced.
+"""
 
 SCRUB_PAUSE = 19
 """The ratio of sleep to work during a scrub, which limits it to 5% of the event loop."""
@@ -133,6 +138,7 @@ class ClusterNode:
         self.core: ClusterCore | None = None
         self.stop = stop
         self._bus: Bus | None = None
+        self._writable_at = -math.inf
         self._leaving: Decommission | None = None
         self._announcer = ClusterEventLogger(self.id, self._cluster_view, self._log)
         self._kicked = trio.Event()
@@ -229,6 +235,7 @@ class ClusterNode:
         with self._running:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._pump)
+                nursery.start_soon(self._watch_consensus)
                 nursery.start_soon(
                     self._disk.run_background_flush, self.engine.local.commits, self._log_error
                 )
@@ -245,6 +252,12 @@ class ClusterNode:
             self._kicked = trio.Event()
             if self._bus is not None:
                 self._bus.pump()
+
+    async def _watch_consensus(self) -> None:
+        while True:
+            await trio.sleep(ELECTION_SECONDS / 4)
+            if self.engine.log.service is not None and not self._consensus_problem():
+                self._writable_at = time.monotonic()
 
     async def _scrub(self) -> None:
         """Find damage in rows that no request reads."""
@@ -364,8 +377,7 @@ class ClusterNode:
         )
 
     def _unable_to_serve(self) -> str:
-        core, service = self.core, self.engine.log.service
-        if core is None:
+        if (core := self.core) is None:
             return "starting"
         if self.engine.halted:
             return self.engine.halted
@@ -384,13 +396,18 @@ class ClusterNode:
             return waits_for
         if missed := self.returning.unready():
             return missed
-        if service is not None and not service.raft.leader:
+        is_brief = time.monotonic() < self._writable_at + ELECTION_SECONDS
+        if not is_brief and (problem := self._consensus_problem()):
+            return problem
+        return "" if self._etcd is None else self._etcd.unready()
+
+    def _consensus_problem(self) -> str:
+        core, service = self.core, self.engine.log.service
+        if core is not None and service is not None and not service.raft.leader:
             return f"no leader is known: {self._no_leader_reason(core, service)}"
         agreement = None if self.driver is None else self.driver.agreement
         rejection = self.engine.log.stalled() or ("" if agreement is None else agreement.rejection)
-        if rejection:
-            return f"strong memory is not writable: {rejection}"
-        return "" if self._etcd is None else self._etcd.unready()
+        return f"strong memory is not writable: {rejection}" if rejection else ""
 
     def _describe_rejection(self) -> str:
         """Describe which peer rejected or distrusted this node, why, and how to fix it."""

@@ -116,8 +116,14 @@ class Deploy:
                 self._show(SIDE_BY_SIDE, f"the grace period starts again: {error}", logs=False)
 
     async def _publish(self) -> None:
-        """Replace the SQL views whenever this becomes the only version that runs."""
+        """Replace the SQL views whenever this becomes the only version that runs.
+
+        With a new migration, rows keep their old form until the completion, and so do the views.
+        """
         is_sole = self._record.admits(self._version) and not self._obstacle()
+        is_sole &= all(
+            old.migrations == self.check.schema.migrations for old in self._schemas.values()
+        )
         if is_sole and not self._is_published and self._link.publish is not None:
             await self._link.publish()
         self._is_published = is_sole
