@@ -45,6 +45,8 @@ class Measurement:
         options, ports = self.options, self.target.ports
         self.target.start()
         self.load()
+        if options.restart and isinstance(self.target, Soma):
+            self.target.restart()
         self.drive("warm-up", len(ports), "spread", MIX, options.warm)
         for route, mix, clients in itertools.product(options.route, options.mix, options.clients):
             self.run(route, mix, clients)

@@ -185,12 +185,14 @@ class Soma(Target):
     def load(self, bodies):
         for body in bodies:
             request(self.ports[0], "/load_rows", body)
-        if self.options.restart:
-            for server, name, command, port in self._nodes:
-                server.stop()
-                self.spawn(name, command, port)
-                self.servers[self.servers.index(server)] = self.servers.pop()
-                wait_for(partial(request, port, "/__soma/ready", None, 5), name, START_SECONDS)
+
+    def restart(self):
+        for server, name, command, port in self._nodes:
+            server.stop()
+            position = self.servers.index(server)
+            self.spawn(name, command, port)
+            self.servers[position] = self.servers.pop()
+            wait_for(partial(request, port, "/__soma/ready", None, 5), name, START_SECONDS)
 
 
 class Postgres(Target):
