@@ -216,12 +216,13 @@ class Deploy:
         left = self._grace.remaining(now, self._others(), is_limited or bool(migration))
         if obstacle := self._obstacle():
             self._grace.interrupt()
-        obstacle = obstacle or self._misfits * (now < self._retry_at)
+        elif now < self._retry_at:
+            obstacle = self._misfits
         if obstacle or (left and self._peers is not None):
             waits = f"it completes in {left:.0f} s, or by" if left < math.inf else "it waits for"
-            detail = f"{migration} needs downtime; " * bool(migration) + (
-                obstacle or f"{waits} {_COMMAND}"
-            )
+            detail = obstacle or f"{waits} {_COMMAND}"
+            if migration:
+                detail = f"{migration} needs downtime; {detail}"
             return self._show(PREPARING if migration else SIDE_BY_SIDE, detail)
         self._show(COMPLETING, logs=False)
         try:
@@ -248,7 +249,9 @@ class Deploy:
             "versions": nodes if is_open else {},
         }
         self._app.loops.obstacles[self] = detail if phase == PREPARING else ""
-        line = f"deploy of version {self._version}: {phase}" + f"; {detail}" * bool(detail)
+        line = f"deploy of version {self._version}: {phase}"
+        if detail:
+            line += f"; {detail}"
         words = "".join(filter(str.isalpha, line))
         if (
             logs
