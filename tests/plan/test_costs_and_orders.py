@@ -314,6 +314,17 @@ def test_filters_and_orders_add_up_unless_a_bound_needs_their_combinations(annot
         assert app.call("A", "f", (None, True, "id", "desc")) == [3, 2]
 
 
+@pytest.mark.parametrize(("tested", "scans"), [("by", False), ("other", True)])
+def test_a_sort_column_may_be_a_field_of_a_record(tested, scans):
+    handler = f"""on f(by: Place, other: Place) {{
+        require contains(["id", "code"], {tested}.zip) else 422 "unknown column"
+        s.values |> sort_by(by.zip) |> take(2) |> pluck("id")
+    }}"""
+    assert bool(codes(handler)) == scans
+    with started(handler) as app:
+        assert app.call("A", "f", ({"zip": "code"}, {"zip": "id"})) == [2, 1]
+
+
 @pytest.mark.parametrize("order", ['"paid", way', '"code", way', '"level", way, "code", way'])
 def test_an_index_serves_both_directions_with_ties_in_key_order(order):
     handlers = """memory { m: Map<Int, Row> [persistent, local] }
