@@ -64,6 +64,12 @@ def test_contextual_keywords_are_shown_as_words() -> None:
     [
         ("cell A { memroy { } }", "did you mean 'memory'?"),
         ("cel A { }", "did you mean 'cell'?"),
+        *((f"cell A {{ on f() -> {result} {{ }} }}", "only the key of a Map slot can have a tuple "
+           "type: declare a record, or write `List`") for result in ("(A, B)", "List<(A, B)>")),
+        ("let hits = 0", "there are no global variables: declare a `const`, or a slot in a cell's "
+         "`memory`"),
+        ("cell type A extends B { }", "a type includes another's fields: "
+         "`cell type Admin { ...User, level: Int }`"),
         ("cell A { on f() { let if = 1 } }", "`if` is a keyword and cannot be a name"),
         ("cell A { on f() { a < b < c } }", "comparisons cannot be chained: use `&&`"),
         ("cell A {\n on f() {\n 1 }", "the `{` in line 1 is not closed"),

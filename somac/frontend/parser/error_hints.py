@@ -50,9 +50,11 @@ _WORDS = {
     "if": "an `if` inside an expression needs an `else`",
     "let": "`let` is a statement: write it on its own, in `{ }`",
     "on": "is a `}` missing before this handler?",
+    "extends": "a type includes another's fields: `cell type Admin { ...User, level: Int }`",
     "cell": "is a `}` missing before this cell?",
 }
 _MISPLACED = {
+    "let": "there are no global variables: declare a `const`, or a slot in a cell's `memory`",
     "use": "`use` declarations must come first in the file",
     "on": "a handler must be inside a cell: `cell Main { on run() { … } }`",
 }
@@ -74,6 +76,8 @@ def hint_for(rule: str, scan: ScanResult, index: int) -> str | None:
         return _closest(word, _SECTIONS)
     if rule == "item":
         return _closest(word, ["cell", "protocol"]) or _MISPLACED.get(word)
+    if rule.startswith("type") and word == "(":
+        return "only the key of a Map slot can have a tuple type: declare a record, or write `List`"
     if rule == "ARROW" and word == "=>":
         return "transitions and match arms use `->`"
     if word == "{" and index and scan.word(index - 1)[:1].isupper():
