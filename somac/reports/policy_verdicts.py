@@ -14,6 +14,7 @@ from ..explore.access_model import Call
 from ..explore.access_search import AccessResults, Counterexample, find_faults
 from ..explore.counterexample_report import FindingFormatter
 from ..explore.trace_step import with_names
+from ..frontend.identity_handlers import IDENTITY_KINDS, identity_handlers, identity_kind
 from ..frontend.program import Program
 from ..manifest import Manifest
 from ..prove.access import AccessProver
@@ -170,6 +171,10 @@ def _notes(program: Program) -> Iterator[str]:
         f"{one.cell.name}.{one.name} ({one.handler.span.source.path}:{one.handler.span.line})"
         for one in call_graph(program).bodies
         if one.handler and bypasses(one) and one.handler.span not in generated
+        if not identity_kind(program, one.handler)
     ]
     yield f"handlers with `[bypass_policies]`: {', '.join(exempt) or 'none'}"
+    if early := identity_handlers(program, *IDENTITY_KINDS):
+        names = ", ".join(f"{cell.name}.{handler.name}" for cell, handler in early)
+        yield f"handlers that identify the caller, and therefore run without policies: {names}"
     yield _NOT_COVERED

@@ -343,6 +343,13 @@ def verdicts(report):
     return {one["demand"]: one.get("verdict") for one in report["rules"] if one.get("demand")}
 
 
+def test_an_authenticator_is_listed_apart_from_the_declared_bypasses(verify):
+    handler = 'on identify(token: String) -> Caller? [authenticate("Token")] { { user: token } }'
+    _, report = verify("1", handler)
+    [note] = [note for note in report["notes"] if "Notes.identify" in note]
+    assert note.startswith("handlers that identify the caller")
+
+
 def test_the_reported_calls_replay_and_the_limits_are_stated(verify, capsys):
     code, report = verify('totals.set("n", 1)\n' + DEFEATED["absent"], RULE)
     assert code == 1
