@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from copy import copy
 from dataclasses import replace
 from urllib.parse import urlencode
@@ -505,3 +506,56 @@ def workflows(program, rng):
     body = 'verdicts.set(run, «yes»)\nif get_status(run) == "waiting" { busy.set(run, true) }'
     program.add_route("POST judge", {"run": "Int", "yes": "Bool"}, body, cell=cell, weight=2)
     program.add_route("GET reviews", {}, "return [outcomes.values, get_status(1)]", cell=cell)
+
+
+@construct(share=0.25)
+def downloads(program, rng):
+    """The rows of a query as a streamed response."""
+    rows = f'items.values |> sort_by("{_ordered_field(program).name}")'
+    rows = rng.choice([rows, "items.values |> filter(r => r.edits >= least)"])
+    program.add_route("GET download", {"least": "Int"}, f'{rows} |> stream_csv("items.csv")')
+
+
+@construct(share=0.25)
+def batched_jobs(program, rng):
+    """A job that commits after each row, and carries a typed value from batch to batch."""
+    value = program.draw_type()
+    program.add_slot("sweeps", "Map<Int, Bool>")
+    program.declarations.append(f"cell type Swept {{ value: {value}, row: Item }}")
+    program.add_slot("swept", "List<Swept>")
+    program.add_section(f"""on sweep(value: {value}) {{
+        each 1 row in items.values {{ swept.append({{ value, row }}) }}
+        sweeps.delete(1)
+        }}""")
+    program.pending.append("sweeps.len > 0")
+    body = "sweeps.set(1, true)\nlater sweep(«value»)\nreturn true"
+    program.add_route("POST start_sweep", {"value": value}, body, weight=2)
+    program.add_route("GET all_swept", {}, "swept.list")
+
+
+@construct(share=0.25)
+def field_references(program, rng):
+    """A foreign key to a unique field, whose value cannot change while rows refer to it."""
+    (code,) = rng.choice([parts for parts in KEY_TYPES if len(parts) == 1])
+    program.declarations.append(f"cell type Shelf {{ code: {code} }}")
+    program.declarations.append(f"cell type Crate {{ shelf: {code}? }}")
+    action = rng.choice(["", ", cascade", ", set_null"])
+    program.add_slot("shelves", "Map<Int, Shelf>", "unique(code)")
+    program.add_slot("crates", "Map<Int, Crate>", f"references(shelf -> shelves.code{action})")
+    program.samples["place"] = [1, 2]
+    place = {"place": "Int"}
+    body = "shelves.set(place, { code })\ncrates.set(crates.len, { shelf: «code» })"
+    program.add_route("PUT shelve", {**place, "code": code}, body, weight=3)
+    program.add_route("POST drop_shelf", place, "shelves.delete(«place»)\ncrates.values", weight=2)
+
+
+@construct(share=0.25)
+def sortable_tables(program, rng):
+    """A sort column that the client chooses in a field of a query record."""
+    columns = ["owner", _ordered_field(program).name]
+    program.declarations.append("cell type TableView { column: String }")
+    program.add_section(f"""on table(view: TableView) [GET "/table", user] {{
+        require contains({json.dumps(columns)}, view.column) else 422 "unknown column"
+        items.values |> sort_by(view.column) |> take(2)
+        }}""")
+    program.last_calls += [Call("GET", f"/table?column={x}", None, USERS[0]) for x in columns]
