@@ -86,7 +86,7 @@ soak: $(READY) ## run the long campaigns of fuzzers, simulations and faults
 	$(BIN)/python tests/soak/fuzz_bus.py $(SECONDS)
 	$(BIN)/python tests/soak/rules_campaign.py $(PROGRAMS)
 	$(BIN)/python tests/soak/proof_campaign.py $(PROGRAMS)
-	$(BIN)/python tests/soak/verdict_campaign.py 2000
+	$(BIN)/python tests/soak/verdict_campaign.py $(call part,5,$(PROGRAMS))
 	$(BIN)/python tests/soak/kill_campaign.py $(KILLS)
 	$(BIN)/python tests/soak/simulate_campaign.py $(SEEDS)
 	$(BIN)/python tests/soak/simulate_campaign.py ring $(RUNS)
@@ -125,7 +125,7 @@ soak: $(READY) ## run the long campaigns of fuzzers, simulations and faults
 docs: $(READY) ## write the generated pages again, run every command in the docs, make a site of them
 	$(BIN)/python -m somac.reference
 	$(BIN)/python -m pytest tests/docs
-	$(BIN)/python docs/build_site.py README.md CHANGELOG.md docs --out site
+	$(BIN)/python docs/build_site.py README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs --out site
 
 clean: ## remove what the other targets made
 	rm -rf $(VENV) dist build site .mypy_cache .ruff_cache .pytest_cache .hypothesis .soma_data
