@@ -1677,15 +1677,18 @@ class RoutineLowering:
         needed, message = _COUNTS[name]
         if len(values) < needed:
             return self.after(values, self.type_error(message))
+        machine = None
         if name in ("get_status", "valid_transitions"):
-            needed += self.routines.resolution.named_machine(self.routine.cell, args) is not None
+            machine = self.routines.resolution.named_machine(self.routine.cell, args)
+            needed += machine is not None
         retained = values if name == "delegate" else values[:needed]
         waits = self.effects.context(self.routine, name, args)[0]
         listed = ", ".join(v.text for v in retained) + to
         if isinstance(event, n.Call) and event.machine:
             listed += f", {string(event.machine)}"
         kinds = {"get_status": k.STRING, "valid_transitions": k.LIST, "next_id": k.INT}
-        method = f"{self.cell_object()}.{name}{'_async' if waits else ''}"
+        owner = self.cell_object(machine.name if machine else None)
+        method = f"{owner}.{name}{'_async' if waits else ''}"
         if name == "next_id" and self.routine.source.handler is not None:
             names = stored_names(self.routines.program)
             home = names.counter(self.routine.source)
@@ -1693,17 +1696,17 @@ class RoutineLowering:
         if name in PROGRESS:  # the prefix leaves these names to the program's handlers
             method = f"{self.cell_path(self.routine.cell)}.soma_{name}"
         elif name in ("job_status", "forget"):
-            method = f"{self.cell_object()}.soma_{name}{'_async' if waits else ''}"
+            method = f"{owner}.soma_{name}{'_async' if waits else ''}"
         ex = self.awaited(f"{method}({listed})", waits, kinds.get(name, k.ANY))
         if name in ("publish", "progress"):
             ex = PyExpr(ex.text, k.UNIT)
         return self.before(ex, values[needed:]) if len(retained) < len(values) else ex
 
-    def cell_object(self) -> str:
-        """Return the instance for cell operations. Test cells use the only state machine's cell."""
+    def cell_object(self, machine: str | None = None) -> str:
+        """Return the instance for cell operations. Test cells use the state machine's cell."""
         if self.routine.cell.kind != "test":
             return "self"
-        owner = self.routines.resolution.machine_cell(self.routine.cell)
+        owner = self.routines.resolution.machine_cell(self.routine.cell, machine)
         return self.cell_path(owner) if owner is not None else "self"
 
     def argument_list(self, values: Sequence[PyExpr]) -> str:

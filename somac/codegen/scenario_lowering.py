@@ -33,8 +33,8 @@ class ScenarioLowering(RoutineLowering):
     def cell_path(self, cell: n.Cell) -> str:
         return f"{self.scenario}.remote({super().cell_path(cell)})"
 
-    def cell_object(self) -> str:
-        owner = self.routines.resolution.machine_cell(self.routine.cell)
+    def cell_object(self, machine: str | None = None) -> str:
+        owner = self.routines.resolution.machine_cell(self.routine.cell, machine)
         return self.cell_path(owner or self.routine.cell)
 
     def handler_call(self, target: HandlerCall, name: str, args: Sequence[n.Expr]) -> PyExpr:

@@ -292,21 +292,27 @@ class Resolution:
 
     # --- Other cells ------------------------------------------------------------------------------
 
-    def machine_cell(self, cell: n.Cell) -> n.Cell | None:
-        """Return the cell that `transition` acts on: `cell`, or the owner of the only machine."""
+    def machine_cell(self, cell: n.Cell, name: str | None = None) -> n.Cell | None:
+        """Return the cell that `transition` acts on: `cell`, or the owner of the only machine.
+
+        A test has no machine of its own, so it may give the `name` of one in any cell.
+        """
         if sections(cell, n.Machine):
             return cell
         owners = self._machine_owners
-        if cell.kind == "test" and self.program.workflows:  # its tests can name each of them
+        if cell.kind == "test" and name:
+            cells = self.program.live
+            owners = [c for c in cells for m in sections(c, n.Machine) if m.name == name]
+        elif cell.kind == "test" and self.program.workflows:
             owners = [*{id(owner): owner for owner in owners}.values()]
         return owners[0] if len(owners) == 1 else None
 
     def named_machine(self, cell: n.Cell, args: Sequence[n.Node]) -> n.Machine | None:
         """Return the machine that `get_status(id, "name")` or `valid_transitions` names, if any."""
-        owner = self.machine_cell(cell)
-        if owner is None or len(args) != 2:
+        name = literal_string(args[1]) if len(args) == 2 else None
+        owner = self.machine_cell(cell, name)
+        if owner is None:
             return None
-        name = literal_string(args[1])
         return next((one for one in sections(owner, n.Machine) if one.name == name), None)
 
     def peers(self, cell: n.Cell) -> tuple[n.Cell, ...]:

@@ -144,3 +144,23 @@ def test_the_files_below_tests_are_found(run_tests, capsys):
     assert run_command(["check", "--strict"]) == 0
     Path("tests/c.cell").write_text('test "c" { three() }')
     assert run_command(["check"]) == 1
+
+
+def test_a_test_names_a_machine_or_a_workflow_of_any_cell(run_tests):
+    code, output = run_tests("""
+    cell Doors {
+        state door [public] { initial: shut  shut -> ajar -> shut }
+        on push_open(id: String) { transition(id, "ajar") }
+    }
+    cell Ovens {
+        workflow bake(id: String) { step heating: sleep 1h }
+        on switch_on(id: String) { bake(id) }
+    }
+    test "each has its own state" {
+        push_open("a")
+        switch_on("a")
+        assert [get_status("a", "door"), get_status("a", "bake")] == ["ajar", "heating"]
+        assert valid_transitions("a", "door") == ["shut"]
+    }""")
+    assert code == 0, output
+    assert "warning" not in output

@@ -44,7 +44,7 @@ OF_TOOLS = ("capability",)
 
 def check_annotations(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     """Check the annotations of state machines, then handlers, then tools."""
-    of_machines = (*OF_MACHINES, ROWS, PUBLIC) if policies_of(context.program) else OF_MACHINES
+    of_machines = (*OF_MACHINES, PUBLIC, *([ROWS] if policies_of(context.program) else []))
     for machine in sections(cell, n.Machine):
         owner = f"state machine '{machine.name}'"
         for prop in machine.properties:

@@ -135,9 +135,12 @@ def _ambiguous_machine(use: BuiltinUse) -> Iterator[Diagnostic]:
     resolution = use.context.resolution
     owner = resolution.machine_cell(use.body.cell)
     if owner is None:
-        if len(use.context.machines) > 1:
+        can_name = use.body.is_test and use.name != "transition"
+        is_named = can_name and resolution.named_machine(use.body.cell, use.args)
+        if len(use.context.machines) > 1 and not is_named:
             message = f"`{use.name}` is ambiguous: several state machines are in other cells"
-            yield trap("A429", message, use.node, "call a handler of the machine's cell")
+            naming = f'name the machine, as in `{use.name}(id, "name")`, or ' * can_name
+            yield trap("A429", message, use.node, f"{naming}call a handler of the machine's cell")
         return
     first, *others = sections(owner, n.Machine)
     if use.name == "transition":
