@@ -48,7 +48,7 @@ from .storage.query_costs import check_queries
 from .storage.scale import check_agent, check_scale, check_single_shard
 from .storage.slot_properties import check_key_components, check_slots
 from .storage.unique_constraints import check_unique
-from .traps.passes import unreported_traps
+from .traps.passes import unreported_traps, without_consequences
 from .types.constraints import check_constraints
 from .types.declared_types import check_decimals, check_types
 from .types.literal_types import check_values
@@ -158,7 +158,7 @@ def check(program: Program, manifest: Manifest, warns: bool = True) -> tuple[Dia
         found.extend(check_cell(cell, context))
     for find in PROGRAM_PASSES:
         found.extend(find(context))
-    found = with_type_errors(found, context)
+    found = without_consequences(with_type_errors(found, context), context)
     found = [under_edition(one, program.edition) for one in found]
     traps = (under_edition(one, program.edition) for one in unreported_traps(found, context))
     worded = worded_in_steps(program, (*found, *traps))

@@ -28,6 +28,7 @@ This page lists the builtin functions, each with a tested example and its result
 
 `xs |> f(a)` is `f(xs, a)`. A builtin takes precedence over a handler of the same name, except
 for these, which a handler or variable may shadow: {late}.
+The deprecated builtins take precedence too: {deprecated}.
 
 The examples run in a handler of this cell, with the variable `rows`:
 
@@ -50,7 +51,8 @@ def page() -> str:
         if not entries()[builtin.name].is_deprecated:
             families.setdefault(builtin.family, []).append(builtin)
     late = ", ".join(f"`{name}`" for name, one in BUILTINS.items() if one.late)
-    parts = [_HEAD.format(late=late, setting=SETTING, rows=ROWS)]
+    deprecated = ", ".join(f"`{name}`" for name, entry in entries().items() if entry.is_deprecated)
+    parts = [_HEAD.format(late=late, deprecated=deprecated, setting=SETTING, rows=ROWS)]
     for family, members in families.items():
         title = _TITLES.get(family, family[0].upper() + family[1:])
         rows = [_row(entries()[builtin.name]) for builtin in members]

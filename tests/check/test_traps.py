@@ -243,6 +243,17 @@ def test_fix_leaves_a_synonym_whose_result_could_differ(soma, text):
     assert Path("main.cell").read_text() == program(text)
 
 
+@pytest.mark.parametrize("name", ["load", "include", "ln", "list", "par_word_count"])
+@pytest.mark.parametrize("use", ["CALL", "CALL.age", "let user = CALL\nuser.age"])
+def test_a_call_that_misses_its_handler_is_one_error_which_fix_keeps(soma, name, use):
+    text = f"on {name}(name: String) -> User {{ User {{ name: name }} }} @ {use}"
+    mistaken = text.replace("CALL", f'{name}("ann")')
+    assert codes(mistaken, "2028", Severity.ERROR) == {"A436"}
+    assert "deprecated" not in soma("fix", mistaken)[1]
+    assert Path("main.cell").read_text() == program(mistaken)
+    assert not codes(text.replace("CALL", f'A.{name}("ann")'), "2028", Severity.ERROR)
+
+
 def test_fix_names_a_changed_meaning_until_it_is_accepted(soma):
     text = "let p = if true { return 1 } else { 2 }  p + 10"
     assert "main.cell:7:27" in soma("fix", text, "2027")[1]

@@ -60,8 +60,7 @@ def _handlers(cell: n.Cell) -> Iterator[Diagnostic]:
                 f"handler '{handler.name}' of cell '{cell.name}' is shadowed by a builtin: calls"
                 " in Soma code resolve to the builtin",
                 handler,
-                f'rename `on {handler.name}`, or call it with delegate("{cell.name}",'
-                f' "{handler.name}", …)',
+                f"rename `on {handler.name}`, or call it as `{cell.name}.{handler.name}(…)`",
             )
 
 

@@ -74,7 +74,7 @@ def check_calls(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     yield from _hidden_variables(context, body)
     yield from _slot_operations(context, body)
     for use in builtin_uses(context, body):
-        yield from _hidden_handler(use)
+        yield from _misdirected_call(use)
         if use.name in _RULES and (rule := _RULES[use.name])[0](use):
             yield trap("A437", f"`{use.name}` {rule[1]}", use.node, rule[2])
         elif use.name in ("get_status", "valid_transitions", "transition"):
@@ -106,12 +106,17 @@ def _appending_list(use: BuiltinUse) -> Iterator[Diagnostic]:
         yield trap("A434", message, use.node, "write `[xs, y]` to nest, or `push(xs, y)`", edit)
 
 
-def _hidden_handler(use: BuiltinUse) -> Iterator[Diagnostic]:
+def hidden_handler(use: BuiltinUse) -> Body | None:
+    """Return the handler that a call of a builtin was probably meant for."""
     handler = use.context.resolution.handler(use.body.cell, use.name)
     if handler is None or handler.root is use.body.root or not handler.takes(len(use.args)):
-        return
+        return None
     is_near = handler.cell is use.body.cell or use.body.is_test
-    if is_near and not any(isinstance(arg, n.Lambda) for arg in use.args):
+    return handler if is_near and not any(isinstance(arg, n.Lambda) for arg in use.args) else None
+
+
+def _misdirected_call(use: BuiltinUse) -> Iterator[Diagnostic]:
+    if handler := hidden_handler(use):
         message = f"this calls the builtin `{use.name}`, not the handler of that name"
         fix = f"write `{handler.cell.name}.{use.name}(…)`, or rename the handler"
         span = use.node.span

@@ -7,7 +7,8 @@ from collections.abc import Iterator, Sequence
 from ...frontend.diagnostics import Diagnostic, Severity
 from ..context import CheckContext
 from ..legacy.changes import check_changes
-from .calls import check_calls
+from .calls import check_calls, hidden_handler
+from .findings import builtin_uses
 from .propagation import check_propagation
 from .responses import check_responses
 from .slot_kinds import check_slot_kinds
@@ -28,6 +29,24 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
     yield from check_propagation(context)
     yield from check_responses(context)
     yield from check_changes(context)
+
+
+def without_consequences(diagnostics: list[Diagnostic], context: CheckContext) -> list[Diagnostic]:
+    """Omit the type errors of each body that calls a builtin in place of a handler.
+
+    They describe the builtin's parameters and result, and would hide the error about the call.
+    """
+    if not context.program.has.trap_errors or not context.types.mismatches:
+        return diagnostics
+    consequences = {
+        (mismatch.kind, mismatch.span)
+        for body in context.bodies
+        if not body.native and any(map(hidden_handler, builtin_uses(context, body)))
+        for mismatch in context.types.mismatches
+        if mismatch.span.source == body.root.span.source
+        and body.root.span.start <= mismatch.span.start < body.root.span.end
+    }
+    return [d for d in diagnostics if (d.code, d.span) not in consequences]
 
 
 def unreported_traps(found: Sequence[Diagnostic], context: CheckContext) -> Iterator[Diagnostic]:

@@ -25,7 +25,7 @@ from ...resolve.call_syntax import calls, is_piped, literal_string
 from ...resolve.name_resolution import may_hold_function
 from ...typecheck.model import MAPS, SCALARS, Type
 from ..context import CheckContext
-from .calls import is_update, may_append
+from .calls import hidden_handler, is_update, may_append
 from .findings import BuiltinUse, builtin_uses, insert, trap
 
 DEPRECATED = "A438"
@@ -49,6 +49,8 @@ def check_synonyms(context: CheckContext) -> Iterator[Diagnostic]:
             continue
         for use in builtin_uses(context, body):
             if use.name in _BUILTINS and use.node.span.text.endswith(")"):
+                if hidden_handler(use):
+                    continue  # a rewrite would silence that error, and keep the wrong function
                 preferred, rewrite = _BUILTINS[use.name]
                 try:
                     edit = rewrite(use)
