@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Hashable, Sequence
 from decimal import Decimal
 from typing import Any, NamedTuple
 
 from ..errors import invalid_value, type_error
 from ..model.row_fields import Extreme, fields_of, filled_cells, total
-from ..ops import div
+from ..ops import add, div, mul
 from ..txn.prepared_queries import GroupTotal
 from ..txn.transaction import drive
 from ..values.number_coercion import number_or_none
@@ -22,6 +23,8 @@ Numbered = list[tuple[int, Value]]
 
 _FUNCTIONS = ("sum", "avg", "min", "max", "count")
 UNTYPED = Order()
+_SCALE = 2.0**-64
+"""A factor that keeps a sum of Floats finite. As a power of two, it changes no rounding."""
 
 
 class Aggregate:
@@ -37,6 +40,7 @@ class Aggregate:
         self._first: Numbered = []
         self._count = 0
         self._total: int | float = 0
+        self._scaled_total: float | None = None
 
     async def feed(self, page: list[Value], seen: int) -> None:
         """Add the rows that follow the first `seen` ones."""
@@ -53,13 +57,26 @@ class Aggregate:
         cells = filled_cells(self._name, rows, field)
         self._count += len(cells)
         if self._function in ("sum", "avg"):
-            self._total = total(self._name, cells, field, self._total)
+            self._add_to_total(cells)
         elif field in order.fields:
             values = (self._typed_extreme, *(order.cell(row, field) for _, row in rows))
             present = (value for value in values if value is not None)
             self._typed_extreme = self._choose(present, key=order.rank, default=None)
         else:
             self._extreme.add(cells, dict(rows))
+
+    def _add_to_total(self, cells: Numbered) -> None:
+        before, self._total = self._total, total(self._name, cells, self._field, self._total)
+        if (
+            self._function == "avg"
+            and type(self._total) is float
+            and not math.isfinite(self._total)
+        ):
+            # The mean of finite Floats is finite even if their sum is not.
+            scaled = mul(before, _SCALE) if self._scaled_total is None else self._scaled_total
+            for _, value in cells:
+                scaled = add(scaled, mul(number_or_none(value), _SCALE))
+            self._scaled_total = scaled
 
     def result(self) -> Value:
         if self._function == "count":
@@ -68,6 +85,8 @@ class Aggregate:
             self._check_spelling(fields_of(self._first[0][1]))
         if self._function == "sum":
             return self._total
+        if self._scaled_total is not None:
+            return _mean(self._name, self._scaled_total, self._count * _SCALE)
         if self._function == "avg":
             return _mean(self._name, self._total, self._count)
         if self._field in self._order.fields:
@@ -88,7 +107,7 @@ class Aggregate:
             )
 
 
-def _mean(name: str, total: Value, count: int) -> Value:
+def _mean(name: str, total: Value, count: float) -> Value:
     mean = div(total, count) if count else None
     is_whole = name == "avg_by" and type(mean) is float and mean.is_integer()
     return int(mean or 0) if is_whole else mean

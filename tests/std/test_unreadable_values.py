@@ -1,5 +1,8 @@
 """A builtin returns the right value or fails; it never substitutes 0, `()` or its own input."""
 
+import random
+import statistics
+import sys
 import time
 
 import pytest
@@ -7,6 +10,7 @@ import pytest
 from somart import SomaError, ops, std
 from somart.http.response_builder import error_reply
 from somart.model.row_fields import FieldSort, sort_rows
+from somart.std.aggregates import Aggregate
 from somart.storage.index_keys import is_numeral
 from somart.values import Lambda
 from somart.values.json_codec import (
@@ -193,3 +197,18 @@ def test_the_response_is_422_also_from_a_step_of_each():
     assert (
         error_reply(ops.in_steps(1, "row", [1], print).failed(raised.value, 0, False)).status == 422
     )
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_the_mean_of_floats_of_any_size_is_right_however_they_are_paged(seed):
+    rng = random.Random(seed)
+    sizes = [sys.float_info.max, rng.uniform(-1, 1) * sys.float_info.max, 1e-300, 3]
+    values = rng.choices(sizes[: rng.randint(1, 4)], k=rng.randint(2, 20))
+    rows = list(enumerate(column(*values), 1))
+    mean = std.avg_by(column(*values), "n")
+    assert mean == pytest.approx(statistics.mean(values))
+    for cut in range(len(rows)):
+        aggregate = Aggregate("agg", "avg", "n")
+        aggregate.add(rows[:cut])
+        aggregate.add(rows[cut:])
+        assert aggregate.result() == mean
