@@ -19,7 +19,7 @@ from typing import Any, cast
 
 from ..base import limits
 from ..base.generated_modules import generated_function
-from ..errors import type_error
+from ..errors import invalid_value, type_error
 from ..values import Lambda, Value, Variant, decimals, text
 from ..values.byte_strings import NAME as BYTES_NAME
 from ..values.byte_strings import TYPE as BYTES
@@ -101,7 +101,7 @@ def encode(value: Value) -> tuple[str, str]:
         except ValueError:
             pass  # a lone surrogate, or more digits than Python will print
     if _deeper_than(value, limits.STORED_DEPTH):
-        raise type_error(f"a value nested deeper than {limits.STORED_DEPTH} cannot be stored")
+        raise invalid_value(f"a value nested deeper than {limits.STORED_DEPTH} cannot be stored")
     encoded = json.dumps(_plain(value), ensure_ascii=False, separators=(",", ":"))
     if not _is_unicode(encoded):
         encoded = json.dumps(_plain(value), separators=(",", ":"))
@@ -204,7 +204,7 @@ def _is_unicode(value: str) -> bool:
 def check_key(key: str) -> None:
     """Raise SomaError if a key cannot be stored because it has no UTF-8 form."""
     if not _is_unicode(key):
-        raise type_error("a key of a persistent slot must be valid Unicode text")
+        raise invalid_value("a key of a persistent slot must be valid Unicode text")
 
 
 def _plain(value: Value) -> Any:

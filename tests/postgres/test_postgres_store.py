@@ -468,6 +468,22 @@ def test_the_cache_stays_within_its_bound(database_url):
 
 
 @pytest.mark.slow
+def test_a_key_of_any_size_is_stored_or_rejected_as_invalid(database_url):
+    async def test():
+        async with node(database_url, BANK) as one:
+            for character in "aé€😀":
+                longest = character * (1024 // len(character.encode()))
+                await one("add", longest)
+                assert await one("get", longest) == 1
+                for key in (longest + character, longest * 20, character + "\ud800"):
+                    with pytest.raises(SomaError) as raised:
+                        await one("add", key)
+                    assert raised.value.status == 422
+
+    run(test)
+
+
+@pytest.mark.slow
 def test_a_key_that_is_too_long_fails_only_its_own_call(database_url):
     async def too_long(one):
         with pytest.raises(SomaError, match=r"'Shop\.accounts' has 1026 bytes.*at most 1024"):

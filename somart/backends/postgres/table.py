@@ -8,7 +8,7 @@ from sys import maxsize
 from typing import TYPE_CHECKING, NamedTuple
 
 from ...base import limits
-from ...errors import type_error
+from ...errors import invalid_value, type_error
 from ...model.slot_properties import SlotRules
 from ...storage.indexes import FORMAT, Index
 from ...storage.rows import Key, TableEntry
@@ -105,7 +105,7 @@ class PostgresTable(RemoteTable):
     def _check_key(self, key: str) -> None:
         check_key(key)
         if 4 * len(key) > limits.POSTGRES_KEY_BYTES < (size := len(key.encode())):
-            raise type_error(
+            raise invalid_value(
                 f"a key of '{self.name}' has {size} bytes, and on PostgreSQL it can have at most "
                 f"{limits.POSTGRES_KEY_BYTES}: use a digest of it, such as sha256(key)"
             )
