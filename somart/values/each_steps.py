@@ -5,12 +5,13 @@ The commit of the handler is the first step, and `executor/each_runner.py` runs 
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import wraps
 from inspect import isawaitable
 from typing import Any
 
-from ..errors import TYPE, UNKNOWN, SomaError
+from ..errors import TYPE, UNKNOWN, SomaError, type_error
 from . import Value
 
 Continuation = Callable[..., "Steps"]
@@ -36,6 +37,8 @@ class Steps:
         step: Callable[..., Any],
         rest: Callable[..., Any] | None = None,
     ) -> None:
+        if isinstance(items, range) and items[sys.maxsize :]:  # `len` would overflow
+            raise type_error("range: more items than a List can hold")
         self.size = size
         self.name = name
         self.items: Sequence[Value] = items if isinstance(items, list | range) else list(items)

@@ -40,6 +40,13 @@ def test_an_oversized_range() -> None:
         std.range(1, 99999999999999999999)
 
 
+def test_an_oversized_range_in_batches() -> None:
+    loaded = load_text("cell A { on f(n: Int) { each 2 i in range(0, n) { i } } }", "app.cell")
+    spec = load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+    with App(spec, StandaloneEngine(None)) as app, pytest.raises(SomaError, match="more items"):
+        app.call("A", "f", [2**63])
+
+
 def test_the_last_duplicate_scale_key_wins() -> None:
     loaded = load_text(PROGRAMS["a scale key twice"], "app.cell")
     assert loaded.program is not None
