@@ -106,7 +106,7 @@ soak: $(READY) ## run the long campaigns of fuzzers, simulations and faults
 	$(BIN)/python tests/soak/law_campaign.py $(call part,20,$(LAWS)) $(SEED) --each
 	$(BIN)/python tests/soak/raft_campaign.py $(RUNS)
 	$(BIN)/python tests/simulation/simulated_shards.py $(SEEDS)
-	$(BIN)/python tests/soak/steady_load.py
+	$(BIN)/python tests/soak/steady_load.py $(call part,5,$(KEYS))
 	$(BIN)/python tests/soak/many_keys.py $(KEYS)
 	$(BIN)/python tests/soak/many_versions.py $(KEYS)
 	$(BIN)/python tests/soak/simulate_campaign.py fifty $(call part,50,$(RUNS))
