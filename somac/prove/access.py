@@ -6,6 +6,7 @@ ordinary induction shows that it stays empty. See design/verifier.md.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Iterator, Sequence
 from copy import copy
 from dataclasses import replace
@@ -21,6 +22,7 @@ from .context import Context
 from .descriptions import LemmaPrinter
 from .execution import Execution, Unmodelled, gap_of
 from .interpreter import Interpreter
+from .limits import RULE_RESOURCES
 from .properties import Property, properties_of
 from .prover import Effort, Outcome, Prover
 from .results import Obstacle, Proof
@@ -87,14 +89,27 @@ class AccessProver:
         self._properties.append(claim)
         return claim
 
-    def prove(self, numbers: Collection[int], thorough: bool) -> dict[int, Proof]:
-        """Return the results for some groups. A `thorough` attempt also uses the rules."""
+    def prove(
+        self, numbers: Collection[int], thorough: bool, is_required: bool = False
+    ) -> dict[int, Proof]:
+        """Return the results for some groups. A `thorough` attempt also uses the rules.
+
+        Unless the proofs are required, each has the budget of a rule, and only nearby rules help.
+        """
         steps = [*self._steps, *(probe for at in numbers for probe in self._probes[at])]
         duties = [(step, one) for step in steps for one in step.obligations]
         prover, outcomes = Prover(self._context, Solver, duties, self._usable), {}
         claims = [self._claims[at] for at in numbers]
         effort = Effort.FEW_LEMMAS if thorough else Effort.CHEAP_FACTS
-        for one, outcome in prover.prove(claims + self._rules * thorough, effort) if claims else ():
+        read = {
+            name for at in numbers for probe in self._probes[at] for name in probe.run.tables_read
+        }
+        rules = [
+            rule for rule in self._rules if is_required or not read.isdisjoint(rule.run.tables_read)
+        ]
+        properties = claims + rules * thorough
+        allowance = math.inf if is_required else RULE_RESOURCES
+        for one, outcome in prover.prove(properties, effort, allowance) if claims else ():
             outcomes[one] = outcome
             if outcomes.keys() >= set(claims):
                 break
@@ -106,6 +121,7 @@ class AccessProver:
             name = check.entry.name
             message = f"a hidden row of `{check.read.slot.name}` may pass a check in `{name}`"
             obstacle = Obstacle("unmodelled", message, check.condition.span, handler=name)
+            obstacle = replace(obstacle, is_cut_short=outcome.obstacle.is_cut_short)
             return Proof(claim.kind, claim.name, obstacle)
         printer, used = LemmaPrinter(self._context.tables.by_name), outcome.used[1:]
         lemmas = (printer.lemma([x.term]) for x in used if x.rule is None and x.scope != "loops")

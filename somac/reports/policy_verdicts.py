@@ -16,7 +16,7 @@ from ..explore.counterexample_report import FindingFormatter
 from ..explore.trace_step import with_names
 from ..frontend.identity_handlers import IDENTITY_KINDS, identity_handlers, identity_kind
 from ..frontend.program import Program
-from ..manifest import Manifest
+from ..manifest import REQUIRE_PROOF, Manifest
 from ..prove.access import AccessProver
 from ..prove.results import Proof
 from ..resolve.absence_checks import AbsenceCheck, absence_checks
@@ -69,7 +69,12 @@ def policy_verdicts(
     retried = [
         x for x in claimed if not proofs[x].proved and groups[x][0].entry.name not in refuted
     ]
-    proofs |= prover.prove(retried, True) if prover else {}
+    is_required = (
+        budget.thorough
+        or manifest.verify.get(REQUIRE_PROOF) is True
+        or any("proved" in policy.node.annotations for policy in policies_of(program))
+    )
+    proofs |= prover.prove(retried, True, is_required) if prover else {}
     verdicts = PolicyVerdicts([], [], list(_notes(program)))
     for policy in policies_of(program):
         own = [

@@ -6,6 +6,7 @@ See design/verifier.md.
 from __future__ import annotations
 
 import json
+import math
 import shlex
 import shutil
 from pathlib import Path
@@ -24,6 +25,7 @@ from somac.frontend.diagnostics import Severity
 from somac.frontend.program import Program
 from somac.manifest import Manifest
 from somac.prove import prove
+from somac.prove.prover import Prover
 from somac.reports.policy_verdicts import policy_verdicts
 from somac.resolve.absence_checks import AbsenceCheck, HiddenRead
 from somac.resolve.policies import policies_of
@@ -214,6 +216,22 @@ def test_a_check_that_a_hidden_row_passes_is_violated(tmp_path: Path, name: str)
 def test_a_query_that_may_be_meant_for_own_rows_gets_a_warning(tmp_path: Path) -> None:
     [finding] = findings(write(tmp_path, {"it": f'require notes.len < 1 else 409 "full"\n {ACT}'}))
     assert finding.startswith("warning: `try_it` succeeds for user")
+
+
+@pytest.mark.parametrize("mark", ["", "[proved]"])
+def test_only_a_required_policy_proof_has_unlimited_effort(tmp_path, monkeypatch, mark):
+    attempts, original = [], Prover.prove
+
+    def recording(prover, properties, effort, allowance):
+        attempts.append((math.isinf(allowance), "unrelated" in {x.name for x in properties}))
+        return original(prover, properties, effort, allowance)
+
+    monkeypatch.setattr(Prover, "prove", recording)
+    monkeypatch.setattr("somac.reports.policy_verdicts.find_faults", lambda *_: ([], []))
+    path = write(tmp_path, {"it": DEFEATED["absent"]}, 'rule "unrelated" for n in plans { n > 0 }')
+    path.write_text(path.read_text().replace('"own notes"', f'"own notes" {mark}'))
+    policy_verdicts(*loaded(path))
+    assert attempts[-1] == (bool(mark), bool(mark))
 
 
 def test_parameters_may_have_defaults_and_wire_names(tmp_path: Path) -> None:
