@@ -67,6 +67,8 @@ def with_verdicts(
         return replace(report, diagnostics=(*report.diagnostics, *errors))
     on_verdict = on_verdict if _rules(ruled)[1:] else None
     if not required_only or any("proved" in x.node.annotations for x in policies_of(ruled)):
+        if on_verdict and policies_of(ruled):
+            on_verdict("the policies", "verifying")
         report = _with_policies(report, ruled, manifest, budget)
     if has_properties(ruled, manifest):
         from .rule_verification import RuleVerification  # imports the prover

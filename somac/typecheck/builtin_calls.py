@@ -223,7 +223,9 @@ def _check_arguments(call: Call, letters: str) -> bool:
     context = call.context
     declared = any(context.type(argument).declared for argument in call.args)
     for at, (letter, argument) in enumerate(zip(letters, call.args, strict=False), 1):
+        is_spread = argument.span.source.text.endswith("...", 0, argument.span.start)
         label = f"argument {at} of `{call.name}`"
+        label = "the value after `...`" if is_spread and call.name == "with" else label
         found = context.present(argument, label) if letter.islower() else call.type(at - 1)
         wanted, kinds = _ACCEPTED[letter.lower()]
         if declared and not found.dynamic and any(m.kind not in kinds for m in found.options):

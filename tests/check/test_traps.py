@@ -254,6 +254,11 @@ def test_a_call_that_misses_its_handler_is_one_error_which_fix_keeps(soma, name,
     assert not codes(text.replace("CALL", f'A.{name}("ann")'), "2028", Severity.ERROR)
 
 
+def test_the_type_error_of_a_spread_names_no_builtin(soma):
+    report = soma("check", "on copy(name: String) { { ...name, age: 1 } } @ 1")[1]
+    assert "the value after `...`: expected a Map, got String" in report
+
+
 def test_fix_names_a_changed_meaning_until_it_is_accepted(soma):
     text = "let p = if true { return 1 } else { 2 }  p + 10"
     assert "main.cell:7:27" in soma("fix", text, "2027")[1]
