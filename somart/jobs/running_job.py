@@ -138,7 +138,7 @@ class RunningJob:
         ):
             cause.audience = job.owner or JobAudience()
             try:
-                args = arguments_for(self._app, job, info)
+                args = await self._arguments(job, found)
                 outcome = await self._app.run(owner, info.is_async, method, args)
             except SomaError as error:
                 outcome = self._failure(job, error)
@@ -155,6 +155,14 @@ class RunningJob:
             late = {"error": f"no answer within {job.policy.timeout / 1000:g} s"}
             why = _CANCELLED if attempt.stop_requested else late
         return self._after_failure(job, why, attempt.retry_after)
+
+    async def _arguments(self, job: Job, handler: Handler) -> list[Value]:
+        """Return the arguments of a job before any transaction of its own. Raises SomaError."""
+        read = partial(arguments_for, self._app, job, handler[0])
+        try:
+            return read()
+        except SomaError:  # only a transaction can look up the fields that other versions added
+            return list(await commit(self._app, _owner(handler[1]), partial(fetched, read)))
 
     def _failure(self, job: Job, error: SomaError) -> dict[str, Value]:
         """Return the outcome for an error, and log what job listings cannot or must not show."""
@@ -194,7 +202,7 @@ class RunningJob:
             return self._end(job)
 
         async def run() -> Value:
-            args = arguments_for(self._app, job, info)
+            args = await fetched(arguments_for, self._app, job, info)
             if not await fetched(remove):
                 return None
             return await self._accept(job, await resolved(method(*args)))
@@ -206,7 +214,7 @@ class RunningJob:
         ):
             cause.audience = job.owner or JobAudience()
             if info.steps and job.stage == CALL:
-                await self._batches(job, owner).run(method, arguments_for(self._app, job, info))
+                await self._batches(job, owner).run(method, await self._arguments(job, found))
             else:
                 await commit(self._app, owner, run, method)
 

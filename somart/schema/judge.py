@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..executor.schema_tables import is_shared
@@ -14,6 +15,8 @@ from .type_changes import ORPHANS, WIDENS
 if TYPE_CHECKING:
     from ..executor.app import App
     from .migrated import PendingMigrations
+
+_KEPT = "this is a rollback, so that data is kept for the newer version, and needs no migration"
 
 
 class Verdict(NamedTuple):
@@ -48,7 +51,7 @@ class Judge:
         """Return the verdict on the shared tables, on the others, or with None on all."""
         verdict = Verdict([], [], [], [], set())
         is_rollback = digest in record.accepted[:-1]
-        pending = self._pending
+        pending, keeps_orphans = self._pending, self._app.spec.has.enforced_schema
         for old in record.schemas if pending is None else pending.in_use(record.schemas):
             found = [one for one in differences(old, self._schema) if self._is_in(one, shared)]
             found = [one for one in found if not is_validated_later(old, one)]
@@ -72,6 +75,9 @@ class Judge:
                     continue
                 unsettled.add(finding.difference.table)
                 is_fatal = self._is_fatal(finding.difference, record, digest)
+                if is_rollback and finding.difference.harm == ORPHANS and keeps_orphans:
+                    kept = replace(finding.difference, line="", advice=_KEPT)
+                    finding = Finding(kept, finding.rows)
                 findings = verdict.fatal if is_fatal else verdict.tolerated
                 findings += [] if finding in findings else [finding]
             verdict.unsettled.append(unsettled)
