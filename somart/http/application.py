@@ -40,7 +40,7 @@ from .dashboard.routes import Dashboard
 from .disclosure import Disclosure
 from .dry_run import with_rollback
 from .error_handler import shape_error
-from .idempotency import HEADER, IdempotencyStore, RequestIdentity, identify_request
+from .idempotency import HEADER, REUSED_KEY, IdempotencyStore, RequestIdentity, identify_request
 from .limits import DEFAULT_LIMITS, ServeLimits
 from .message import Request, RequestRejected, Response
 from .oauth import is_token_endpoint
@@ -328,6 +328,9 @@ class Site:
             return await self._failure(request, error, local)
         finally:
             self.queue.release(request.permit)
+        if response.error == REUSED_KEY and self._error_handler is not None:
+            reused = RequestRejected(response.status, REUSED_KEY)
+            response = await self._shape_error(self._error_handler, request, reused, response, {})
         return self._finish(request, response)
 
     def _count_rejection(self, error: Overloaded) -> SomaError:

@@ -50,7 +50,7 @@ MAX_RESPONSE_BYTES = 256 * 1024
 """In bytes: a response is part of a log entry, which every node stores."""
 
 _KEY = re.compile(r"[\x21-\x7e](?:[\x20-\x7e]*[\x21-\x7e])?")
-_REUSED = "this Idempotency-Key was used for another request: choose a new one for each request"
+REUSED_KEY = "this Idempotency-Key was used for another request: choose a new one for each request"
 _WITHHELD = "this request has been processed already, and you may no longer read its response"
 _ROWS = "Soma-Protected-Rows"
 """A header that is only stored. Records have no room for another field that 0.2.0 would accept."""
@@ -268,8 +268,8 @@ def _session_change(transaction: Transaction) -> list[Any]:
 def _replay(transaction: Transaction, record: Sequence[Any], fingerprint: str) -> Response:
     stored, status, content_type, headers, body, *signed = record
     if not hmac.compare_digest(stored, fingerprint):
-        error = to_json(_REUSED)
-        return Response(422, f'{{"error": {error}, "definite": true}}'.encode(), error=_REUSED)
+        error = to_json(REUSED_KEY)
+        return Response(422, f'{{"error": {error}, "definite": true}}'.encode(), error=REUSED_KEY)
     for session in signed:
         if session is None:
             transaction.sign(None)

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from ..model.parameter_sources import BODY, COOKIE, FIELD, HEADER, OUTSIDE_BODY, QUERY, header_name
 from ..model.program_spec import HandlerInfo
 from ..validation.declared_types import ListType, RecordType, Type
-from ..validation.forms import Form, form_of, grouped, is_blank, read_field, read_record
+from ..validation.forms import Form, form_of, grouped, is_blank, outer_name, read_field, read_record
 from ..validation.handler_signature import (
     ContractRegistry,
     FieldError,
@@ -36,6 +36,14 @@ class HeadParameter(NamedTuple):
     wire: str
     kind: Type
     default: tuple[Value, ...]
+
+    @property
+    def sent_names(self) -> list[str]:
+        """The names under which the parameter or its fields are sent."""
+        record = self.kind.base
+        if self.wire or not isinstance(record, RecordType):
+            return [self.wire]
+        return [self.sent_name(field) for field in record.fields]
 
     def sent_name(self, field: str) -> str:
         """Return the name under which a field of the record is sent."""
@@ -90,7 +98,7 @@ class RouteParameters:
     """
 
     def __init__(self, info: HandlerInfo, contracts: ContractRegistry) -> None:
-        info = info.given
+        takes_request, info = info.params != info.given.params, info.given
         self.head: list[HeadParameter] = []
         self.body_source = ""
         names, types, defaults = [], list[str](), dict[str, Value]()
@@ -110,6 +118,26 @@ class RouteParameters:
             self.body_source = FIELD
         others = replace(info, params=tuple(names), types=tuple(types), defaults=defaults)
         self.contract = HandlerContract(others, contracts.codecs, contracts.loose)
+        self._plain = {name: kind.base for name, kind in self.contract.typed_params if kind.plain}
+        shared = {outer_name(name) for parameter in self.head for name in parameter.sent_names}
+        self._bracketed = {
+            name
+            for name, kind in self._plain.items()
+            if isinstance(kind, ListType)
+            or not (type(kind) is Type or takes_request or name in shared)
+        }
+
+    def query_fields(self, request: Request) -> list[tuple[str, str]]:
+        """Return the query fields for the parameters of the contract that fit in a URL.
+
+        They include `a[0]` for a List. They also do for a scalar, which rejects it, unless the
+        handler can read it in another way: ignoring a filter would return the wrong rows.
+        """
+        return [
+            (name, value)
+            for name, value in parse_query(request.query)
+            if name in self._plain or outer_name(name) in self._bracketed
+        ]
 
     def arguments(self, request: Request, bind_others: Callable[[], list[Value]]) -> list[Value]:
         """Return all arguments. Raises ValidationError with the problems of every source."""

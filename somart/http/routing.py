@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from ..errors import no_handler, wrong_arity
 from ..model.parameter_sources import BODY, FIELD
 from ..validation.codecs import NO_TYPES, Codecs
-from ..validation.declared_types import ListType, RecordType, is_bytes, is_string
+from ..validation.declared_types import RecordType, is_bytes, is_string
 from ..validation.forms import Form, last_values, outer_name
 from ..validation.handler_signature import (
     CATCH_ALL,
@@ -233,7 +233,7 @@ class Router:
                 if args := handler.record_arguments(found.variables, content_of(request)):
                     return args
         reads_query = request.query and not parameters.has_declared_body
-        query = _route_query(handler, request) if reads_query else []
+        query = parameters.query_fields(request) if reads_query else []
         in_url = [name if name in handler.params else outer_name(name) for name, _ in query]
         left = handler.body_params([*found.variables, *in_url])
         content: Value | Form | None = None
@@ -446,21 +446,15 @@ def _route_content(
     handler: HandlerContract, left: Sequence[str], source: str, request: Request
 ) -> Value | Form | None:
     """Return the body of a route. A `[body]` String or Bytes takes it whatever its content type."""
+    if not request.body and media_type(request) == FORM and len(left) == 1 and source != FIELD:
+        kind = dict(handler.typed_params)[left[0]]
+        if type(kind) is RecordType and handler.waits_for(left[0]):
+            return Form()  # the form of `{}`
     if source == BODY:
         kind = dict(handler.typed_params)[left[0]]
         if (is_bytes(kind) or is_string(kind)) and (request.body or handler.waits_for(left[0])):
             return request.body if is_bytes(kind) else text_of(request)
     return _content(handler, () if source == FIELD else left, request)
-
-
-def _route_query(handler: HandlerContract, request: Request) -> list[tuple[str, str]]:
-    """Return the query fields for the parameters that fit in a URL, a List also as `a[]`."""
-    plain = {name: kind.base for name, kind in handler.typed_params if kind.plain}
-    return [
-        (name, value)
-        for name, value in parse_query(request.query)
-        if name in plain or isinstance(plain.get(outer_name(name)), ListType)
-    ]
 
 
 def _raw_argument(handler: HandlerContract, left: Sequence[str], request: Request) -> Value:

@@ -80,8 +80,19 @@ def ignored_fields(form: Form) -> Container[str]:
 
 
 def is_blank(kind: Type, values: list[Value]) -> bool:
-    """Return whether a field was left empty. For a String, that is the value `""`."""
-    return values == [""] and not is_string(kind) and type(kind.base) is not Type
+    """Return whether a field was left empty. A String is `""` then, if it can or must be."""
+    if values != [""] or type(kind.base) is Type:
+        return False
+    return not is_string(kind) or (kind.optional and not is_valid(kind, ""))
+
+
+def is_valid(kind: Type, value: Value) -> bool:
+    """Return whether a type accepts a JSON value."""
+    try:
+        kind.decode(value)
+    except TypeMismatch:
+        return False
+    return True
 
 
 def unsent_control(kind: Type) -> Value:
@@ -118,7 +129,7 @@ def read_form(kind: Type, form: Form) -> Value:
     """Convert a form that is the whole body. Raises TypeMismatch."""
     base = kind.base
     if isinstance(base, RecordType):
-        return read_record(base, form, ignored_fields(form), from_browser=True)
+        return read_record(base, form, ignored_fields(form))
     if isinstance(base, TaggedUnion):
         return _read_variant(base, form)
     # Where the values are scalars or undeclared, brackets are part of the keys.
@@ -127,11 +138,11 @@ def read_form(kind: Type, form: Form) -> Value:
 
 
 def read_record(
-    record: RecordType, form: Form, ignored: Container[str] | None = (), from_browser: bool = False
+    record: RecordType, form: Form, ignored: Container[str] | None = ()
 ) -> dict[str, Value]:
     """Convert a form to a record. With `ignored` as None, it may have any other fields.
 
-    In a form `from_browser`, an unticked box is false whatever its default. Raises TypeMismatch.
+    Raises TypeMismatch.
     """
     form = grouped(form, record.by_wire_name)
     fields, problems = {}, list[Problem]()
@@ -140,11 +151,12 @@ def read_record(
         try:
             if wire in form and (record.needs(name) or not is_blank(kind, form[wire])):
                 fields[name] = read_field(kind, form[wire])
-            elif record.partial:
-                fields |= {name: None} if wire in form and kind.optional else {}
-            elif unsent_control(kind) is not None and (
-                from_browser or (ignored is not None and record.needs(name))
-            ):
+            elif record.partial and wire in form:  # a form has no other way to clear a field
+                if kind.optional:
+                    fields[name] = None
+                elif isinstance(kind.base, ListType | MapType):
+                    fields[name] = read_field(kind, [Form()])
+            elif unsent_control(kind) is not None and ignored is not None and record.needs(name):
                 fields[name] = unsent_control(kind)
         except TypeMismatch as error:
             problems += error.inside(wire)

@@ -32,7 +32,16 @@ from .declared_types import (
     is_string,
 )
 from .forms import Form as Form
-from .forms import form_of, grouped, ignored_fields, is_blank, read_field, read_form, unsent_control
+from .forms import (
+    form_of,
+    grouped,
+    ignored_fields,
+    is_blank,
+    is_valid,
+    read_field,
+    read_form,
+    unsent_control,
+)
 from .mismatch import LONGEST_NAME, NOTHING, Problem, TypeMismatch, mismatch, preview_value
 from .sum_types import SumType
 from .tagged_unions import TaggedUnion
@@ -298,7 +307,7 @@ class _ArgumentBinder:
             if source == UPLOAD and any(type(values[-1]) is dict for values in body.values()):
                 return False
         elif self._contract.exact_json and not kind.plain and body.keys() == {name}:
-            return _is_valid(kind, body) or self._is_whole_argument(name, kind, body)
+            return is_valid(kind, body) or self._is_whole_argument(name, kind, body)
         return self._is_whole_argument(name, kind, body)
 
     def by_name(self, given: Mapping[str, Value]) -> list[Value]:
@@ -470,14 +479,6 @@ def _declared_body(kind: Type, body: Value | Form) -> Value:
     if isinstance(body, ScalarBody) and body.is_json:
         return kind.decode(body.value)
     return _whole_body(kind, body)
-
-
-def _is_valid(kind: Type, value: Value) -> bool:
-    try:
-        kind.decode(value)
-    except TypeMismatch:
-        return False
-    return True
 
 
 def _whole_body(kind: Type, body: Value | Form) -> Value:

@@ -1,5 +1,7 @@
 """Where the parameters of a route come from: paths, queries, headers, bodies, forms and files."""
 
+from itertools import combinations
+
 import pytest
 from wire_programs import diagnostics, invalid_fields, service
 
@@ -232,3 +234,59 @@ def test_the_generated_client_follows(api):
 def test_mistakes_are_reported(handler, code, message):
     (reported,) = diagnostics(f"cell A {{ on f{handler} {{ a }} }}")
     assert (reported.code, message in reported.message) == (code, True), reported.message
+
+
+FORMS = """
+cell type Draft {
+    live: Bool = true, tags: List<String> = ["new"], notes: Map<String, String> = {}
+    size: Int = 3, mail: String? [email]
+}
+cell type Range { gte: Int? }
+cell type Period { created: Range? }
+cell A {
+    on create(draft: Draft) [POST "/create"] { draft }
+    on edit(change: Patch<Draft>) [POST "/edit"] { change }
+    on index(status: String?) [GET "/index"] { [status] }
+    on period(created: Int?, period: Period) [GET "/period"] { [created, period] }
+    on raw(req: Request, page: Int?) [GET "/raw"] { [page, req.query] }
+    on failed(error: Map) [error_handler] { { kind: error.kind, fields: error.fields } }
+}
+"""
+FORM = {"Content-Type": "application/x-www-form-urlencoded"}
+
+
+@pytest.mark.parametrize("target", ["/create", "/edit"])
+def test_a_form_means_the_same_as_json_whichever_fields_it_omits(target):
+    api = service(FORMS)
+    fields = {
+        "live=false": ("live", False),
+        "tags[0]=a": ("tags", ["a"]),
+        "notes[0]=b": ("notes", {"0": "b"}),
+        "size=1": ("size", 1),
+        "mail=": ("mail", None),
+    }
+    for size in range(len(fields) + 1):
+        for sent in combinations(fields, size):
+            response = api.ask("POST", target, "&".join(sent), FORM)
+            expected = api.post(target, dict(map(fields.get, sent))).json
+            assert (response.status, response.json) == (200, expected), sent
+
+
+def test_an_empty_field_clears_a_collection_in_a_patch():
+    response = service(FORMS).ask("POST", "/edit", "tags=&notes=&size=", FORM)
+    assert response.json == {"tags": [], "notes": {}}
+
+
+def test_a_scalar_with_brackets_is_rejected_unless_something_else_reads_it():
+    api = service(FORMS)
+    assert invalid_fields(api.get("/index?status[0]=paid")) == ["status"]
+    assert api.get("/index?other[0]=paid").json == [None]
+    assert api.get("/period?created[gte]=1").json == [None, {"created": {"gte": 1}}]
+    assert api.get("/raw?page[size]=1").json == [None, {"page[size]": "1"}]
+
+
+def test_the_error_handler_shapes_a_reused_idempotency_key():
+    api, key = service(FORMS), {"Idempotency-Key": "k"}
+    assert api.send("POST", "/create", {}, **key).status == 200
+    reused = api.send("POST", "/create", {"size": 1}, **key)
+    assert (reused.status, reused.json) == (422, {"kind": "bad_request", "fields": []})
