@@ -63,6 +63,8 @@ class _Evaluator:
                     return self._map(dict(zip(keys, args[1::2], strict=True)), declared)
             case n.Record(name, fields) if name in program.records and program.has.plain_records:
                 return self._map(dict(fields), n.TypeRef(name))
+            case n.Call("decimal", (n.Int(number),)):
+                return Decimal(number)
             case n.Call("decimal", (n.Str() | n.Float() as digits,)):
                 exact = parse_decimal(digits.value if isinstance(digits, n.Str) else digits.digits)
                 if exact is not None:

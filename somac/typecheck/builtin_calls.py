@@ -316,10 +316,17 @@ def _with(call: Call) -> Type:
         return t.MAP
     for key, name in zip(call.args[1::2], added, strict=False):
         near = misspelt(name, known) if base.options[0].name and name not in known else None
-        if near is not None and near not in name and name not in near:  # not `tag` beside `tags`
+        if near is not None and not _are_distinct_fields(call, name, near):
             call.context.unknown_field(base, name, near, key)
             return base
     return t.join_all(_updated(call, one, added) for one in base.options)
+
+
+def _are_distinct_fields(call: Call, name: str, near: str) -> bool:
+    """Return whether similar names are no typo: `tag` and `tags`, or two fields of one record."""
+    records = call.context.declarations.program.records.values()
+    declared = ({field.name for field in record.fields} for record in records)
+    return near in name or name in near or any({name, near} <= names for names in declared)
 
 
 def _updated(call: Call, base: Type, added: Mapping[str, Type]) -> Type:

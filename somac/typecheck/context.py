@@ -9,6 +9,7 @@ from ..frontend.builtins import Effect
 from ..frontend.spelling import misspelt, nearest
 from ..frontend.text_edits import Edit
 from ..resolve.bodies import Body
+from ..resolve.call_syntax import literal_string
 from ..resolve.effects import effects_of
 from . import model as t
 from .conversions import Action, Conversion, action_for
@@ -55,6 +56,7 @@ class BodyContext:
         self.untested: set[int] = set()
         self.sends_untyped = False  # whether an untyped value may leave the program from here
         self.lost_types: list[tuple[n.Node, n.Node]] = []  # operands and their untyped results
+        self.untyped_uses: list[Type] = []  # of the values that are used as `Any` or a plain Map
         self.partial_reads: set[int] = set()  # the reads that leave a nested patch a patch
 
     def type(self, node: n.Node) -> Type:
@@ -114,6 +116,7 @@ class BodyContext:
         if self.body.is_test or not (declarations.layouts.renamed or declarations.has_deep_patches):
             return
         for part in declarations.untyped_parts(self.type(node), wanted):
+            self.untyped_uses.append(part)
             if any(map(declarations.whole, (declarations.fields(part) or {}).values())):
                 message = f"as {wanted}, `{quoted(node)}` replaces records instead of merging"
                 self.trap(RESETTING_PATCH, node, part, message, "declare it as a `Patch` there")
@@ -319,7 +322,18 @@ class BodyContext:
         elif self.has.sound_inference and isinstance(node, n.For):
             yield node, t.UNIT  # the value of a loop without iterations
         else:
-            yield node, found
+            yield node, self._as_written(node, found)
+
+    def _as_written(self, node: n.Node, found: Type) -> Type:
+        """Return the type of `{ ...row, price: 1 }`, whose price is an Int until it is read."""
+        if not (isinstance(node, n.Call) and node.name == "with" and found.fields):
+            return found
+        fields = dict(found.fields)
+        written = dict(zip(map(literal_string, node.args[1::2]), node.args[2::2], strict=False))
+        for name, field in found.fields.items():
+            if field.inexact and name in written and self.type(written[name]).kind == "Int":
+                fields[name] = self.type(written[name])._replace(owner=field.owner)
+        return found._replace(fields=fields)
 
     def field(self, owner: Type, name: str, node: n.Node, subject: n.Node | None = None) -> Type:
         """Return the type of a field of a Map, and report at `node` if it cannot have that field.

@@ -120,6 +120,8 @@ class ProgramTypes:
         BodyChecker(context).run()
         if any(variables(generic, one.wanted) for one in facts.conversions.values()):
             signatures.unchecked.add(id(body.root))
+        if any(variables(generic, kind) for kind in context.untyped_uses):
+            signatures.sending.add(id(body.root))
         for node, traps in facts.traps.items():
             self.facts.traps.setdefault(node, {}).update(traps)
         return context.mismatches

@@ -215,3 +215,43 @@ def test_integer_and_open_enums():
 def test_mistakes_are_reported(declaration, code, message):
     (reported,) = diagnostics(f"cell type {declaration}")
     assert (reported.code, message in reported.message) == (code, True), reported.message
+
+
+@pytest.mark.parametrize(
+    "use",
+    [
+        "events.set(1, { data: { object: x } })",
+        "events.set(1, { data: { objects: [x] } })",
+        "anything.set(1, x)",
+        "_store(x)",
+        "later _store(x)",
+        "let y: Any = x  _store(y)",
+    ],
+)
+@pytest.mark.parametrize("signature", ["(x: Bill)", "<X>(x: X)"])
+def test_a_type_parameter_does_not_hide_the_loss_of_wire_names(use, signature):
+    reported = diagnostics(f"""
+        cell type Bill [camel_case] {{ amount_due: Int }}
+        cell type Event {{ data: Map }}
+        cell A {{
+            memory {{ events: Map<Int, Event> [persistent]  anything: Map<Int, Any> [persistent] }}
+            on create(bill: Bill) [POST "/bills"] {{ _record(bill) }}
+            on _record{signature} {{ {use} }}
+            on _store(value: Any) {{ anything.set(1, value) }}
+        }}""")
+    assert [each.code for each in reported].count("A463") == 1
+
+
+def test_a_spread_builds_a_record_of_another_type():
+    api = service("""
+        cell type Draft { amount: Decimal = decimal(7), rate: Float = 1.5 }
+        cell type Item { account: String, amount: Int, rate: Int }
+        cell A {
+            on create(draft: Draft) [POST "/items"] {
+                let item = Item { ...draft, account: "a", amount: round(draft.amount), rate: 2 }
+                let same = Draft { ...draft, amount: 1, rate: 2 }
+                return [item, type_of(item.rate), same, type_of(same.rate)]
+            }
+        }""")
+    item, same = {"account": "a", "amount": 7, "rate": 2}, {"amount": "1", "rate": 2}
+    assert api.post("/items", {}).json == [item, "Int", same, "Float"]
