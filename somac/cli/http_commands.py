@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import json
 import re
-import urllib.error
 import urllib.request
+from collections.abc import Iterator
+from contextlib import contextmanager
 from http import HTTPStatus
-from http.client import HTTPException
+from http.client import HTTPConnection, HTTPException, HTTPSConnection
+from select import select
 from time import monotonic
 from typing import TYPE_CHECKING
 
@@ -25,6 +27,8 @@ _SIGN = "pass the node's database as --database URL, or in SOMA_DATABASE_URL"
 
 _signing: dict[str, tuple[bytes, int]] = {}
 """Each node's secret and clock offset, so that an import need not read them for every batch."""
+_kept: dict[str, HTTPConnection | None] = {}
+"""The connection to each address that is inside `one_connection`."""
 
 
 def page_url(address: str, page: str) -> str:
@@ -72,17 +76,38 @@ def send_command(
     return Status(found["status"]) if "status" in found else Done(found["done"], found["rejected"])
 
 
-def _post(address: str, body: bytes, headers: dict[str, str], seconds: float) -> tuple[int, str]:
-    headers = {"Content-Type": "application/json", **headers}
-    request = urllib.request.Request(page_url(address, "command"), body, headers)
+@contextmanager
+def one_connection(address: str) -> Iterator[None]:
+    """Send all commands for an address over one connection, and thus to the same worker."""
+    _kept[address] = None
     try:
-        with node_opener(address).open(request, timeout=max(seconds, _SECONDS)) as response:
-            return response.status, response.read().decode(errors="replace")
-    except urllib.error.HTTPError as error:
-        with error:
-            return error.code, error.read().decode(errors="replace")
+        yield
+    finally:
+        if connection := _kept.pop(address):
+            connection.close()
+
+
+def _post(address: str, body: bytes, headers: dict[str, str], seconds: float) -> tuple[int, str]:
+    url, connection = urllib.request.Request(page_url(address, "command")), _kept.get(address)
+    headers = dict(node_opener(address).addheaders) | {"Content-Type": "application/json"} | headers
+    try:
+        if connection is None:
+            connect = HTTPSConnection if url.type == "https" else HTTPConnection
+            connection = connect(url.host, timeout=max(seconds, _SECONDS))
+        elif connection.sock and select([connection.sock], [], [], 0)[0]:
+            connection.close()  # the node has closed it, so the request opens another
+        connection.request("POST", url.selector, body, headers)
+        response = connection.getresponse()
+        text = response.read().decode(errors="replace")
     except (OSError, HTTPException) as error:
-        raise SomaError(f"no response from {address}: {getattr(error, 'reason', error)}") from None
+        if connection is not None:
+            connection.close()
+        raise SomaError(f"no response from {address}: {error}") from None
+    if address in _kept:
+        _kept[address] = connection
+    else:
+        connection.close()
+    return response.status, text
 
 
 def _signed(address: str, body: bytes) -> dict[str, str]:

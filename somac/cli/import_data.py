@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import AbstractContextManager, asynccontextmanager, contextmanager, nullcontext
+from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -29,6 +29,7 @@ from .bus_client import MISUSE, NodeEndpoint
 from .cluster import query_node
 from .data_copy import DataCopy, copy_data
 from .export import compiled_program
+from .http_commands import one_connection
 from .process_setup import INTERRUPTED, with_deep_stack
 from .remote_eval import operator_name
 from .source_discovery import entry_of
@@ -90,7 +91,13 @@ def _transport(
     if program:
         return _copy(node, program, key)
     project = project_of(node)
-    return _opened(project, node, key) if project else nullcontext(partial(_call, node))
+    return _opened(project, node, key) if project else _connected(node)
+
+
+@contextmanager
+def _connected(node: NodeEndpoint) -> Iterator[Transport]:
+    with one_connection(node.address):  # only the worker that opens a bulk load can continue it
+        yield partial(_call, node)
 
 
 @contextmanager

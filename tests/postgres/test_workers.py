@@ -23,6 +23,8 @@ from processes import build
 from wsproto import ConnectionType, WSConnection
 from wsproto.events import AcceptConnection, Request, TextMessage
 
+from somac.cli.commands import invoke
+
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.skipif(sys.platform != "linux", reason="finds the workers in /proc"),
@@ -217,3 +219,16 @@ def test_workers_that_cannot_start_give_one_error(serve):
             (line,) = node.log.splitlines()
             assert "error: " in line
             assert message in line
+
+
+def test_a_bulk_import_stays_with_one_worker(tmp_path, database_url, capsys):
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    program, source = tmp_path / "counter.cell", tmp_path / "rows.csv"
+    program.write_text(SOURCE)
+    source.write_text("key,value\n" + "".join(f"k{n},{n}\n" for n in range(600)))
+    with NodeProcess(tmp_path, "web", database_url, "--workers", "2", program=program) as node:
+        node.wait_for_log("workers: 2 started")
+        assert invoke(["import", node.address, str(source), "--database", database_url]) == 0
+    output = "".join(capsys.readouterr())
+    assert "imported 600 rows" in output
+    assert "row by row" not in output
