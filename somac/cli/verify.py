@@ -240,13 +240,13 @@ class _VerifyRun:
     ) -> VerifyReport:
         """Add the verdicts on a program's data. One with check errors cannot be explored."""
         from ..frontend.diagnostics import Severity
-        from ..reports.liveness_verdicts import with_liveness
+        from ..reports.liveness_verdicts import with_liveness, without_liveness
         from ..reports.rule_errors import with_unknown_names
         from ..reports.verdicts import with_verdicts, without_verdicts
         from .verify_progress import early_verdicts
 
         if any(one.severity is Severity.ERROR for one in checked):
-            report = without_verdicts(report, program, manifest)
+            report = without_verdicts(without_liveness(report, program), program, manifest)
         else:
             report = with_liveness(report, program, manifest)
             budget = self.exploration.begin() if self.exploration else None

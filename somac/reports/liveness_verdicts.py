@@ -49,6 +49,28 @@ def with_liveness(report: VerifyReport, program: Program, manifest: Manifest) ->
     return replace(report, temporal=tuple(temporal), diagnostics=tuple(diagnostics))
 
 
+def without_liveness(report: VerifyReport, program: Program) -> VerifyReport:
+    """Return the report on a program with `check` errors, in which no workflow is said to loop.
+
+    The state graph of a workflow has a cycle even for a `for` loop, so it proves no violation.
+    """
+    message = f"not explored: `soma check` finds errors in {program.source.path}"
+    workflows = {(workflow.cell, workflow.spec.name) for workflow in program.workflows}
+
+    def undecided(verdict: PropertyVerdict) -> PropertyVerdict:
+        if verdict.passed or verdict.prop is None or verdict.prop.kind not in LIVENESS:
+            return verdict
+        open_ = PropertyVerdict(verdict.property, True, message, inconclusive=True)
+        return replace(open_, prop=verdict.prop, is_about_graph=False)
+
+    temporal = []
+    for results in report.temporal:
+        if results.effective and (results.effective.owner.cell.name, results.machine) in workflows:
+            results = replace(results, verdicts=tuple(map(undecided, results.verdicts)))
+        temporal.append(results)
+    return replace(report, temporal=tuple(temporal))
+
+
 class _Judge:
     """Decides the properties of one machine."""
 

@@ -278,7 +278,7 @@ def _hints(obstacle: Obstacle) -> Iterator[Remark]:
     """Say why there is no proof, and for a failed induction what would give one."""
     span = obstacle.span
     if obstacle.kind != "induction" or not obstacle.step:
-        line = f" (line {span.line})" if span else ""
+        line = f" ({span.source.path}:{span.line})" if span else ""
         yield "hint", f"no proof, because {obstacle.message}{line}"
     else:
         line = f" at {span.source.path}:{span.line}" if span else ""

@@ -165,3 +165,13 @@ def test_counterexamples_name_steps_and_lines(tmp_path, capsys):
     assert "order(a): step 'shipping' (line 11) fails" in output
     assert "remains in 'shipping' forever" in output
     assert "_wf_" not in output
+
+
+def test_an_unrelated_check_error_does_not_make_a_loop_endless(tmp_path, capsys):
+    source = source_of(f"for attempt in [1, 2] {{ {PAY} }}", 'on wrong() -> Int { "a" }')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    (tmp_path / "shop.cell").write_text(source)
+    assert invoke(["verify", str(tmp_path / "shop.cell")]) == 1
+    output = "".join(capsys.readouterr())
+    assert "not explored" in output
+    assert "violated" not in output
