@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from ..executor.app import App
     from .migrated import PendingMigrations
 
-_KEPT = "this is a rollback, so that data is kept for the newer version, and needs no migration"
+_KEPT = "if this is a rollback, do nothing, as the data is kept for the newer version"
 
 
 class Verdict(NamedTuple):
@@ -75,8 +75,9 @@ class Judge:
                     continue
                 unsettled.add(finding.difference.table)
                 is_fatal = self._is_fatal(finding.difference, record, digest)
-                if is_rollback and finding.difference.harm == ORPHANS and keeps_orphans:
-                    kept = replace(finding.difference, line="", advice=_KEPT)
+                if not is_fatal and finding.difference.harm == ORPHANS and keeps_orphans:
+                    advice = f"{_KEPT}; otherwise {finding.difference.remedy}"
+                    kept = replace(finding.difference, line="", advice=advice)
                     finding = Finding(kept, finding.rows)
                 findings = verdict.fatal if is_fatal else verdict.tolerated
                 findings += [] if finding in findings else [finding]

@@ -53,12 +53,13 @@ def test_an_old_node_runs_jobs_whose_arguments_have_a_new_field(field):
             old = await cluster.start(PROGRAM.replace("FIELD", ""))
             new = await cluster.start(PROGRAM.replace("FIELD", f", {field}"))
             await call(new.app, "begin", bill)
-            rolled_back = await cluster.start(PROGRAM.replace("FIELD", ""))
+            rolled_back = [await cluster.start(PROGRAM.replace("FIELD", "")) for _ in range(2)]
             nursery.start_soon(JobDispatcher(old.app, log.append).run)
             await trio.sleep(10)
             assert (await call(new.app, "report"), log) == ([[bill] * 4, [6, 3]], [])
-            warnings = [line for line in rolled_back.log if line.startswith("warning")]
-            assert {"this is a rollback" in line for line in warnings} == {True}
+            for node in rolled_back:
+                warnings = [line for line in node.log if line.startswith("warning")]
+                assert {"this is a rollback" in line for line in warnings} == {True}
             nursery.cancel_scope.cancel()
 
     in_virtual_time(scenario)
