@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from operator import methodcaller
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from ..base import limits
 from ..base.key_digest import key_digest
@@ -22,6 +22,7 @@ from ..storage.interface import KeyRange, TableHandle
 from ..storage.rows import Key, TableEntry
 from ..txn.cell import Cell
 from ..txn.job_outbox import ATTEMPT, RETRY, Job, decode_job, ledger_key
+from ..txn.ledger_records import AttemptRecord, RunnerRecord, attempt_of, runner_of
 from ..txn.transaction import CURRENT
 from .outbox_feed import JobRef
 from .rate_window import RateWindow
@@ -31,40 +32,6 @@ if TYPE_CHECKING:
 
 SLOT, RATE, RUNNER = "s", "l", "r"
 ACCEPTING, PAUSED, STOPPED = "accepting", "paused", "stopped"
-
-
-class AttemptRecord(NamedTuple):
-    """A stored attempt.
-
-    * `runner` and `number` identify it. The runner is "" once it is known to be dead.
-    * `stage` and `tried` are the job's, and show whether the outcome has been stored.
-    * `key` is the job's concurrency key if it has limits, and `slot` the row that it occupies.
-    * `outside` and `suspect` describe the job. `blamed` says that it is taken to have ended its
-      runner.
-    """
-
-    runner: str
-    number: int
-    stage: str
-    tried: int
-    key: str | None = None
-    slot: str = ""
-    outside: bool = False
-    suspect: bool = False
-    blamed: bool = False
-
-
-class RunnerRecord(NamedTuple):
-    """A stored runner. It changes `beat` to renew its lease, and when it is `challenged`."""
-
-    node: str
-    state: str
-    beat: int
-    challenged: bool = False
-
-
-def _fields(record: type[AttemptRecord | RunnerRecord], entry: TableEntry) -> list[Any]:
-    return list(entry.value[: len(record._fields)])  # a later version may add fields
 
 
 def _digest(concurrency_key: str) -> str:
@@ -133,14 +100,14 @@ class AttemptLedger:
     async def _take(self, key: Key, entry: TableEntry | None) -> None:
         kind, name, *rest = str(key).split(" ", 2)
         if kind == RUNNER:
-            record = None if entry is None else RunnerRecord(*_fields(RunnerRecord, entry))
+            record = runner_of(entry)
             if self.runners.get(name) != record:
                 _assign(self.runners, name, record)
                 self.on_runner(name)
         elif name in self._outboxes:  # otherwise another version of the program has written it
             ref = JobRef(self._outboxes[name], rest[0])
             if kind == ATTEMPT:
-                self._note_attempt(ref, _attempt_of(entry))
+                self._note_attempt(ref, attempt_of(entry))
             else:
                 _assign(self.retries, ref, None if entry is None else decode_job(entry.value))
                 self.on_job(ref, self.attempts.get(ref))
@@ -189,7 +156,7 @@ class AttemptLedger:
 
     def attempt(self, ref: JobRef) -> AttemptRecord | None:
         """Return a job's attempt."""
-        return _attempt_of(CURRENT.get().get(self.table, self.key_of(ATTEMPT, ref)))
+        return attempt_of(CURRENT.get().get(self.table, self.key_of(ATTEMPT, ref)))
 
     def put_attempt(self, ref: JobRef, record: AttemptRecord) -> None:
         """Store an attempt, and occupy its slot."""
@@ -228,7 +195,7 @@ class AttemptLedger:
     def runner(self, runner: str) -> RunnerRecord | None:
         """Return a runner's registration."""
         entry = CURRENT.get().get(self.table, f"{RUNNER} {runner}")
-        return None if entry is None else RunnerRecord(*_fields(RunnerRecord, entry))
+        return runner_of(entry)
 
     def put_runner(self, runner: str, record: RunnerRecord | None) -> None:
         """Store or delete a runner's registration."""
@@ -246,10 +213,6 @@ class AttemptLedger:
 
     def _write(self, key: str, value: Any) -> None:
         CURRENT.get().write(self.table, key, None if value is None else TableEntry(value))
-
-
-def _attempt_of(entry: TableEntry | None) -> AttemptRecord | None:
-    return None if entry is None else AttemptRecord(*_fields(AttemptRecord, entry))
 
 
 def _remove(slots: dict[Any, dict[JobRef, str]], concurrency_key: Any, ref: JobRef) -> None:

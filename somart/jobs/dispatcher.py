@@ -18,7 +18,8 @@ from ..executor.operator_actions import NODE
 from ..model.workflow_spec import in_steps
 from ..storage.hints import Pacer, yield_to_requests
 from ..txn.job_outbox import ATTEMPT
-from .attempt_ledger import ACCEPTING, PAUSED, STOPPED, AttemptLedger, AttemptRecord
+from ..txn.ledger_records import AttemptRecord
+from .attempt_ledger import ACCEPTING, PAUSED, STOPPED, AttemptLedger
 from .due_queue import JobQueue
 from .job_claims import Claim, ClaimRequest, claim_jobs
 from .job_selection import JobOwnership, OutboxSelection, pool_of

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ..base import limits
 from ..executor.job_binding import is_outside
+from ..txn.ledger_records import AttemptRecord
 from ..txn.transaction import CURRENT, prefetch
-from .attempt_ledger import AttemptRecord
 from .transactions import commit
 
 if TYPE_CHECKING:
@@ -81,5 +81,6 @@ def _claim(app: App, outbox: OutboxSelection, request: ClaimRequest, now: int) -
     key = job.by if job.is_limited else None
     outside = is_outside(app, job)
     record = AttemptRecord(me, number, job.stage, job.tried, key, slot, outside, job.is_suspect)
+    record = record._replace(is_cleanup=job.is_cancelled)
     ledger.put_attempt(ref, record)
     return Claim(ref, entry, job, record)

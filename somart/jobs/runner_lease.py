@@ -16,8 +16,9 @@ from zlib import crc32
 from ..base import limits
 from ..executor.transaction_loop import lock_free
 from ..txn.job_outbox import ATTEMPT
+from ..txn.ledger_records import RunnerRecord
 from ..txn.transaction import prefetch
-from .attempt_ledger import ACCEPTING, PAUSED, STOPPED, AttemptLedger, RunnerRecord
+from .attempt_ledger import ACCEPTING, PAUSED, STOPPED, AttemptLedger
 from .transactions import commit
 
 if TYPE_CHECKING:

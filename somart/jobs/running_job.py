@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from ..executor.app import App
     from ..storage.hints import Pacer
     from ..txn.cell import Cell, Handler
-    from .attempt_ledger import AttemptRecord
+    from ..txn.ledger_records import AttemptRecord
     from .job_claims import Claim
     from .job_selection import OutboxSelection
     from .outbox_feed import JobRef

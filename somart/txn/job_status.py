@@ -35,6 +35,7 @@ from .job_outbox import (
     public_error,
 )
 from .job_runs import JobRun
+from .ledger_records import attempt_of
 from .transaction import CURRENT
 
 if TYPE_CHECKING:
@@ -141,7 +142,8 @@ def status_of(app: StorageHost, key: str) -> Value:
     is_merged = not (latest.outbox.strong or latest.outbox.remote)
     retry = transaction.get(ledger, ledger_key(RETRY, *ref)) if is_merged else None
     shown = job if retry is None else decode_job(retry.value)
-    if transaction.get(ledger, ledger_key(ATTEMPT, *ref)) is not None:
+    attempt = attempt_of(transaction.get(ledger, ledger_key(ATTEMPT, *ref)))
+    if attempt is not None and not attempt.is_cleanup:
         return _status(ref[1], shown, RUNNING) | progress
     return _status(ref[1], shown, CANCELLED if job.is_cancelled else WAITING) | progress
 

@@ -7,6 +7,7 @@ from test_job_attempts import program, run
 from somart import App, SomaError, StandaloneEngine
 from somart.base import limits
 from somart.jobs.job_admin import drop, drop_pending
+from somart.jobs.running_job import RunningJob
 
 __all__ = ["run"]
 
@@ -97,6 +98,23 @@ def test_failed_and_dead_lettered_jobs_free_their_key(run):
         assert await drop(node.app, "") == 1
         for key in ("k", "dead"):
             assert await status(cluster, key) == ("waiting", 0, None, None)
+
+    run(body, PROGRAM)
+
+
+def test_a_cancelled_job_is_not_shown_as_running_while_it_is_removed(run, monkeypatch):
+    async def body(cluster):
+        remove, seen = RunningJob._remove, []
+
+        async def observed(self, job):
+            seen.append(await status(cluster, "k"))
+            await remove(self, job)
+
+        monkeypatch.setattr(RunningJob, "_remove", observed)
+        await cluster.nodes["a"].call("submit", "k")
+        await cluster.nodes["a"].call("stop", "k")
+        await cluster.drained()
+        assert seen == [("cancelled", 0, None, None)]
 
     run(body, PROGRAM)
 
