@@ -41,7 +41,7 @@ def token_form(form: Form, handler: HandlerContract, request: Request) -> Form:
         challenge = (("WWW-Authenticate", 'Basic realm="client"'),)
         raise RequestRejected(401, "invalid_client", closes=False, headers=challenge) from None
     sent = {"client_id": name, "client_secret": secret}
-    return Form(form | {field: [unquote_plus(sent[field])] for field in wanted})
+    return type(form)(form | {field: [unquote_plus(sent[field])] for field in wanted})
 
 
 def _fields(handler: HandlerContract) -> set[str]:

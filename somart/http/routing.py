@@ -12,7 +12,7 @@ from ..errors import no_handler, wrong_arity
 from ..model.parameter_sources import BODY, FIELD
 from ..validation.codecs import NO_TYPES, Codecs
 from ..validation.declared_types import RecordType, is_bytes, is_string
-from ..validation.forms import Form, last_values, outer_name
+from ..validation.forms import BrowserForm, Form, last_values, outer_name
 from ..validation.handler_signature import (
     CATCH_ALL,
     HandlerContract,
@@ -240,7 +240,7 @@ class Router:
         with handler.reading():
             if left and request.method in _WITH_CONTENT:
                 content = _route_content(handler, left, source, request)
-                if type(content) is Form and "grant_type" in content:
+                if isinstance(content, Form) and "grant_type" in content:
                     content = token_form(content, handler, request)
                 if isinstance(content, Form) and self._below_watched.get((cell, handler.name)):
                     content = _without_files(handler, content)
@@ -437,9 +437,16 @@ def _content(
         return Form() if handler.has_checkboxes and media_type(request) == FORM else None
     raw = _raw_argument(handler, left, request) if left else None
     content = content_of(request) if raw is None else raw
+    if isinstance(content, Form):
+        return _from_sender(request, content)
     if handler.exact_json and not isinstance(content, dict | list):
         return ScalarBody(content, is_json(media_type(request)))
     return content
+
+
+def _from_sender(request: Request, form: Form) -> Form:
+    """Mark the form of a browser, which sends `Origin` with every body."""
+    return BrowserForm(form) if b"origin" in request.headers else form
 
 
 def _route_content(
@@ -449,7 +456,7 @@ def _route_content(
     if not request.body and media_type(request) == FORM and len(left) == 1 and source != FIELD:
         kind = dict(handler.typed_params)[left[0]]
         if type(kind) is RecordType and handler.waits_for(left[0]):
-            return Form()  # the form of `{}`
+            return _from_sender(request, Form())  # the form of `{}`
     if source == BODY:
         kind = dict(handler.typed_params)[left[0]]
         if (is_bytes(kind) or is_string(kind)) and (request.body or handler.waits_for(left[0])):
@@ -509,7 +516,7 @@ def _without_files(handler: HandlerContract, form: Form) -> Form:
     """Drop the files that match no parameter or field. They remain available in the request."""
     records = (kind.base for kind in handler.types if isinstance(kind.base, RecordType))
     known = set(handler.params).union(*(record.by_wire_name for record in records))
-    return Form(
+    return type(form)(
         (name, values)
         for name, values in form.items()
         if outer_name(name) in known or not any(isinstance(value, dict) for value in values)

@@ -39,6 +39,10 @@ class Form(dict[str, list[Value]]):
     """
 
 
+class BrowserForm(Form):
+    """A form from a web page. It omits a box that the user has unticked, whatever its default."""
+
+
 def form_of(pairs: Iterable[tuple[str, str]]) -> Form:
     """Group name-value pairs by name."""
     form = Form()
@@ -144,6 +148,7 @@ def read_record(
 
     Raises TypeMismatch.
     """
+    from_browser = isinstance(form, BrowserForm) and not record.partial
     form = grouped(form, record.by_wire_name)
     fields, problems = {}, list[Problem]()
     for wire, name in record.by_wire_name.items():
@@ -156,7 +161,9 @@ def read_record(
                     fields[name] = None
                 elif isinstance(kind.base, ListType | MapType):
                     fields[name] = read_field(kind, [Form()])
-            elif unsent_control(kind) is not None and ignored is not None and record.needs(name):
+            elif unsent_control(kind) is not None and (
+                from_browser or (ignored is not None and record.needs(name))
+            ):
                 fields[name] = unsent_control(kind)
         except TypeMismatch as error:
             problems += error.inside(wire)

@@ -272,6 +272,14 @@ def test_a_form_means_the_same_as_json_whichever_fields_it_omits(target):
             assert (response.status, response.json) == (200, expected), sent
 
 
+@pytest.mark.parametrize("body", ["", "size=1"])
+def test_a_browser_can_untick_a_box_whose_default_is_true(body):
+    api, headers = service(FORMS), FORM | {"Origin": "http://localhost", "Host": "localhost"}
+    draft = api.ask("POST", "/create", body, headers).json
+    assert (draft["live"], draft["tags"]) == (False, [])
+    assert "live" not in api.ask("POST", "/edit", body, headers).json
+
+
 def test_an_empty_field_clears_a_collection_in_a_patch():
     response = service(FORMS).ask("POST", "/edit", "tags=&notes=&size=", FORM)
     assert response.json == {"tags": [], "notes": {}}
