@@ -71,9 +71,9 @@ def _novelty(term: Term) -> Term | None:
     `age` is the number of the latest UUID in a String. A step numbers its symbols in order.
     """
     age = partial(t.pure, "age", "Int")
-    if t.is_call(term, "concat", "tuple"):
+    if t.is_call(term, "concat", "tuple") or _is_reformatted_uuid(term):
         return t.and_(*(t.le(age(x), age(term)) for x in term.args if x.sort == "String"))
-    if t.has_role(term, "unknown") and term.data.part == "uuid":
+    if _is_uuid(term):
         return t.eq(age(term), t.number(int(term.data.name.split()[-1])))
     if t.has_role(term, "column") and (number := f"0 {term.data.version}".split()[-1]).isdigit():
         if term.data.part == HAS:
@@ -82,6 +82,20 @@ def _novelty(term: Term) -> Term | None:
     is_short = term.op == "constant" and term.sort == "String" and len(term.data) < _UUID_LENGTH
     is_given = t.has_role(term, "input") and term.data.part == "atom"
     return t.le(age(term), ZERO) if is_short or is_given or term.op == "text" else None
+
+
+def _is_uuid(term: Term) -> bool:
+    return t.has_role(term, "unknown") and term.data.part == "uuid"
+
+
+def _is_reformatted_uuid(term: Term) -> bool:
+    """Return whether a String has all digits of a new UUID, in another case or without hyphens."""
+    keeps_digits = t.is_call(term, "uppercase", "lowercase") or (
+        t.is_call(term, "replace") and term.args[1:] == (t.string("-"), t.EMPTY)
+    )
+    if not keeps_digits or term.sort != "String" or not term.args:
+        return False
+    return _is_uuid(term.args[0]) or _is_reformatted_uuid(term.args[0])
 
 
 def _product(term: Term, a: Term, b: Term) -> Iterator[Term]:

@@ -70,6 +70,12 @@ PAIRS = {
         "uuid()",
         "now()",
     ),
+    "reformatted UUIDs are new": (
+        'rule "r" for x in n { x == 1 } on f() { let u = uuid()'
+        '  let k = "a" + uppercase(replace(u, §, ""))  n.set(k, (n[k] ?? 0) + 1) }',
+        '"-"',
+        "u",
+    ),
     "a new id does not overwrite": (
         'rule "r" for old -> new in n { old == () } on f() { n.set(§, 1) }'
         "on g(id: String) { if !n.has(id) { n.set(id, 2) } }",
