@@ -29,7 +29,7 @@ from ..validation.mismatch import TypeMismatch
 from ..validation.request_type import HTTP
 from ..values import Value
 from ..values.json_codec import parse_json
-from .auth.credential_sources import SCHEME, AuthenticatingHandler
+from .auth.credential_sources import HEADER, SCHEME, AuthenticatingHandler
 from .auth.credentials import Credentials
 from .cors import CorsPolicy
 from .message import Caller as Caller
@@ -126,8 +126,15 @@ class Authenticator:
             )
         if caller.rejection:
             raise RequestRejected(403, caller.rejection, closes=False, detail=caller.rejection)
-        reason = f"authentication required: log in, or send Authorization: {self._scheme} …"
+        reason = f"authentication required: log in, or send {self._expected_header()} …"
         raise self._unauthorized(reason, caller.problem, _key_of(request.headers) is not None)
+
+    def _expected_header(self) -> str:
+        """Return the start of a header that this program accepts as a credential."""
+        names = {handler.source: handler.name for handler in reversed(self.handlers)}
+        if HEADER in names and SCHEME not in names and not self._takes_bearer:
+            return f"{names[HEADER]}:"
+        return f"Authorization: {self._scheme}"
 
     def _with_typed_claims(self, caller: Caller, info: HandlerInfo) -> Caller:
         try:

@@ -254,3 +254,11 @@ def test_the_python_client_sends_its_key_to_the_handler(signature, key):
     exec(generate(program, Manifest(), runtime="somart").client.text, module)
     headers = module["Client"](key=key)._headers
     assert Served(text).ask("GET", "/me", headers=headers).json == ["ann"]
+
+
+def test_a_401_names_the_header_that_the_handler_reads():
+    text = """cell A {
+        on f(key: String [header("X-Key")]) -> Caller? [authenticate] { return { user: key } }
+        on me() [GET "/me", user] { 1 }
+    }"""
+    assert Served(text).ask("GET", "/me").json["error"].endswith("send X-Key: …")
