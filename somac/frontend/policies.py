@@ -16,6 +16,7 @@ from .source import Span
 from .spelling import nearest
 
 CALLER = "caller"
+CALLER_FIELDS = ("user", "roles", "claims")
 READ = "read"
 WRITES = ("insert", "update", "delete")
 EXCEPT_CASCADE = "except_cascade"

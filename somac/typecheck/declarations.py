@@ -9,6 +9,7 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.builtin_types import formatted_types, has_int_keys
 from ..frontend.decimals import has_decimals
+from ..frontend.policies import CALLER_FIELDS
 from ..frontend.program import REQUEST, Program, sections
 from ..frontend.source import Span
 from ..frontend.spelling import misspelt, nearest
@@ -61,6 +62,9 @@ class Declarations:
         }
         fields = (field for record in self._fields.values() for field in record.values())
         self.has_deep_patches = any(map(self.whole, fields))
+        self._policy_spans = {
+            policy.span for cell in program.all_cells for policy in sections(cell, n.Policy)
+        }
         self._signals = {
             (id(cell), item.name): item.returns
             for cell in program.all_cells
@@ -174,6 +178,8 @@ class Declarations:
     def parameters(self, handler: n.Handler, authenticated: bool) -> list[Type]:
         """Return the types that a handler's parameters have in its body."""
         fields = {**_REQUEST, "claims": self.claims(authenticated)}
+        if handler.span in self._policy_spans:
+            fields = {name: fields[name] for name in CALLER_FIELDS}
         request = t.shape({**fields, "user": t.STRING} if authenticated else fields)
         return [
             request if kind.dynamic and param.type.name == REQUEST else kind

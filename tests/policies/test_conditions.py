@@ -177,3 +177,20 @@ def test_the_log_names_the_policy_of_a_rejection_and_the_response_does_not():
     response = service.send("ann", "POST /notes", {"org": 7})
     assert (response.status, "same org" in response.body) == (403, False)
     assert 'add: policy "same org" rejected the insert of notes[1]' in log.getvalue()
+
+
+def test_a_helper_takes_the_caller_as_a_record():
+    source = """cell type Post { team: String? }
+    cell A {
+        memory { posts: Map<Int, Post> }
+        policy "p" for p in posts { _may_use(p, caller) }
+        on _may_use(p: Post, who: Caller) -> Bool { p.team == who.claims.team }
+        on identify(token: String) -> Caller? [authenticate] { { user: token } }
+        on fill() { posts.set(1, {})  posts.set(2, { team: "red" }) }
+        on seen() [GET "/", user, scan] { posts.keys }
+    }"""
+    assert reported(source) == []
+    app = Service(source).app
+    app.call("A", "fill", caller=SYSTEM)
+    assert app.call("A", "seen", caller=Identity("ann", (), {"team": "red"})) == [2]
+    assert app.call("A", "seen", caller=Identity("eve")) == []

@@ -8,7 +8,7 @@ from ...frontend import nodes as n
 from ...frontend.builtin_types import tuple_key
 from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.policies import CALLER, READ, WRITES
+from ...frontend.policies import CALLER, CALLER_FIELDS, READ, WRITES
 from ...frontend.program import Program, sections, slots_of
 from ...resolve.access_control import PUBLIC
 from ...resolve.effects import effects_of
@@ -19,8 +19,6 @@ from .audiences import audience_errors, check_missing_audiences
 from .policy_gaps import check_policy_gaps
 
 Problems = Iterator[tuple[str, n.Node, str]]
-
-_CALLER_FIELDS = ("user", "roles", "claims")
 
 
 def check_policies(context: CheckContext) -> Iterator[Diagnostic]:
@@ -57,8 +55,8 @@ def _condition(program: Program, policy: RowPolicy) -> Problems:
             yield f"{head}: {problem}", one.node, "store both slots in the same way"
     for node in effects.resolution.nodes(policy.body):
         match node:
-            case n.Field(n.Name(target), field) if target == CALLER and field not in _CALLER_FIELDS:
-                fix = f"use one of {', '.join(_CALLER_FIELDS)}"
+            case n.Field(n.Name(target), field) if target == CALLER and field not in CALLER_FIELDS:
+                fix = f"use one of {', '.join(CALLER_FIELDS)}"
                 yield f"{head}: the caller has no field '{field}'", node, fix
 
 
