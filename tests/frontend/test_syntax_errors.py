@@ -63,6 +63,10 @@ def test_contextual_keywords_are_shown_as_words() -> None:
     ("text", "hint"),
     [
         ("cell A { memroy { } }", "did you mean 'memory'?"),
+        ("cell A { on f(day: Date = today()) { } }", "a default is a literal or a capitalized "
+         'constant: `since: Date = "2028-01-31"`'),
+        ("cell A { memory { a: Map<Int, B> [references((x, y) -> b)] } }", "a foreign key has one "
+         "field: for several, write an `[enforced]` rule with `has`"),
         ("cel A { }", "did you mean 'cell'?"),
         *((f"cell A {{ on f() -> {result} {{ }} }}", "only the key of a Map slot can have a tuple "
            "type: declare a record, or write `List`") for result in ("(A, B)", "List<(A, B)>")),

@@ -78,6 +78,10 @@ def hint_for(rule: str, scan: ScanResult, index: int) -> str | None:
         return _closest(word, ["cell", "protocol"]) or _MISPLACED.get(word)
     if rule.startswith("type") and word == "(":
         return "only the key of a Map slot can have a tuple type: declare a record, or write `List`"
+    if rule == "DOT" and scan.word(index - 2) == "=":
+        return 'a default is a literal or a capitalized constant: `since: Date = "2028-01-31"`'
+    if word == "(" and scan.word(index - 2) == "references":
+        return "a foreign key has one field: for several, write an `[enforced]` rule with `has`"
     if rule == "ARROW" and word == "=>":
         return "transitions and match arms use `->`"
     if word == "{" and index and scan.word(index - 1)[:1].isupper():
