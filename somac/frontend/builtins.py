@@ -97,6 +97,11 @@ class Builtin(Frozen):
     late: bool = False
     convention: str = "plain"
 
+    @property
+    def yields_to_handlers(self) -> bool:
+        """Whether a call without a lambda goes to a handler of the same name, if there is one."""
+        return self.late or self.lambda_only or not self.supported
+
 
 # Each entry is a builtin's name, its minimum number of arguments and its result type.
 _PURE: dict[str, str] = {

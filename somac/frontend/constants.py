@@ -182,7 +182,7 @@ class ConstantScope:
         builtin = BUILTINS.get(node.name)
         if builtin is None or builtin.effects:
             return f"calls '{node.name}', which is not a pure builtin"
-        if (builtin.late or builtin.lambda_only) and node.name in self.program.handlers:
+        if builtin.yields_to_handlers and node.name in self.program.handlers:
             return f"calls '{node.name}', which is a handler"
         return None
 

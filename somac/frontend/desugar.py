@@ -22,6 +22,7 @@ from .absent_callers import with_absence_guards
 from .ast_walk import bound_names, rewrite, walk
 from .builtins import BUILTINS, HIGHER_ORDER, TEST_REQUEST, Effect, builtins_with
 from .cell_guards import with_cell_guards
+from .constant_defaults import with_folded_default
 from .constants import Constants, ConstantScope
 from .derived_records import with_derived_records
 from .diagnostics import Diagnostic
@@ -210,7 +211,7 @@ class _CellRewriter:
     def _handler(self, name: str, is_job: bool = False) -> n.Handler | None:
         qualifier, _, plain = name.rpartition(".")
         builtin = BUILTINS.get(name)
-        if builtin is not None and not (builtin.late or builtin.lambda_only or is_job):
+        if builtin is not None and not (builtin.yields_to_handlers or is_job):
             return None
         named = self.program.cells_by_name.get(qualifier)
         own = (self.handlers if named is None else handlers_of(named)).get(plain)
@@ -218,6 +219,8 @@ class _CellRewriter:
         return own or (others[0][1] if others else None)
 
     def _node(self, node: n.Node) -> n.Node:
+        if isinstance(node, n.Param):
+            return with_folded_default(node)
         if isinstance(node, n.Field | n.Method) and self._lists_items(node):
             return replace(node, name="list")
         if isinstance(node, n.Method):

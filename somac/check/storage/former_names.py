@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from ...frontend import nodes as n
+from ...frontend.constant_defaults import has_named_default
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, handlers_of, sections, slots_of
 from ...resolve.stored_names import Named, stored_name, stored_names
@@ -41,8 +42,14 @@ def former_name_errors(program: Program) -> Iterator[Diagnostic]:
         for field in fields:
             yield from _default(field, program)
         for param in (one for handler in sections(cell, n.Handler) for one in handler.params):
-            if param.default and param.default.span.text.startswith(("[", "{")):
+            if _may_be_computed(param):
                 yield from (one for one in _default(param, program) if one.code == "E382")
+
+
+def _may_be_computed(param: n.Param) -> bool:
+    if param.default is None or isinstance(param.default, n.Unit | n.Bool | n.Int):
+        return False
+    return has_named_default(param) or param.default.span.text.startswith(("[", "{"))
 
 
 def _clashes(group: Group) -> Iterator[Diagnostic]:

@@ -111,7 +111,7 @@ class Declarations:
 
     def _result(self, name: str, args: tuple[n.Expr, ...], scope: Scope) -> n.TypeRef | None:
         builtin, callee = BUILTINS.get(name), self.handler(name)
-        if builtin is None or (callee and (builtin.late or builtin.lambda_only)):
+        if builtin is None or (callee and builtin.yields_to_handlers):
             return callee[1].returns if callee and not callee[1].type_params else None
         match name, args:
             case "range", _:
