@@ -1,4 +1,4 @@
-"""A default that names a constant has the constant's value, or is an error."""
+"""A default that names a constant has the constant's value, or is reported."""
 
 import random
 
@@ -27,10 +27,10 @@ def arithmetic(rng, depth):
     return f"({arithmetic(rng, depth - 1)} {rng.choice('+-*')} {arithmetic(rng, depth - 1)})"
 
 
-def errors(source):
+def reported(source):
     unit = load_text(source, "a.cell", edition="2028")
     diagnostics = unit.diagnostics or check(unit.program, Manifest())
-    return [item.code for item in diagnostics if item.code.startswith("E")]
+    return [item.code for item in diagnostics if item.code.startswith(("E", "W384"))]
 
 
 @pytest.mark.slow
@@ -43,7 +43,7 @@ def test_a_default_equals_its_constant_at_run_time():
             on given(x: {kind} = C{at}) {{ [x, from_json("{{}}", R{at}).x, _inner(), C{at}] }}
             on _inner(x: {kind} = C{at}) {{ x }}
         }}""" for at, (kind, value) in enumerate(cases))
-    assert errors(source) == []
+    assert reported(source) == []
     app = Service(source).app
     for at, case in enumerate(cases):
         *defaults, constant = app.call(f"A{at}", "given")
@@ -53,13 +53,13 @@ def test_a_default_equals_its_constant_at_run_time():
 @pytest.mark.parametrize(
     ("kind", "value", "codes"),
     [
-        ("Int", "len(WORD)", ["E382"]),
-        ("Int?", "idiv(SIZE, 2)", ["E382"]),
-        ("String", '"{uppercase(WORD)}"', ["E382"]),
+        ("Int", "len(WORD)", ["W384"]),
+        ("Int?", "idiv(SIZE, 2)", ["W384"]),
+        ("String", '"{uppercase(WORD)}"', ["W384"]),
         ("Date", 'date("2000-02-30")', ["E187"]),
         ("Int [le(10)]", "SIZE * 2", ["E187"]),
         ("Int?", "()", []),
     ],
 )
-def test_a_constant_that_gives_no_valid_default_is_an_error(kind, value, codes):
-    assert errors(f"{SHARED}const C = {value}\ncell A {{ on f(x: {kind} = C) {{ x }} }}") == codes
+def test_a_constant_that_gives_no_valid_default_is_reported(kind, value, codes):
+    assert reported(f"{SHARED}const C = {value}\ncell A {{ on f(x: {kind} = C) {{ x }} }}") == codes

@@ -9,7 +9,7 @@ from ...frontend.constant_defaults import has_named_default
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, handlers_of, sections, slots_of
 from ...resolve.stored_names import Named, stored_name, stored_names
-from ..context import CheckContext, error
+from ..context import CheckContext, error, warning
 from ..types.literal_types import type_mismatches
 
 Group = Iterable[tuple[Named, str]]
@@ -18,7 +18,10 @@ Group = Iterable[tuple[Named, str]]
 
 def check_former_names(context: CheckContext) -> Iterator[Diagnostic]:
     """Report former names that are in use or misplaced, and defaults that are no literals."""
-    return former_name_errors(context.program)
+    yield from former_name_errors(context.program)
+    for cell in context.program.all_cells:
+        for param in (one for handler in sections(cell, n.Handler) for one in handler.params):
+            yield from _unevaluated_constant(param, context.program)
 
 
 def former_name_errors(program: Program) -> Iterator[Diagnostic]:
@@ -42,14 +45,19 @@ def former_name_errors(program: Program) -> Iterator[Diagnostic]:
         for field in fields:
             yield from _default(field, program)
         for param in (one for handler in sections(cell, n.Handler) for one in handler.params):
-            if _may_be_computed(param):
+            if param.default and param.default.span.text.startswith(("[", "{")):
                 yield from (one for one in _default(param, program) if one.code == "E382")
 
 
-def _may_be_computed(param: n.Param) -> bool:
+def _unevaluated_constant(param: n.Param, program: Program) -> Iterator[Diagnostic]:
+    """Warn of a default without a value. It is no error, as calls that pass the argument work."""
     if param.default is None or isinstance(param.default, n.Unit | n.Bool | n.Int):
-        return False
-    return has_named_default(param) or param.default.span.text.startswith(("[", "{"))
+        return
+    if has_named_default(param) and any(one.code == "E382" for one in _default(param, program)):
+        name = param.default.span.text
+        message = f"the compiler cannot evaluate '{name}', so '{param.name}' does not default to it"
+        fix = f"write a literal, or make the parameter optional and use `{param.name} ?? {name}`"
+        yield warning("W384", message, param.default, fix)
 
 
 def _clashes(group: Group) -> Iterator[Diagnostic]:
