@@ -321,7 +321,7 @@ class Builtins:
                 gone = dict.fromkeys((key.literal or "" for key in keys), NULL)
                 rest = v.of_map(gone, self._some_size(), base.only(MAP))
                 self._run.fail(t.not_(base.is_(MAP)))
-                return TRUE, replace(rest, names=None)
+                return TRUE, replace(rest, names=None, nullable=base.nullable)
             case "merge", [a, b]:
                 b = b.over(a) if b.over else b
                 return both(a, b, MAP), self._merged(a.only(MAP), b.only(MAP))

@@ -219,6 +219,9 @@ class _Codec:
             return self.convert(declared.type, found, free)
 
         found = replace(value.only(MAP), field=cache(field))
+        if found.nullable is not None:  # the codec may fill a missing field with `()`
+            added = (x for x in record.fields if UNIT in validated_types(self._program, x.type, ()))
+            found = replace(found, nullable=(*found.nullable, *(x.name for x in added)))
         if set(value.names or ()) != fields.keys():
             found = replace(found, size=other.size, names=None)
         return choice(value.is_(MAP), found, value)

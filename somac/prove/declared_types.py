@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 from fractions import Fraction
-from functools import partial
+from functools import cache, partial
 
 from ..frontend import nodes as n
 from ..frontend.program import Program
@@ -37,11 +37,23 @@ def argument(program: Program, name: str, declared: n.TypeRef | None) -> Value:
     found = v.symbolic(
         read, partial(validated_types, program, declared), partial(declared_name, program, declared)
     )
-    record = None if declared is None else program.records.get(declared.name)
-    if record is None:
-        return found
+    return _with_nullable(program, declared, found)
+
+
+def _with_nullable(program: Program, declared: n.TypeRef | None, value: Value) -> Value:
+    """Return a validated value with `Value.nullable` for each record in it."""
+    if declared is None:
+        return value
+    if declared.name == LIST and declared.args:
+        item_type = declared.args[0]
+        return replace(value, item=lambda at: _with_nullable(program, item_type, value.item(at)))
+    if (record := program.records.get(declared.name)) is None:
+        return value
+    # Older editions do not validate defaults.
+    inner = {f.name: f.type for f in record.fields if program.has.enforced_types}
+    field = cache(lambda name: _with_nullable(program, inner.get(name), value.field(name)))
     nullable = (f.name for f in record.fields if UNIT in validated_types(program, f.type, ()))
-    return replace(found, nullable=tuple(nullable))
+    return replace(value, field=field, nullable=tuple(nullable))
 
 
 def with_static_type(value: Value, static: Type) -> Value:

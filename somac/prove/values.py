@@ -215,6 +215,7 @@ def substituted(value: Value, name: Term, key: Term) -> Value:
         *map(at, (value.number, value.truth, value.atom, value.nan, value.size)),  # type: ignore
         field=cache(lambda field: substituted(value.field(field), name, key)),
         names=value.names,
+        nullable=value.nullable,
         declared=value.declared,
         identified=at(value.identified),
         identity=at(value.identity),

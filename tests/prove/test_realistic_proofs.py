@@ -76,6 +76,12 @@ PAIRS = {
         '"-"',
         "u",
     ),
+    "a spread of an item keeps other fields": (
+        POSITIVE + "on f(rows: List<Row>) { for row in rows { let x = { §: 1, ...row }"
+        '  n.set("a", x.§ ?? -1) } }',
+        "extra",
+        "n",
+    ),
     "a new id does not overwrite": (
         'rule "r" for old -> new in n { old == () } on f() { n.set(§, 1) }'
         "on g(id: String) { if !n.has(id) { n.set(id, 2) } }",
@@ -167,6 +173,14 @@ def test_a_condition_that_never_applies_is_reported(rule, said):
 def test_a_rule_sees_the_values_of_a_list_slot(item):
     log = f"memory {{ log: List<Int> [persistent] }} on f(x: Int) {{ log.append({item}) }}"
     assert proof_of(f'{log} rule "r" log.values |> all(x => x > 0)').proved == (item == "1")
+
+
+@pytest.mark.parametrize(("field", "holds"), [("x", False), ("y", True)])
+def test_a_field_that_a_conversion_fills_with_null_overrides_in_a_spread(field, holds):
+    body = """on f(row: Row) { _g(row) }
+        on _g(wide: Wide) { let both = { x: 1, ...wide }  n.set("k", both.x ?? -1) }"""
+    text = f"cell type Wide {{ ...Row, {field}: Int? }}" + PROGRAM % (POSITIVE + body)
+    assert prove(load_text(text, edition="2028").program, Manifest())["r"].proved == holds
 
 
 def test_the_cache_covers_what_a_start_hook_reads():
