@@ -79,9 +79,8 @@ def desugar(program: Program, modules: Sequence[n.Module]) -> tuple[Program, lis
     if sugared or has.tight_negation or has.exact_division or has.handler_values:
         program, errors = _with_names_resolved(program, modules)
     program, invalid = with_derived_records(program)
-    if any("references" in source.text for source in program.sources):
-        program, more = with_foreign_key_rules(program)
-        invalid += more
+    if not invalid and any("references" in source.text for source in program.sources):
+        program, invalid = with_foreign_key_rules(program)
     program, misused = with_setting_calls(with_absence_guards(program))
     program, errors = with_defaults(program), malformed + rejected + (errors or misused) + invalid
     if errors or not any(_WORKFLOW.search(source.text) for source in program.sources):

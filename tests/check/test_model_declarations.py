@@ -33,6 +33,11 @@ def messages(text):
         ("cell type T<X> { a: T<List<X>>? } cell type R { t: T<Int> }", "recursive"),
         ("cell type R { ...Int }", "'Int' is not a record type"),
         ("cell type R { a: Int } cell type S { ...Patch<R> }", "cannot be shared"),
+        (
+            "cell type R { a: Int } cell type S { ...R } cell type T { ...Int }"
+            " cell C { memory { s: Map<Int, S> [references(a -> s)] } }",
+            "not a record type",
+        ),
         ("cell type R { a: Int } cell type S { a: Bool } cell type U { ...R, ...S }", "twice"),
         (ENUMS + " cell C { on f() { On } }", "'On' is ambiguous"),
         (ENUMS + " cell C { on f() { A.Lit } }", "'A' has no variant 'Lit'"),
