@@ -23,6 +23,7 @@ from collections.abc import (
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from decimal import Decimal
+from functools import cached_property
 from traceback import walk_tb
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
@@ -170,8 +171,12 @@ class ModelWorld:
     def claims_of(self, user: str) -> dict[str, Any]:
         """Return the claims of a user, which are always the same."""
         if self.app.spec.exposure.claims:
-            return ArgumentGenerator(self.app.spec.types, IdentifierPool()).claims_of(user)
+            return self._claims_generator.claims_of(user)
         return dict.fromkeys(self.untyped_claims, user)
+
+    @cached_property
+    def _claims_generator(self) -> ArgumentGenerator:
+        return ArgumentGenerator(self.app.spec.types, IdentifierPool())
 
     def _disable_waiting(self) -> None:
         """Make the app's waiting operations synchronous, because there is no event loop here."""
