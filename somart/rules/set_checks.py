@@ -179,7 +179,11 @@ class SetChecks:
     def _pages(
         self, staged: StagedRows, loaded: Sequence[TableHandle], title: str, check: Check
     ) -> Iterator[tuple[int, int]]:
-        """Yield the rows checked so far, and how many the last page has deferred."""
+        """Yield the rows checked so far, and how many the last step has deferred.
+
+        Violators stay until their table is checked, so that all rows of a conflict are deferred.
+        Their order in the source then decides which of them is rejected.
+        """
         is_change = isinstance(check, Condition) and check.part.over == CHANGES
         written = check.tables[0] if isinstance(check, Condition) else ()
         sources = [one for one in written if one.table in loaded] if is_change else check.sources
@@ -187,12 +191,15 @@ class SetChecks:
         with suppress(Undecidable):  # validation reports that for stored rows too
             for source in sources:
                 wanted = KeyRange(limit=limits.IMPORT_ROWS)
+                violators: list[list[Key]] = []
                 while page := staged.scan(source.table, wanted):
                     with self.reading(staged):
-                        keys = [row[0] for row in page if _problem(check, source, row)]
+                        violators.append([row[0] for row in page if _problem(check, source, row)])
+                    rows, wanted = rows + len(page), wanted._replace(after=page[-1][0])
+                    yield rows, 0
+                for keys in filter(None, violators):
                     count = staged.defer_keys(source.table, keys)
-                    rows, violations = rows + len(page), violations + len(keys)
-                    deferred, wanted = deferred + count, wanted._replace(after=page[-1][0])
+                    deferred, violations = deferred + count, violations + len(keys)
                     yield rows, count
             with self.reading(staged):
                 violations += bool(drive(check.overall_problem(), "a rule"))

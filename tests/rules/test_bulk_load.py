@@ -60,9 +60,9 @@ async def load(shop, writes, before=None):
     return left, lines
 
 
-def run(backend, test):
+def run(backend, test, source=FIRM):
     async def deployed():
-        async with backend.deploy(FIRM) as shop:
+        async with backend.deploy(source) as shop:
             await test(shop)
 
     trio.run(deployed)
@@ -91,6 +91,19 @@ def test_violators_and_the_rows_that_depend_on_them_are_left_out(backend):
 
     run(backend, test)
     run(backend, after_restart)
+
+
+def test_both_rows_of_a_conflict_are_left_out_wherever_they_are(backend):
+    rule = 'rule "ages" for a in users, b in users where b.age == a.age { a.email == b.email }'
+    source = FIRM.replace('rule "adult"', f'{rule} rule "adult"').replace("< 150", "< 999")
+    conflicting = random.Random(1).sample(range(600), 20)
+    writes = [user(number, age=18 + age) for number, age in enumerate([*range(600), *conflicting])]
+
+    async def test(shop):
+        left, _ = await load(shop, [*writes, team(1)])
+        assert left == [*sorted(conflicting), *range(600, 620)]
+
+    run(backend, test, source)
 
 
 def test_constraints_on_many_rows(backend):
