@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from somart.migrations.history import held_back
+from somart.model.index_spec import parse_index
 from somart.model.migration_spec import MigrationSpec
 from somart.schema.model import Declaration, Schema, converted_tables, schema_of
 
+from ..plan.descriptions import column_text
 from .migration_check import (
     MigrationFinding,
     declaration_findings,
@@ -104,7 +105,7 @@ def _index_steps(old: Deployed, new: Schema) -> Iterator[PlanStep]:
 
 def _columns(index: str) -> str:
     """Return `customer, at desc` for `.customer:Int, .at:Int desc`."""
-    return re.sub(r"(?:^|(?<=, ))\.|:\w+", "", index.partition("; ")[0])
+    return ", ".join(column_text(str(column)) for column in parse_index(index).columns)
 
 
 def _migration_steps(

@@ -156,7 +156,8 @@ def rollout_finding(title: str, migration: MigrationSpec, is_held: bool) -> Migr
     is_partial = migration.reverts or any(one.source != one.target for one in migration.conversions)
     effect = "gets status 422" if is_held else "gets status 503 until the deploy is complete"
     hint = f"{NO_OLD_FORM} {effect}" if is_partial else ""
-    return MigrationFinding("adds", f"{title} will run; after that, there is no rollback", hint)
+    text = f"{title} will run{' once [hold] is removed' * is_held}"
+    return MigrationFinding("adds", f"{text}; after that, there is no rollback", hint)
 
 
 def _schema_findings(old: Schema, new: Schema, spec: ProgramSpec) -> Iterator[MigrationFinding]:

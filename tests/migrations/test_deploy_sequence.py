@@ -274,3 +274,18 @@ def test_the_plan(tmp_path, monkeypatch, capsys, on_data, source, actions, is_ro
     assert [step["action"] for step in plan["steps"]] == actions
     assert all(step["rows"] == (1 if on_data else None) for step in plan["steps"])
     assert plan["rollback"].startswith(rollback)
+
+
+@pytest.mark.slow
+def test_the_plan_shows_computed_columns_and_held_migrations(tmp_path, monkeypatch, capsys):
+    old = "cell type R { n: Int } cell S { memory { rows: Map<Int, R> [persistent] } }"
+    added = """on odd() { rows.values |> filter(r => r.n % 2 == 1) }
+        migrate 1 [hold] { convert rows(r: R) { r }  revert rows(r: R) { r } }"""
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    (tmp_path / "old.cell").write_text(old)
+    (tmp_path / "new.cell").write_text(old.replace("memory", f"{added} memory"))
+    assert run_command(["migrate", "--check", "old.cell", "new.cell"]) == 0
+    report = capsys.readouterr().out
+    assert "build index ((n % 2)" in report
+    assert "will run once [hold] is removed" in report
