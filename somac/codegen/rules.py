@@ -33,7 +33,7 @@ from .py_expr import RETURN, PyExpr
 from .routines import Routine
 from .unused_variables import mark_unused
 
-_ROWS, _OLD = "_soma_rows", "_soma_old"
+_ROWS, _OLD, _PARTNERS = "_soma_rows", "_soma_old", "_soma_partners"
 
 
 class RuleLowering:
@@ -94,7 +94,7 @@ class RuleLowering:
     def _part(
         self, routine: Routine, found: RuleReads, enforced: bool, method: str = ""
     ) -> RulePart:
-        reads = [self._read(found, one) for one in found.reads]
+        reads = [self._read(routine, found, one) for one in found.reads]
         if found.other_uses:  # any key may then be a value of `_id` that matters
             reads += [RuleRead(one.table) for one in reads]
         if not any(one.via for one in reads) and not found.over:
@@ -109,10 +109,14 @@ class RuleLowering:
                     return part._replace(sides=self._method(routine, found, left, right), op=op)
         return part
 
-    def _read(self, part: RuleReads, read: Read) -> RuleRead:
+    def _read(self, routine: Routine, part: RuleReads, read: Read) -> RuleRead:
         uses = None if read.uses is None else tuple(sorted(read.uses))
         table = self._stored.of(read.cell, read.member)
         found = RuleRead(table, read.rows, read.field or "", uses=uses, needs_row=read.needs_row)
+        found = found._replace(skips_null=read.skips_null)
+        if read.quantifier is not None:
+            method = self._method(routine, part, part.node, partners=read)
+            found = found._replace(pair_method=method, items=read.items)
         index = plans_of(self._program).referring.get(read)
         if index is None or read.parent is None or read.link is None:
             return found
@@ -125,9 +129,16 @@ class RuleLowering:
             defaults=tuple(key for origin in read.link.values() for key in origin.defaults),
         )
 
-    def _method(self, routine: Routine, part: RuleReads, *results: n.Node) -> str:
-        """Add a method that returns some nodes of a part, and return its name."""
+    def _method(
+        self, routine: Routine, part: RuleReads, *results: n.Node, partners: Read | None = None
+    ) -> str:
+        """Add a method that returns some nodes of a part, and return its name.
+
+        The method takes the result of the read `partners` as a parameter.
+        """
         planned, stages = pipelines_of(self._program).of(routine.source), {*map(id, part.stages)}
+        if partners:
+            stages |= {id(partners.node), id(partners.quantifier)}
         instance = replace(  # the stages get a List instead of a query
             planned,
             deferred={at: one for at, one in planned.deferred.items() if at not in stages},
@@ -142,6 +153,9 @@ class RuleLowering:
         if part.over == n.CHANGES:
             params = [*params, f"{_OLD}: Value"]
             lowering.substitutes[id(change_of(part.node).old)] = PyExpr(_OLD, k.ANY, pure=True)
+        if partners:
+            params = [*params, f"{_PARTNERS}: list[Value]"]
+            lowering.substitutes[id(partners.node)] = PyExpr(_PARTNERS, k.LIST, pure=True)
         lowering.begin()
         if results[1:]:
             out.add(f"return {', '.join(one.text for one in lowering.operands(results))}")

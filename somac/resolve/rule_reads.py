@@ -49,6 +49,7 @@ class Read:
     `rows` is "key" for the row of the id, "field" for the rows whose `field` equals the id (the
     whole value if `field` is empty), and "any" otherwise. A read of "any" rows that has a `link`
     takes its key, the components of that at some positions, or its `field`, from another row.
+    A `quantifier` tests each of its `items`, "values" or "keys", and the rule needs all to pass.
     """
 
     cell: n.Cell
@@ -60,6 +61,9 @@ class Read:
     uses: set[str] | None = None
     needs_row: bool = False
     is_watched: bool = True
+    skips_null: bool = False
+    quantifier: n.Node | None = None
+    items: str = ""
 
     @property
     def parent(self) -> Read | None:
@@ -129,7 +133,8 @@ def rule_parts(program: Program, body: Body) -> list[RuleReads]:
 def _part(program: Program, body: Body, node: n.Node) -> RuleReads:
     found, seen = RuleReads(node), set[object]()
     first = _BodyReads(program, body, {len(body.params) - 1: _ID}, found)
-    decisive = {id(one) for one in _decisive(first.quantified(node) or node)}
+    condition = first.quantified(node)
+    decisive = {id(one) for one in _decisive(condition or node)}
     pending = first.collect(node)
     for callee, args in pending:  # grows during iteration
         if len(seen) > RULE_FOLLOWED_CALLS:  # a recursion may follow references without end
@@ -146,6 +151,8 @@ def _part(program: Program, body: Body, node: n.Node) -> RuleReads:
         found.over = n.CHANGES
         for read in found.reads[1:]:
             read.link, read.is_watched = None, False
+    elif condition is not None and body.kind == "rule":
+        first.mark_second_range(condition)
     return found
 
 
@@ -207,6 +214,24 @@ class _BodyReads:
             self._bind(self._scopes.var(args[0]) if args else None, origin if args else None)
             origin = None if name == "map" else origin
         return found.lambdas[-1].written if ends == ("all",) else None
+
+    def mark_second_range(self, condition: n.Node) -> None:
+        """Recognize a condition that ends in `rows |> all(…)` or `!(rows |> any(…))`."""
+        match condition:
+            case n.Block((*_, n.ExprStmt(last))) | n.Binary("||", _, last):
+                self.mark_second_range(last)
+            case n.Unary("!", negated):
+                self._mark_quantifier(negated, "any")
+            case _:
+                self._mark_quantifier(condition, "all")
+
+    def _mark_quantifier(self, node: n.Node, builtin: str) -> None:
+        name, args = self._builtin(node)
+        if name != builtin or not args or (read := self._reads.get(id(args[0]))) is None:
+            return
+        source = self._effects.at(self._body, read.node)
+        if source and source.name in ("values", "keys") and not source.args:
+            read.quantifier, read.items = node, source.name
 
     # --- where values come from -------------------------------------------------------------------
 
@@ -299,13 +324,17 @@ class _BodyReads:
         values = self._effects.at(self._body, source)
         if not (values and values.slot and values.name == "values") or id(source) in self._reads:
             return
+        if not isinstance(test, n.Lambda):
+            return
         row = self._scopes.var(test)
-        for left, right in _equalities(test.body) if isinstance(test, n.Lambda) else ():
-            left = self._printed(left)
+        present = [left for left, right in _comparisons(test.body, "!=") if right == n.Unit()]
+        for written, right in _comparisons(test.body, "=="):
+            left = self._printed(written)
             target, name = (left.target, left.name) if isinstance(left, n.Field) else (left, "")
             is_own = isinstance(target, n.Name) and self._scopes.var(target) is row
             read = Read(*values.slot, source, field=name, uses=None if returns_rows else set())
             if is_own and self._select(read, "field", right):
+                read.skips_null = left in present or (left is written and right in present)
                 self._bind(row, Origin(self._add(read)))
                 return
 
@@ -392,8 +421,8 @@ def _decisive(condition: n.Node) -> Iterator[n.Node]:
         yield from _decisive(last) if first else [last]
 
 
-def _equalities(condition: n.Node) -> Iterator[tuple[n.Node, n.Node]]:
-    """Yield the operands, in both orders, of each `==` that must hold for `condition` to hold."""
+def _comparisons(condition: n.Node, op: str) -> Iterator[tuple[n.Node, n.Node]]:
+    """Yield the operands, in both orders, of each `op` that must hold for `condition` to hold."""
     for one in _operands(condition, "&&"):
-        if isinstance(one, n.Binary) and one.op == "==":
+        if isinstance(one, n.Binary) and one.op == op:
             yield from ((one.left, one.right), (one.right, one.left))

@@ -876,6 +876,9 @@ SCHEMA_RETRY_SECONDS = 1.0
 RULE_FIRST_ROWS = 8
 """The first page of the rows that a rule checks. Each may cost a query."""
 
+RULE_PAIRED_ROWS = 32
+"""The changed rows that a rule compares with each partner, before it queries their groups."""
+
 RULE_LISTED_KEYS, RULE_SHOWN_KEYS, RULE_KEY_CHARS = 100, 10, 80
 """The violating keys that are stored and logged, those on the dashboard, and their length."""
 

@@ -16,6 +16,10 @@ class RuleRead(NamedTuple):
     With a `parent`, the value comes from a row of the read at that position: the first columns of
     `via`, an index, give the value or the `components` of a tuple key. Any id may read the keys in
     `defaults`. Only the fields in `uses` matter, or only deletions if it `needs_row`.
+    If it `skips_null`, no row whose `field` is `()` matters.
+
+    The second range of a rule has a `pair_method`. That is the method of its part with one more
+    parameter, a List of `items` ("values" or "keys") that replaces the result of this read.
     """
 
     table: str
@@ -27,6 +31,9 @@ class RuleRead(NamedTuple):
     defaults: tuple[str, ...] = ()
     uses: tuple[str, ...] | None = None
     needs_row: bool = False
+    skips_null: bool = False
+    pair_method: str = ""
+    items: str = ""
 
 
 class RulePart(NamedTuple):

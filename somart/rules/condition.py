@@ -86,6 +86,11 @@ class Condition(Check):
         """Return the problem of an id, or "" if the condition holds for it."""
         return await self._outcome(*await fetched(self._arguments, one))
 
+    async def pair_problem(self, read: RuleRead, partners: list[Value], one: Id) -> str:
+        """Return the problem that an id would have if a second range had only these items."""
+        arguments = await fetched(self._arguments, one)
+        return await self._outcome(*arguments, partners, method=read.pair_method)
+
     async def change_problem(self, key: Key, since: Mapping[Key, Any] | None = None) -> str:
         """Return the problem of a row's change from its committed entry, or that in `since`."""
         source, transaction = self.tables[0][0], CURRENT.get()
@@ -127,9 +132,9 @@ class Condition(Check):
         result = await fetched(getattr(self._cell, method), *args)
         return await result if isawaitable(result) else result
 
-    async def _outcome(self, *args: Value) -> str:
+    async def _outcome(self, *args: Value, method: str = "") -> str:
         try:
-            result = await self._call(self.part.method, args)
+            result = await self._call(method or self.part.method, args)
         except FAILURES as error:
             message = _message_of(error)
             return "" if self.rule.lenient else f"fails ({message})"

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping
 from functools import partial
+from itertools import compress
 from typing import Any
 
 from ..base import limits
@@ -24,6 +25,7 @@ from .references import Referrers
 
 Changes = Mapping[TableHandle, Collection[Key]]
 Row = tuple[Key, TableEntry | None]
+Test = Callable[[Iterable[Id]], Awaitable[None]]
 
 
 class Violation(SomaError):
@@ -65,7 +67,10 @@ class IncrementalCheck:
             for source in sources:
                 if keys := self._changes.get(source.table):
                     rows = await fetched(self._changed_rows, self._reads[at], source, keys)
-                    await self._follow(at, source, rows)
+                    if self._reads[at].pair_method and not source.table.log:
+                        await self._follow_pairs(at, source, rows)
+                    else:
+                        await self._follow(at, source, rows, self.test)
 
     async def test(self, ids: Iterable[Id]) -> None:
         """Test some ids."""
@@ -103,29 +108,51 @@ class IncrementalCheck:
                     title = self._condition.rule.title
                     raise invalid_value(f"{title} allows no id that begins with __")
 
-    async def _follow(self, at: int, source: Source, rows: list[Row]) -> None:
+    async def _follow_pairs(self, at: int, source: Source, rows: list[Row]) -> None:
+        """Test the ids that conflict with the new version of a changed row of a second range.
+
+        The other pairs are unchanged or gone, and testing them would take quadratic time.
+        """
+        read, written = self._reads[at], self._transaction.writes[source.table].data
+        new = {key: entry for key, _ in rows if (entry := written[key]) is not None}
+        partners = [
+            source.key(key) if read.items == "keys" else source.value(entry)
+            for key, entry in new.items()
+        ]
+
+        async def test_conflicting(ids: Iterable[Id]) -> None:
+            untested = [one for one in ids if one not in self._tested]
+            problem = partial(self._condition.pair_problem, read, partners)
+            await self.test(compress(untested, await for_all(problem, untested)))
+
+        prefers_index = read.rows == BY_FIELD and len(new) > limits.RULE_PAIRED_ROWS
+        await self._follow(
+            at, source, [*new.items()], self.test if prefers_index else test_conflicting
+        )
+
+    async def _follow(self, at: int, source: Source, rows: list[Row], test: Test) -> None:
         """Test the ids for which the read at a position may get one of these rows."""
         read = self._reads[at]
-        if read.rows == BY_FIELD and self._condition.rule.target_field:  # nothing refers to `()`
-            rows = [
-                (key, row) for key, row in rows if row and field_of(read, source, row) is not None
-            ]
+        if read.rows == BY_FIELD and (read.skips_null or self._condition.rule.target_field):
+            rows = [(key, row) for key, row in rows if row and not _is_null(read, source, row)]
         if not rows:
             return
         if read.rows != ANYWHERE and read.parent is None:
-            await self.test(self._condition.id_of(read, source, *row) for row in rows)
+            await test(self._condition.id_of(read, source, *row) for row in rows)
         elif read.parent is None or (targets := _targets(read, source, rows)) is None:
-            await self.test(await fetched(lambda: list(self._all_ids())))
+            await test(await fetched(lambda: list(self._all_ids())))
         else:
-            await self._follow_references(read, read.parent, targets)
+            await self._follow_references(read, read.parent, targets, test)
 
-    async def _follow_references(self, read: RuleRead, parent: int, targets: list[Value]) -> None:
+    async def _follow_references(
+        self, read: RuleRead, parent: int, targets: list[Value], test: Test
+    ) -> None:
         source = self._condition.tables[parent][0]
         referrers, size = Referrers(source, read), limits.RULE_FIRST_ROWS
         todo: list[tuple[Value, Any]] = [(target, None) for target in targets]
         while todo:  # in growing pages, as the first row usually decides
             pages = await fetched(gather, [partial(referrers.page, *one, size) for one in todo])
-            await self._follow(parent, source, [row for rows, _ in pages for row in rows])
+            await self._follow(parent, source, [row for rows, _ in pages for row in rows], test)
             todo = [(one[0], rest) for one, (_, rest) in zip(todo, pages, strict=True) if rest]
             size = min(8 * size, limits.ROWS_PER_PAGE)
 
@@ -189,6 +216,13 @@ def _used(read: RuleRead, source: Source, entry: TableEntry | None) -> object:
     if read.uses is None or type(row) is not dict:
         return encode(row)
     return [encode(row.get(name)) for name in read.uses]
+
+
+def _is_null(read: RuleRead, source: Source, entry: TableEntry) -> bool:
+    try:
+        return field_of(read, source, entry) is None
+    except FAILURES:
+        return False
 
 
 def _targets(read: RuleRead, source: Source, rows: list[Row]) -> list[Value] | None:

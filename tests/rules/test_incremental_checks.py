@@ -44,6 +44,10 @@ CONDITIONS = [
     "a.keys |> all(k => b.has(k) || b.has(a[k].to))",
     "pairs.keys |> all(k => a.has(k[0]) || b.has(k[1]))",
     "(a.values |> count(x => x.to == _id && b.has(x.n))) <= (if b.has(_id) { 1 } else { 0 })",
+    "a.values |> all(x => !(a.values |> any(y => x.other != () && y.other == x.other && y != x)))",
+    "a.values |> all(x => !(b.values |> any(y => y.other == x.other && y.n >= x.n)))",
+    "a.values |> all(x => x.n == 0 || !(b.values |> any(y => y.to == x.to && !a.has(y.n))))",
+    "a.keys |> all(k => { let x = a[k]  b.keys |> all(j => j == k || b[j].n != x.n) })",
 ]
 KEYS = ["1", "2", "x", "null"]
 
@@ -93,3 +97,33 @@ def test_the_check_can_be_limited_to_one_row():
         changes = ({app.Shop.a.table: [key]} for key in "01")
         assert [succeeds(app.rules.check, transaction, one) for one in changes] == [False, True]
         transaction.restart()
+
+
+RACKS = """cell type Device { rack: Int?, unit: Int }
+cell Shop {
+    memory { devices: Map<Int, Device> [persistent] }
+    rule "r" [enforced] for a in devices, b in devices where GUARD { a.unit != b.unit + 1 }
+}"""
+GROUP = 40
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("guard", "rack", "partners"),
+    [
+        ("a.rack != () && b.rack == a.rack", 1, GROUP),
+        ("a.rack != () && b.rack == a.rack", None, 1),
+        ("a.rack == b.rack && b.rack != ()", None, GROUP // 3),
+        ("a.rack == b.rack", None, 3 * GROUP),
+        ("a.unit > b.unit", 1, 3 * GROUP),
+    ],
+)
+def test_a_write_reads_each_partner_of_its_row_a_few_times(guard, rack, partners):
+    app = App(compiled(RACKS.replace("GUARD", guard)))
+    with app.transaction():
+        for key, home in enumerate([None, 1, 2] * GROUP):
+            drive(app.Shop.devices.set(key, {"rack": home, "unit": 2 * key}))
+    with app.transaction() as transaction:
+        drive(app.Shop.devices.set(-1, {"rack": rack, "unit": -2}))
+        assert succeeds(app.rules.check, transaction)
+        assert 0 < transaction.rows_read <= 5 * partners
