@@ -25,6 +25,7 @@ from ..base.log_escaping import printable
 from ..context.call_context import BY_HAND, SYSTEM, call_scope
 from ..errors import SomaError
 from ..model.wire_form import WireForm
+from ..model.workflow_spec import is_generated
 from ..protocols.wire.messages import Command, Done, Status
 from ..storage.value_codec import decode, encode, storable
 from ..txn import preempt
@@ -84,7 +85,8 @@ async def evaluate(app: App, command: Command, log: Callable[[str], None]) -> Do
 def _hint(app: App, error: SomaError) -> str:
     if not error.message.startswith("undefined variable"):
         return ""
-    slots = dict.fromkeys(name for cell in app.cells.values() for name in cell.soma_slots)
+    names = (name for cell in app.cells.values() for name in cell.soma_slots)
+    slots = dict.fromkeys(name for name in names if not is_generated(name))
     return f" (read a slot with `.get(key)`, `.keys` or `.values`; slots: {', '.join(slots)})"
 
 

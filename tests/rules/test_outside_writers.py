@@ -88,6 +88,18 @@ def test_eval_obeys_every_rule_unless_told_to_skip_them(backend):
     trio.run(main)
 
 
+@pytest.mark.slow
+def test_eval_suggests_only_declared_slots(backend):
+    source = SHOP + "cell W { workflow w(id: Int) { step s: sleep 1s } }"
+
+    async def main():
+        async with backend.deploy(source) as shop:
+            result = await evaluate(shop.app, Command(EVAL, "", '{"code": "orders"}'), print)
+            assert "slots: orders, fees)" in result.text
+
+    trio.run(main)
+
+
 async def fill(backend, refunded=4):
     async with backend.deploy(SHOP) as shop:
         await shop("save", "a", 10, refunded)
