@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 
 from ..base import limits
-from ..errors import type_error
+from ..errors import invalid_value, type_error
 from ..values import Value, text
 from ..values.dates import parse_datetime
 
@@ -40,7 +40,7 @@ def due_at(now: int, delay: Value, instant: Value) -> int:
 
 def _check_distance(distance: float, option: str, given: Value, wanted: str) -> None:
     if abs(distance) > limits.JOB_DUE_YEARS * _YEAR_MS:
-        raise type_error(
+        raise invalid_value(
             f"later: `{option} {text(given)[: limits.ARGUMENT_SHOWN]}` is more than"
             f" {limits.JOB_DUE_YEARS} years from now: `{option}` takes {wanted}, in milliseconds"
         )

@@ -35,6 +35,16 @@ def test_absurd_times_are_rejected(value):
         due_at(NOW, value, None)
 
 
+@pytest.mark.parametrize(
+    ("delay", "instant"),
+    [(None, "9999-12-31T00:00:00.000Z"), (None, "0001-01-02T00:00:00.000Z"), (10**15, None)],
+)
+def test_a_distant_time_is_invalid_input(delay, instant):
+    with pytest.raises(SomaError) as raised:
+        due_at(NOW, delay, instant)
+    assert raised.value.status == 422
+
+
 def test_the_year_9999_in_seconds_is_not_mistaken_for_the_past():
     with pytest.raises(SomaError, match="300 years from now"):
         due_at(NOW, None, 253_402_300_799)
