@@ -16,9 +16,11 @@ MANIFEST = "soma.toml"
 def program_path(file: str | None) -> str:
     """Return `file`, or else the `entry` of the nearest soma.toml in this or a parent folder.
 
-    Raises CliUsageError if there is none.
+    A project's directory stands for its entry. Raises CliUsageError if there is none.
     """
-    return entry_of(_project(Path())) if file is None else file
+    if file is None:
+        return entry_of(_project(Path()))
+    return entry_of(Path(file)) if os.path.isfile(os.path.join(file, MANIFEST)) else file
 
 
 def unchecked_entry() -> str:
@@ -34,7 +36,7 @@ def unchecked_entry() -> str:
 
 def program_paths(files: Sequence[str] | None) -> list[str]:
     """Return `files`, or the project's entry file if there are none."""
-    return list(files) if files else [program_path(None)]
+    return [program_path(file) for file in files] if files else [program_path(None)]
 
 
 def stored_program(file: str | None) -> str:
