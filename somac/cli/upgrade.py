@@ -131,6 +131,7 @@ def _fixable(context: CheckContext) -> list[Diagnostic]:
         *check_visibility(context),
         *check_responses(context),
         *check_queries(context),
+        *(trap for trap in find_traps(context) if trap.code in ("A483", "A484")),
     ]
 
 

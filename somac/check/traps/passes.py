@@ -9,6 +9,7 @@ from ..context import CheckContext
 from ..legacy.changes import check_changes
 from .calls import check_calls, hidden_handler
 from .findings import builtin_uses
+from .missing_arguments import check_missing_arguments
 from .propagation import check_propagation
 from .responses import check_responses
 from .slot_kinds import check_slot_kinds
@@ -16,6 +17,7 @@ from .statements import check_statements
 from .strings import check_strings
 from .synonyms import check_synonyms
 from .syntax import check_syntax
+from .unvalidated_input import check_stored_input
 
 
 def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
@@ -24,7 +26,10 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
     yield from check_strings(context)
     for body in context.bodies:
         yield from check_statements(context, body)
-        yield from () if body.native else check_calls(context, body)
+        if not body.native:
+            yield from check_calls(context, body)
+            yield from check_missing_arguments(context, body)
+            yield from check_stored_input(context, body)
     yield from check_slot_kinds(context)
     yield from check_propagation(context)
     yield from check_responses(context)

@@ -19,6 +19,8 @@ from .findings import trap
 _NEUTRAL = {"+": ("0", "0.0", '""', "[]"), "-": ("0", "0.0"), "*": ("0", "1"), "/": ("0",)}
 """For each operator, the left operands that make sense only as the default of a `??`."""
 _SIGN_ON_NEW_LINE = re.compile(r"\n[ \t]*-\(*\Z")
+_NAME_IN_BRACES = re.compile(r"\{ *[a-z_]\w* *\}")
+_CLOSING = re.compile(r'\s*[,)}\]\w"]')
 _BROKEN_AFTER_WORD = re.compile(r"\w+[ \t]*(?://.*)?\n")
 
 
@@ -75,6 +77,17 @@ def _block(node: n.Block) -> Iterator[Diagnostic]:
         if is_subtraction and isinstance(before, n.ExprStmt):
             message = "this `-` starts a new statement, and does not subtract from the call"
             yield trap("A431", message, after, "move the `-` to the end of the previous line")
+
+
+def _name_in_braces(node: n.Lambda | n.Arm) -> Iterator[Diagnostic]:
+    match body := node.written if isinstance(node, n.Lambda) else node.body:
+        case n.Block((n.ExprStmt(n.Name(name)),)) if _NAME_IN_BRACES.fullmatch(body.span.text):
+            message = f"`{{ {name} }}` is a block here, so its value is `{name}` and not a record"
+            fix = f"write `{{ {name}: {name} }}` for a record, or remove the braces"
+            # Without the braces, a following `[`, `(` or operator would apply to the name.
+            is_last = _CLOSING.match(body.span.source.text, body.span.end)
+            edits = [Edit(body.span.start, body.span.end, name)] if is_last else []
+            yield trap("A483", message, body, fix, *edits)
 
 
 def _percent(node: n.Percent) -> Iterator[Diagnostic]:
@@ -141,6 +154,8 @@ _RULES: dict[type[n.Node], Callable[..., Iterator[Diagnostic]]] = {
     n.Call: _continued,
     n.Return: _continued,
     n.Block: _block,
+    n.Lambda: _name_in_braces,
+    n.Arm: _name_in_braces,
     n.Percent: _percent,
     n.Record: _record,
     n.Cell: _cell,

@@ -1,0 +1,62 @@
+"""Calls of builtins that fail whenever they run, because an argument is missing."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ...frontend import nodes as n
+from ...frontend.diagnostics import Diagnostic
+from ...resolve.bodies import Body
+from ...typecheck.orders import key_count
+from ..context import CheckContext
+from .findings import BuiltinUse, builtin_uses, trap
+
+REQUIRED_ARGUMENTS = {
+    name: count
+    for count, names in {
+        1: """concat join with without read_file read_csv get_status valid_transitions
+            http_get escape_html word_count par_word_count render""",
+        2: """idiv split contains starts_with ends_with index_of nth zip top take drop slice bottom
+            merge sort_by group_by sum_by avg_by min_by max_by pluck select render_each
+            write_file write_csv transition delegate publish http_post is_type is_a""",
+        3: "clamp replace substring reduce agg count_by filter_by inner_join left_join",
+    }.items()
+    for name in names.split()
+}
+"""The builtins that need more arguments than their `min_args`, which decides only whether a call
+resolves to them. A program can catch the failure, so such a call is not an error."""
+
+_MEASURES = (":sum", ":avg", ":min", ":max", ":count")
+
+
+def check_missing_arguments(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
+    """Check the calls of builtins in one body, except those whose failure it catches."""
+    attempts = (node for node in context.resolution.nodes(body) if isinstance(node, n.Try))
+    caught = {id(node) for attempt in attempts for node in context.nodes(attempt)}
+    for use in builtin_uses(context, body):
+        if id(use.node) in caught:
+            continue
+        required, given = REQUIRED_ARGUMENTS.get(use.name, 0), len(use.args)
+        if use.name == "agg" and given > 1:
+            yield from _measures(use)
+        elif given < required:
+            needed = f"{required} arguments" if required > 1 else "an argument"
+            message = f"`{use.name}` always fails here: it needs {needed}, but has {given}"
+            yield trap("A484", message, use.node, f"`soma explain {use.name}` lists its parameters")
+
+
+def _measures(use: BuiltinUse) -> Iterator[Diagnostic]:
+    start, last = 1 + key_count(use.args[1:], use.context.types.of), len(use.args) - 1
+    name = use.string(last)
+    is_key = use.type(last).kind == "Lambda" or (name and name != "count" and ":" not in name)
+    if start > last or (start == last and is_key):
+        message = "`agg` always fails here: it needs a measure after its keys"
+        fix = 'add `"count"`, or a measure such as `"price:sum"`'
+        yield trap("A484", message, use.node, fix, use.with_argument("count"))
+        return
+    for at in range(start, last + 1):
+        name = use.string(at) or "count"
+        if use.type(at).kind == "Lambda" or not (name == "count" or name.endswith(_MEASURES)):
+            message = f"`agg` always fails here: `{use.args[at].span.text}` is not a measure"
+            fix = f"put the keys first, and end each measure with one of {', '.join(_MEASURES)}"
+            yield trap("A484", message, use.args[at], fix)
