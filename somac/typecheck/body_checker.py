@@ -112,7 +112,9 @@ class BodyChecker:
         """Keep the wire names of a result that is undeclared, or a plain Map or List."""
         context, body, declared = self.context, self.context.body, self._result
         is_vague = declared.dynamic or (declared.item is not None and declared.item.dynamic)
-        for _, kind in context.results(node) if is_vague else ():
+        for leaf, kind in context.results(node) if is_vague else ():
+            if body.handler and body.handler.routes:
+                context.check_enum_keys(leaf, kind)
             context.sends_untyped |= t.has_untyped_part(kind)
             self._sent = self._sent if kind.dynamic else t.join(self._sent, kind)
             context.signatures.layouts[id(body.root)] = context.declarations.layouts.of(self._sent)
@@ -121,7 +123,7 @@ class BodyChecker:
             context.check_kept_types(node, declared)
 
     def _check_result(self, node: n.Node) -> None:
-        if self.context.declarations.layouts.renamed:
+        if self.context.declarations.layouts.renamed or self.context.enum_groups:
             self._note_layout(node)
         label = f"result of '{self.context.body.name}'"
         if self._response and not self.context.expect(node, self._response, label, False):

@@ -485,7 +485,11 @@ def _extreme(call: Call) -> Type:
 def _group_by(call: Call) -> Type:
     key = call.column()
     is_int = call.context.has.typed_keys and key.kind == "Int" and not key.absence
-    return t.map_of(call.items._replace(filled=True))._replace(key=t.INT if is_int else None)
+    groups = t.map_of(call.items._replace(filled=True))._replace(key=t.INT if is_int else None)
+    variants = call.context.declarations.program.sums.get(key.name, {})
+    if any(variant.wire is not None for variant in variants.values()):
+        call.context.enum_groups.append((groups, key.name))
+    return groups
 
 
 def _matching(call: Call) -> Type:

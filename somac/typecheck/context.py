@@ -56,6 +56,7 @@ class BodyContext:
         self.untested: set[int] = set()
         self.sends_untyped = False  # whether an untyped value may leave the program from here
         self.lost_types: list[tuple[n.Node, n.Node]] = []  # operands and their untyped results
+        self.enum_groups: list[tuple[Type, str]] = []  # of `group_by` on an enum with wire names
         self.untyped_uses: list[Type] = []  # of the values that are used as `Any` or a plain Map
         self.partial_reads: set[int] = set()  # the reads that leave a nested patch a patch
 
@@ -109,6 +110,14 @@ class BodyContext:
             fix = "give the result a type, as in `let user: User = …`"
             if self.facts.expected.get(id(result), t.ANY).dynamic:
                 self.trap(UNTYPED_WIRE, node, self.type(node), message, fix)
+
+    def check_enum_keys(self, node: n.Node, sent: Type) -> None:
+        """Report an undeclared response with groups whose keys have become plain Strings."""
+        for groups, enum in self.enum_groups:
+            if any(part.item is groups.item for part in (sent, *(sent.fields or {}).values())):
+                message = f"the keys of these groups are sent without the wire names of {enum}"
+                fix = f"declare the result, with the groups as `Map<{enum}, {groups.element}>`"
+                self.trap(UNTYPED_WIRE, node, groups, message, fix)
 
     def check_kept_types(self, node: n.Node, wanted: Type) -> None:
         """Report a record that is used as untyped data, although its type has an effect."""

@@ -255,3 +255,12 @@ def test_a_spread_builds_a_record_of_another_type():
         }""")
     item, same = {"account": "a", "amount": 7, "rate": 2}, {"amount": "1", "rate": 2}
     assert api.post("/items", {}).json == [item, "Int", same, "Float"]
+
+
+def test_groups_by_an_enum_need_a_declared_result_for_its_wire_names():
+    text = """cell type Plan { variants { Free = "free" } }  cell type Row { plan: Plan }
+    cell A { on f(rows: List<Row>) %s [POST "/"] { let groups = group_by(rows, "plan")  %s } }"""
+    for result, codes in ("groups", ["A463"]), ("return { groups }", ["A463"]), ("len(groups)", []):
+        assert [problem.code for problem in diagnostics(text % ("", result))] == codes
+    api, rows = service(text % ("-> Map<Plan, List<Row>>", "groups")), [{"plan": "free"}]
+    assert api.post("/", rows).json == {"free": rows}
