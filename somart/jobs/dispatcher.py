@@ -45,6 +45,7 @@ class JobDispatcher:
 
     `log` receives a line for each job that fails permanently. At shutdown, running jobs have
     `grace` seconds to finish. `job_owner` describes the other nodes of an embedded cluster.
+    `log_warning` replaces `log` for what is normal during a deploy.
     """
 
     def __init__(
@@ -54,6 +55,7 @@ class JobDispatcher:
         grace: float = limits.GRACE_SECONDS,
         rng: random.Random | None = None,
         job_owner: JobOwnership | None = None,
+        log_warning: Log | None = None,
     ) -> None:
         self._app = app
         self._log: Log = lambda line: log(in_steps(line))
@@ -70,6 +72,7 @@ class JobDispatcher:
             maintenance = self._maintenances[app.attempt_tables[table]]
             outbox = self._outboxes[table] = OutboxSelection(app, owner, maintenance, job_owner)
             outbox.log, outbox.on_claimed_job = self._log, self._on_claimed_job
+            outbox.log_warning = lambda line: (log_warning or log)(in_steps(line))
             self._feeds[table] = OutboxFeed(app.engine, table, self._queue, outbox)
         self._running: dict[JobRef, RunningJob] = {}
         self._cancelled: set[JobRef] = set()

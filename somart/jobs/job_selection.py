@@ -117,6 +117,7 @@ class OutboxSelection:
             maintenance.ledger, ownership is not None and ownership.is_convergent(owner)
         )
         self.log: Callable[[str], None] = lambda line: None
+        self.log_warning = self.log
         self.on_claimed_job: Callable[[JobRef, Job | None], None] = lambda ref, job: None
         self._paused: dict[str, bool] = {}
         self._missing: dict[Hashable, str] = {}
@@ -174,8 +175,9 @@ class OutboxSelection:
         if (signature := job.signature) not in self._missing:
             missing = self._missing[signature] = missing_for(self._app, job)
             if missing:
-                self.log(
-                    f"[later] jobs of {job.queue} wait for a node that can run them: {missing}"
+                self.log_warning(
+                    f"[later] jobs of {job.queue} wait for a node that can run them, such as one"
+                    f" of a newer version: {missing}"
                 )
         return self._missing[signature]
 

@@ -89,7 +89,13 @@ class BackgroundWork:
             with suppress(SomaError):  # the next heartbeat repeats it
                 await app.deploy.announce_work()
         if app.outboxes:
-            self._jobs = JobDispatcher(app, self._log_failure, grace, job_owner=job_owner)
+            self._jobs = JobDispatcher(
+                app,
+                self._log_failure,
+                grace,
+                job_owner=job_owner,
+                log_warning=lambda line: log(f"warning: {line}"),
+            )
             self._nursery.start_soon(self._jobs.run)
         if app.has_timers:
             tasks.start_soon(run_timers, app, self._log_failure, gate, log)
