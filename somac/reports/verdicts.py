@@ -66,16 +66,17 @@ def with_verdicts(
     if errors:
         return replace(report, diagnostics=(*report.diagnostics, *errors))
     on_verdict = on_verdict if _rules(ruled)[1:] else None
-    if not required_only or any("proved" in x.node.annotations for x in policies_of(ruled)):
-        if on_verdict and policies_of(ruled):
-            on_verdict("the policies", "verifying")
-        report = _with_policies(report, ruled, manifest, budget)
     if has_properties(ruled, manifest):
         from .rule_verification import RuleVerification  # imports the prover
 
         found, proofs = RuleVerification(ruled, manifest, budget, cache, on_verdict).run()
     else:
         found, proofs = explore(program, manifest, budget, PriorResults()), {}
+    # The rules come first, because their results are shown at once.
+    if not required_only or any("proved" in x.node.annotations for x in policies_of(ruled)):
+        if on_verdict and policies_of(ruled):
+            on_verdict("the policies", "verifying")
+        report = _with_policies(report, ruled, manifest, budget)
     judge = _Judge(ruled, manifest, proofs)
     findings = [judge.decide(one) for one in found.findings if is_complete or one.stuck]
     return with_blocked_entities(
