@@ -31,6 +31,7 @@ NOT_IN_A_TEXT |= {"W471"}  # see tests/plan
 NEED_AN_EDITION = {"A470": "2027"} | dict.fromkeys(("E209", "E406", "A480", "A481"), "2028")
 NEED_AN_EDITION |= dict.fromkeys(("E462", "A463", "A464", "A465", "A466"), "2028")
 NEED_AN_EDITION |= dict.fromkeys(("E265", "E266", "E267", "A268"), "2028")
+NEED_AN_EDITION |= dict.fromkeys(("A483", "A484", "A485"), "2028")
 NOT_IN_A_TEXT |= NEED_AN_EDITION.keys()
 FRONTEND_CODES = {code: info for code, info in CODES.items() if code.startswith("E0")}
 CHECK_CODES = {code: info for code, info in CODES.items() if code not in FRONTEND_CODES}
