@@ -183,8 +183,10 @@ class ActionGenerator:
         for name, kind in zip(info.params, kinds, strict=True):
             if name in info.requests:
                 yield [request_from(self.world, info, user) for user in self.usual[:2]]
+            elif self.values.is_id(name, kind):
+                yield None
             else:
-                yield None if self.values.is_id(name, kind) else self.values.of(name, kind)
+                yield self.values.documents(name, kind, self._codecs) + self.values.of(name, kind)
 
     def start(self, state: State = frozenset()) -> State:
         """Load and return the state of a node that has started from `state`."""

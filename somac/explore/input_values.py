@@ -27,6 +27,7 @@ from ..resolve import resolve
 from ..resolve.call_syntax import calls
 
 if TYPE_CHECKING:
+    from somart.validation.codecs import Codecs
     from somart.validation.constraints import ConstrainedType
     from somart.validation.declared_types import Type
     from somart.validation.sum_types import SumType
@@ -94,6 +95,8 @@ class ValueHints:
     """Integer literals used as factors or divisors."""
     parsed: dict[str, str] = field(default_factory=dict)
     """Maps each string that is parsed as JSON to the variable that holds the result."""
+    decoded: dict[str, list[str]] = field(default_factory=dict)
+    """The types that `from_json` reads from each variable."""
     formats: dict[str, Sequence[str]] = field(default_factory=dict)
     """Valid examples of each string that is parsed as a number or a time, or must match a regex."""
     lengths: dict[str, list[int]] = field(default_factory=dict)
@@ -201,6 +204,9 @@ def _collect_string_hints(node: n.Node, found: ValueHints) -> None:
 
 def _collect_formats(node: n.Node, found: ValueHints) -> None:
     for name, args, _ in calls([node]):
+        match name, args:
+            case "from_json", (n.Name(source), n.Str(declared)) if declared != "Any":
+                found.decoded.setdefault(source, []).append(declared)
         examples: Sequence[str] = _PARSERS.get(name, ())
         if name == "regex_test" and len(args) == 2 and isinstance(args[1], n.Str):
             examples = _matching(args[1].value)
@@ -303,6 +309,18 @@ class ValueGenerator:
             found[1:] = itertools.filterfalse(_is_edge, found[1:])
         many = isinstance(kind, MapType) or name in self.hints.parsed
         return found[: (MAPS_MAX if many else VALUES_MAX) * self._room]
+
+    def documents(self, name: str, kind: Type, codecs: Codecs) -> list[object]:
+        """Return the values of a parameter that its calls of `from_json(name, T)` accept."""
+        from somart.values.json_codec import to_json
+
+        texts = [
+            to_json(codecs.to_wire(codecs.to_wire.renamed(value, declared)))
+            for declared in dict.fromkeys(self.hints.decoded.get(name, ()))
+            for value in self.of(name, codecs.of(declared))
+        ]
+        forms = ((json.loads(text), text.encode(), text) for text in texts)
+        return [value for candidates in forms for value in _accepted(kind, candidates)[:1]]
 
     def _raw(self, name: str, kind: Type, depth: int) -> Iterable[object]:
         from somart.validation import declared_types as t

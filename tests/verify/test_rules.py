@@ -47,6 +47,21 @@ def told(tmp_path: Path, text: str, budget: SearchBudget | None = None) -> list[
     return [f"{finding.status} {finding.prop}: {finding.sentence}" for finding in found]
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("declared", ["Any", "Map", "String", "Bytes"])
+def test_a_bug_behind_a_typed_from_json_is_found(tmp_path: Path, declared: str) -> None:
+    (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    text = """cell type Size { variants { Small = "s", Large = "l" } }
+    cell type Item [camel_case] { box_size: Size, price: Decimal }
+    cell Shop {
+        memory { items: Map<Int, Item> [persistent] }
+        rule "small" for item in items { item.box_size == Small }
+        on add(payload: TYPE [body]) [POST "/"] { items.set(1, from_json(payload, Item)) }
+    }"""
+    lines = told(tmp_path, text.replace("TYPE", declared))
+    assert any(line.startswith("fail") and "small" in line for line in lines), lines
+
+
 SWITCH = """cell Switch {
     memory { lit: Map<String, Bool> [persistent] }
     rule "%s" %s
