@@ -32,24 +32,25 @@ def run_command(argv: list[str]) -> int:
     a small program: `fmt`, and `check`, `test`, `verify` and `run` without options. So does
     `serve`, which parses the same options as a built node.
     """
+    from .source_discovery import program_path, program_paths, split_words
+
     plain = not any(arg.startswith("-") for arg in argv)
     if plain and len(argv) >= 2 and argv[0] == "run":
         from .run import run_program
-        from .source_discovery import split_words
 
         return run_program(*split_words(argv[1:]))
     if argv[:1] == ["check"] and len(argv) == 2 and plain:
         from .check import check_program
 
-        return check_program(argv[1])
+        return check_program(program_path(argv[1]))
     if argv[:1] == ["test"] and len(argv) == 2 and plain:
         from .run import CellTestOptions, test_program
 
-        return test_program(CellTestOptions(argv[1]))
+        return test_program(CellTestOptions(program_path(argv[1])))
     if plain and len(argv) >= 2 and argv[0] == "verify":
         from .verify import Wanted, verify_files
 
-        return verify_files(argv[1:], Wanted())
+        return verify_files(program_paths(argv[1:]), Wanted())
     if argv[:1] == ["fmt"] and all(arg in ("--check", "-") or arg[:1] != "-" for arg in argv):
         from .fmt import format_paths
 

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from somac.check.traps.missing_arguments import REQUIRED_ARGUMENTS
+from somac.cli import run_command
 from somac.frontend.builtins import BUILTINS
 from somart import std
 from somart.errors import SomaError
@@ -99,6 +100,7 @@ def test_stored_input_gets_a_warning_exactly_if_a_request_gets_500(project, para
     assert "1 passed" in project.soma("test")
 
 
-def test_a_command_takes_the_directory_of_a_project(project):
-    project.write({"main": PROGRAM % ("", "1")})
-    assert project.soma("describe", ".") == project.soma("describe")
+@pytest.mark.parametrize("command", ["check", "test", "verify", "describe"])
+def test_a_command_takes_the_directory_of_a_project(project, command):
+    project.write({"main": PROGRAM % ("", "1") + 'test "one" { assert f() == 1 }'})
+    assert run_command([command, "."]) == 0
