@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -91,6 +92,13 @@ def _extracted(
     returns = _result_type(cell, step, migration.number)
     handlers.append(replace(step.function, name=name, returns=returns))
     return replace(step, function=None, handler=name)
+
+
+def result_label(handler: str) -> str:
+    """Describe a handler's result for a message, without the generated name of a conversion."""
+    if generated := re.match(r"_migrate_(\d+)_", handler):
+        return f"result of a conversion in migration {generated[1]}"
+    return f"result of '{handler}'"
 
 
 def _result_type(cell: n.Cell, step: n.Conversion, number: int) -> n.TypeRef | None:

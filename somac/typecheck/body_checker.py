@@ -8,6 +8,7 @@ from typing import NamedTuple, assert_never
 from ..frontend import nodes as n
 from ..frontend.ast_walk import cached_by_class, children, walk
 from ..frontend.limits import LOOP_PASSES, RETYPED_LOOPS, TYPE_SIZE, TYPED_DEPTH
+from ..frontend.migrations import result_label
 from ..resolve.scopes import Var
 from . import calls, members, operators, patches, patterns
 from . import model as t
@@ -125,7 +126,7 @@ class BodyChecker:
     def _check_result(self, node: n.Node) -> None:
         if self.context.declarations.layouts.renamed or self.context.enum_groups:
             self._note_layout(node)
-        label = f"result of '{self.context.body.name}'"
+        label = result_label(self.context.body.name)
         if self._response and not self.context.expect(node, self._response, label, False):
             return
         if self._result.dynamic:

@@ -172,7 +172,7 @@ class RunningJob:
             observe(self.ref, f"{job.cell}.{job.runs}", error)
         is_new_fault = not (job.error or is_rejection(error))  # retries would flood the log
         trace = trace_lines(error, self._app.spec.source_map) if is_new_fault else []
-        if trace or error.is_concealed:
+        if is_new_fault or error.is_concealed:
             message = str(error) if error.is_concealed else without_url_paths(str(error))
             for line in (f"[later] warning: {job.cell}.{job.runs} failed: {message}", *trace):
                 self.outbox.log(printable(line))

@@ -13,6 +13,7 @@ SHOWN_CALLERS = 20
 _EXAMINED_FRAMES = 500
 """How many frames are examined at each end of a stack. An overflow has hundreds of thousands."""
 _HANDLER = re.compile(r"on\s+(\w+)\s*\(")
+_UNDO = re.compile(r"undo\s*\{")
 
 
 class Location(NamedTuple):
@@ -46,6 +47,8 @@ def callers(error: BaseException, source_map: SourceMap) -> list[str]:
     for frame, number in frames:
         at = _location(frame, number, source_map)
         if at is None or (chain and _handler_at(at)):  # a wrapper of the same handler
+            continue
+        if chain and _UNDO.match(at.text, at.column - 1):  # the run has only passed this block
             continue
         if chain and chain[-1][0] == at:
             chain.pop()

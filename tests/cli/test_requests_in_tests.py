@@ -164,3 +164,17 @@ def test_a_test_names_a_machine_or_a_workflow_of_any_cell(run_tests):
     }""")
     assert code == 0, output
     assert "warning" not in output
+
+
+def test_a_trace_omits_an_undo_that_the_run_has_only_passed(run_tests, capsys):
+    run_tests("""cell A {
+        workflow nap(id: Int) {
+            undo { print(id) }
+            step resting: sleep idiv(1, id)
+        }
+        on begin() { nap(0) }
+    }""")
+    assert run_command(["run", "main.cell", "begin"]) == 1
+    trace = capsys.readouterr().err
+    assert "called from begin" in trace
+    assert "undo" not in trace
