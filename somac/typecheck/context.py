@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 from ..frontend import nodes as n
 from ..frontend.builtins import Effect
+from ..frontend.migrations import result_label
 from ..frontend.spelling import misspelt, nearest
 from ..frontend.text_edits import Edit
 from ..resolve.bodies import Body
@@ -205,7 +206,7 @@ class BodyContext:
         A handler may return an HTTP response, and a job an error. A route may return wider records.
         """
         body, signatures = self.body, self.signatures
-        how = Conversion(Action.CHECK, wanted, f"result of '{body.name}'", signatures.omits(body))
+        how = Conversion(Action.CHECK, wanted, result_label(body.name), signatures.omits(body))
         is_job, responds = signatures.is_job(body), id(body.root) in signatures.responding
         others, fits = [], True
         for leaf, found in self.results(node):
