@@ -102,7 +102,11 @@ class Authenticator:
         unaccepted = (request.identified or NOBODY).problem
         if not caller.proof and (unaccepted or self._token_for(info, request) is not None):
             detail = f"invalid token: {request.token_error or unaccepted or caller.problem}"
-            raise self._unauthorized("the token is invalid or has expired", detail, invalid=True)
+            message = "the token is invalid or has expired"
+            sent = request.headers.get(b"authorization", b"").lower()
+            if sent.startswith(b"basic ") and any(handler.is_basic for handler in self.handlers):
+                message = "the user name or password is wrong"
+            raise self._unauthorized(message, detail, invalid=True)
         if request.user not in (None, caller.user):  # a stream, also with optional authentication
             raise self._unauthorized("the session has ended", caller.problem)
         request.user = caller.user

@@ -3,6 +3,7 @@
 from base64 import b64encode
 from pathlib import Path
 from types import SimpleNamespace
+from urllib.parse import quote
 
 import httpx
 import pytest
@@ -97,6 +98,18 @@ def test_each_source_sets_the_caller_until_its_token_is_deleted(served):
     assert served.ask("POST", "/revoke", headers=ANN).status == 200
     assert [response.status for response in responses()[:4]] == [401] * 4
     assert [response.json[0] for response in responses()[4:]] == [None] * 2
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "latin-1"])
+def test_basic_credentials_may_have_either_encoding(served, encoding):
+    def me(credentials):
+        basic = b64encode(credentials.encode(encoding)).decode()
+        return served.ask("GET", "/me", headers={"Authorization": f"Basic {basic}"}).json
+
+    for name in (f"zo{letter}" for letter in map(chr, range(0xC0, 0x100, 7))):
+        served.ask("POST", f"/grant/{quote(name)}")
+        assert me(f"{name}:t")[0] == name
+        assert me(f"{name}:é") == {"error": "the user name or password is wrong"}
 
 
 def test_rejections(served):

@@ -51,7 +51,7 @@ class AuthenticatingHandler(NamedTuple):
             accepted = [self.name.lower(), *["bearer"] * self.takes_bearer]
             sent = token.strip() if scheme.lower() in accepted else ""
         if sent and self.is_basic:
-            user, password = b64decode(sent, validate=True).decode().split(":", 1)
+            user, password = _basic_text(b64decode(sent, validate=True)).split(":", 1)
             return [user, password]
         return [sent] if sent else None
 
@@ -62,6 +62,14 @@ class AuthenticatingHandler(NamedTuple):
             return {"type": "apiKey", "in": place, "name": self.name}
         scheme = "basic" if self.is_basic else "bearer"
         return {"type": "http", "scheme": scheme, "description": f"Authorization: {self.name} …"}
+
+
+def _basic_text(credentials: bytes) -> str:
+    """Decode Basic credentials. Browsers send UTF-8, but Python's `requests` sends Latin-1."""
+    try:
+        return credentials.decode()
+    except UnicodeDecodeError:
+        return credentials.decode("latin-1")
 
 
 def authenticating_handlers(exposure: Exposure) -> list[AuthenticatingHandler]:
