@@ -15,7 +15,7 @@ from ..validation.handler_signature import ValidationError
 from ..values import Lambda, Value, text
 from ..values.byte_strings import TYPE as BINARY
 from ..values.json_codec import json_bytes, to_json
-from ..values.markup import is_markup, with_htmx
+from ..values.markup import as_xml, is_markup, with_htmx
 from ..values.response_marker import PROGRESS_STREAM, SET_COOKIE, STATUS, STREAM, has_marker
 from ..values.row_source import row_source
 from .message import (
@@ -117,6 +117,8 @@ def _explicit(value: dict[str, Value]) -> Response:
         content = body
     elif "json" in content_type:
         content = body_of(body)
+    elif is_markup(body) and content_type.partition(";")[0].strip().lower().endswith("xml"):
+        content = _encode(as_xml(text(body)))
     else:
         content = b"" if body is None else _encode(text(body) if _is_text(body) else to_json(body))
     return Response(_status(value[STATUS]), content, content_type, headers)

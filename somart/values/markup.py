@@ -6,11 +6,14 @@ it like any other variant, and no client input can become markup.
 
 from __future__ import annotations
 
+import re
+
 from .value_types import Value, Variant
 
 TYPE = "text/html"
 _NAME = "markup"
 _HTMX = '<script src="https://unpkg.com/htmx.org@2.0.4"></script>'
+_NOT_IN_XML = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
 _ESCAPES = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;", "'": "&#39;"})
 
 
@@ -31,6 +34,11 @@ def plain(value: Value) -> Value:
 def escaped(plain: str) -> str:
     """Escape the characters that could end text or a quoted attribute (WHATWG HTML, 13.1)."""
     return plain.translate(_ESCAPES)
+
+
+def as_xml(document: str) -> str:
+    """Replace the characters that make a parser reject an XML document even if they are escaped."""
+    return _NOT_IN_XML.sub("\N{REPLACEMENT CHARACTER}", document)
 
 
 def sum_of(a: Value, b: Value) -> Value:

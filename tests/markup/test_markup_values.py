@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from xml.etree import ElementTree
 
 import pytest
 from marked_programs import app_of, codes, served
@@ -190,3 +191,14 @@ def test_handlers_and_variables_shadow_the_markup_builtin() -> None:
     assert app_of(variable, edition=None).call("A", "f", []) == 2
     text = 'cell A { on f(v: Int) { "{markup(v)}" } }'
     assert app_of(text, edition=None).call("A", "f", [1]) == "{markup(v)}"
+
+
+@pytest.mark.parametrize("content_type", ["text/xml; charset=utf-8", "application/rss+xml"])
+def test_markup_sent_as_xml_is_well_formed_for_any_value(content_type: str) -> None:
+    document = "markup(\"<item name='{v}'>{v}</item>\")"
+    body = f'response(200, {document}, "Content-Type", "{content_type}")'
+    app = app_of(f"cell A {{ on show(v: String) {{ {body} }} }}")
+    for character in map(chr, (*range(0xA1), 0xFFFE, 0xFFFF, 0x1F600)):
+        item = ElementTree.fromstring(served(app.call("A", "show", [character]))[2])
+        if character.isprintable():
+            assert item.text == item.get("name") == character
