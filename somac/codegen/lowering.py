@@ -14,6 +14,7 @@ from functools import cached_property, partial
 from typing import assert_never
 
 from somart.errors import several_transactions
+from somart.model.workflow_spec import BODY, is_generated
 from somart.values.string_order import MILLISECOND_END
 
 from ..frontend import nodes as n
@@ -1819,6 +1820,9 @@ class RoutineLowering:
             failed = "self.soma_caught" if self._tracks_failures() else "ops.failed"
             if self.routine.cell.kind == "test" and self.types.reads_failures:
                 failed = "self.soma_caught_in_test"
+            called = (call.name for call in walk(node.body) if isinstance(call, n.Call))
+            if any(is_generated(name) and name.endswith(BODY) for name in called):
+                failed = "self.soma_caught_in_run"
             self.deliver(PyExpr(f"{failed}({error})", k.MAP), dest)
         return dest.kind == "return"
 

@@ -22,13 +22,15 @@ from ..executor.job_binding import arguments_for, find_handler
 from ..model.error_location import trace_lines
 from ..model.retry_policy import DEFAULT, FAILED
 from ..model.step_labels import handler_label
+from ..model.workflow_spec import is_generated
 from ..txn.call_metrics import is_rejection
-from ..txn.caught_failures import unless_failed
+from ..txn.caught_failures import abort_reason, unless_failed
 from ..txn.job_outbox import CALL, CANCELLED_LATE, Job, job_id_of
 from ..txn.job_runs import JobRun
 from ..txn.job_status import record_end, status_row
 from ..txn.transaction import CURRENT, fetched, prefetch
 from ..values import Value
+from ..values.string_format import excerpt
 from .failures import RequestFailed, check_result, error_of
 from .job_batches import JobBatches
 from .transactions import commit, resolved
@@ -201,11 +203,16 @@ class RunningJob:
                 return False
             return self._end(job)
 
+        warnings: list[str] = []
+
         async def run() -> Value:
+            warnings.clear()  # a conflict repeats the transaction
             args = await fetched(arguments_for, self._app, job, info)
             if not await fetched(remove):
                 return None
-            return await self._accept(job, await resolved(method(*args)))
+            result = await resolved(method(*args))
+            warnings.extend(self._abort_warning(job, args))
+            return await self._accept(job, result)
 
         owner = _owner(method)
         with (
@@ -217,6 +224,20 @@ class RunningJob:
                 await self._batches(job, owner).run(method, await self._arguments(job, found))
             else:
                 await commit(self._app, owner, run, method)
+        for line in warnings:
+            self.outbox.log_warning(printable(line))
+
+    def _abort_warning(self, job: Job, args: list[Value]) -> list[str]:
+        """Return the log lines for a run that a rejection aborts, since no caller learns of it."""
+        error = abort_reason()
+        if error is None or not is_generated(job.runs):
+            return []
+        head = f"[later] warning: run {excerpt(args[0])} aborts after {job.runs}"
+        if self._app.outboxes[self.outbox.owner].rules.encrypted:
+            head += ": its code was rejected"  # the message may quote the run's variables
+        else:
+            head += f": {without_url_paths(str(error))}"
+        return [head, *trace_lines(error, self._app.spec.source_map)]
 
     async def _accept(self, job: Job, result: Value) -> Value:
         """Record the result of a removed job. Raises SomaError if it is a failure."""

@@ -40,7 +40,14 @@ from ..storage.rows import Key, TableEntry
 from ..storage.value_codec import decode, storable
 from ..values import Value, text
 from ..values.response_marker import PROGRESS_STREAM, STREAM, response_property
-from .caught_failures import caught, caught_in_test, error_of, failure_property, passed_on
+from .caught_failures import (
+    caught,
+    caught_in_run,
+    caught_in_test,
+    error_of,
+    failure_property,
+    passed_on,
+)
 from .entity_state_machine import Machine, MachineDecl
 from .event_hub import Event
 from .id_floors import IdFloor
@@ -337,6 +344,7 @@ class Cell:
         CURRENT.get().rollback(mark)
 
     soma_caught = staticmethod(caught)
+    soma_caught_in_run = staticmethod(caught_in_run)
     soma_caught_in_test = staticmethod(caught_in_test)
     soma_passed_on = staticmethod(passed_on)
     soma_error_of = staticmethod(error_of)

@@ -71,6 +71,7 @@ class CaughtFailure:
     outcome: object  # kept so that no other object gets its id
     error: SomaError
     passed_at: Mark | None = None
+    aborts_run: bool = False  # unless it is passed on
 
 
 class NeedsTask(Exception):

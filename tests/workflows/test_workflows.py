@@ -121,3 +121,21 @@ def test_tools_show_the_source():
     for use, declaration in (("receipt) [", "receipt ="), ("refund(", "refund(receipt:")):
         symbol = index.at(str(BILLING), text.index(use)).symbol
         assert index.declaration(symbol).start == text.index(declaration)
+
+
+@pytest.mark.parametrize(
+    ("body", "state"),
+    [
+        ('step a: sleep 1s  require go.has(id) else 409 "sold out"', "failed"),
+        ('step a: act(1)  undo { go.set(id, 1) }  require false else "sold out"', "failed"),
+        ('step a: act(1)  let outcome = try { fail(409, "sold out") }', "done"),
+    ],
+)
+def test_the_rejection_that_aborts_a_run_is_logged_once(body, state, caplog):
+    with TestApp(spec_of(CELL.format(body, ""), "2028"), None) as app:
+        app.Shop.flow("r")
+        app.clock.move(minutes=1)
+        assert app.Shop.result()[0] == state
+    head = "run \"r\" aborts after step 'a' of 'flow'"
+    logged = [line for line in caplog.messages if head in line and "sold out" in line]
+    assert len(logged) == (state == "failed")

@@ -86,7 +86,7 @@ class Transactions:
                 if isinstance(point.node, n.Undo):  # before the first step, the caller is told
                     is_fault += f" || {self.is_new}"
             body = f"""
-                let _outcome = try {{ {self.run(inner, f"{name}_body", params, code, point.span)} }}
+                let _outcome = try {{ {self.run(inner, name + w.BODY, params, code, point.span)} }}
                 if _outcome.error == () {{ return true }}
                 if {is_fault} {{ return _outcome? }}
                 {recovery}"""
