@@ -218,7 +218,8 @@ class BodyChecker:
     def _write(self, node: n.Node, kind: Type) -> Var | None:
         var = self.context.scopes.var(node)
         if var is not None:
-            self.flow.set(var, t.ANY._replace(cause=kind.cause) if kind.dynamic else kind)
+            is_untyped = kind.dynamic and not t.is_headers(kind)
+            self.flow.set(var, t.ANY._replace(cause=kind.cause) if is_untyped else kind)
             self.narrowing.invalidate(var)
         return var
 

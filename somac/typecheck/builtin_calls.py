@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import NamedTuple
@@ -106,6 +107,7 @@ _FIXED = {
     **dict.fromkeys(("valid_transitions", "regex_split"), _STRINGS),
     "range": t.list_of(t.INT),
     "bytes": t.BYTES,
+    **dict.fromkeys(("http_request", "send_request"), t.REPLY),
     "date_parts": t.shape(dict.fromkeys(_DATE_PARTS, t.INT)),
     "decimal": t.DECIMAL,
     "transition": t.shape(dict.fromkeys(("id", "from", "to"), t.STRING)),
@@ -309,7 +311,7 @@ def _with(call: Call) -> Type:
     if base.kind == "Map" and not base.element.dynamic:
         values = map(call.context.type, call.args[2::2])
         for key in call.args[1::2] if base.key else ():
-            call.context.expect(key, call.context.declarations.type(n.TypeRef("Int")), "key")
+            _check_int_key(call.context, key)
         return t.map_of(t.join_all([base.element, *values]))._replace(key=base.key)
     known = call.context.declarations.fields(base.options[0])
     if added is None or known is None:
@@ -320,6 +322,16 @@ def _with(call: Call) -> Type:
             call.context.unknown_field(base, name, near, key)
             return base
     return t.join_all(_updated(call, one, added) for one in base.options)
+
+
+def _check_int_key(context: BodyContext, key: n.Expr) -> None:
+    """Check a new key of a `Map<Int, V>`, which a literal writes in quotes: `"7"` or `"{id}"`."""
+    if re.fullmatch(r"0|-?[1-9][0-9]*", literal_string(key) or ""):
+        return
+    match context.scopes.parts(key) if isinstance(key, n.Str) else ():
+        case [n.Hole(expr=value)] if value is not None:
+            key = value
+    context.expect(key, context.declarations.type(n.TypeRef("Int")), "key")
 
 
 def _are_distinct_fields(call: Call, name: str, near: str) -> bool:

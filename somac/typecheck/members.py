@@ -44,7 +44,7 @@ def member(context: BodyContext, node: n.Field | n.Method) -> Type:
         context.infer(argument)
     if slot is not None:
         return _slot_operation(context, node, slot[1], args)
-    if args and context.type(node.target).ref is t.HEADERS.ref and context.has.exact_formats:
+    if args and t.is_headers(context.type(node.target)) and context.has.exact_formats:
         is_lowercase = (literal_string(args[0]) or "").islower()
         context.convert_last(args[0], Action.LOWERCASE, not is_lowercase)
     if node.name == n.INDEX:
@@ -88,7 +88,9 @@ def _property(context: BodyContext, node: n.Field, owner: Type) -> Type | None:
         context.facts.properties[id(node)] = "response"
         if node.name == "body" and any(map(context.declarations.layouts.of, owner.parts)):
             context.lost_types.append((node, node))
-        return {"status": t.INT, "headers": t.MAP}.get(node.name, t.ANY)  # a body may be an error
+        return {"status": t.INT, "headers": t.HEADERS}.get(node.name, t.ANY)  # or an error's body
+    if node.name == "headers" and owner.ref is t.REPLY.ref:
+        return t.REPLY_HEADERS
     return None
 
 

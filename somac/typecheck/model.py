@@ -172,9 +172,18 @@ MAP = Type("Map", item=ANY, declared=True)
 RESPONSE = MAP._replace(name="response")
 """An HTTP response, which a handler may return whatever result it declares."""
 HEADERS = MAP._replace(ref=TypeRef("Map"))
-"""The headers of a request, whose names are lowercase. The identity of `ref` marks them."""
+"""The headers of a message, whose names are lowercase. The identity of `ref` marks them."""
+REPLY = MAP._replace(ref=TypeRef("Map"))
+"""A response that the program has received, which is marked in the same way."""
+REPLY_HEADERS = ANY._replace(name="headers")
+"""The headers of a `REPLY`. They are no declared Map, because a failed request has none."""
 JSON_STRING = STRING._replace(name="json")
 """A String that may contain JSON, whose fields can be read directly."""
+
+
+def is_headers(kind: Type) -> bool:
+    """Return whether a value has HTTP headers, which are looked up in any case."""
+    return kind.ref is HEADERS.ref or (kind.kind, kind.name) == ("Any", REPLY_HEADERS.name)
 
 
 def response_of(body: Type) -> Type:
@@ -313,6 +322,7 @@ def _merge(a: Type, b: Type) -> Type | None:
         return None
     if a.item is not None:
         found, filled = _collection(a.kind, join(a.item, b.element)), a.filled and b.filled
+        is_marked = a.ref is HEADERS.ref or a.ref is REPLY.ref
         return found._replace(
             declared=declared,
             name=a.name,
@@ -320,7 +330,7 @@ def _merge(a: Type, b: Type) -> Type | None:
             key_of=key_of,
             key=a.key,
             parts=_join_parts(a, b),
-            ref=a.ref,
+            ref=None if is_marked and a.ref is not b.ref else a.ref,
             size=max(found.size, a.size, b.size),
         )
     return a._replace(

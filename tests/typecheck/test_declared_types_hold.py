@@ -102,6 +102,7 @@ def test_arithmetic_on_times():
         ('let n: Int = 1\nn = opaque("1")\nn', "variable 'n'"),
         ("g(len(notes.keys)) } on g(n: Int [ge(1)]) { n", "parameter 'n' of 'g'"),
         ('emit paid(opaque("1"))', "parameter 'd' of 'paid'"),
+        ('let m: Map<Int, Int> = {}\nreturn { ...m, "{opaque(true)}": 1 }', "key: expected Int"),
         ("if opaque(1) { 1 }", "must be a Bool"),
         ("let x = opaque(1)\nrequire x else 400 0", "must be a Bool"),
         ("[1] |> filter(x => opaque(x))", "must be a Bool"),
@@ -289,3 +290,9 @@ def test_a_member_of_a_record_is_rejected_on_a_union_with_a_scalar(other, use):
         cell A { on f(item: Item, other: %s) { [item, other] |> map(one => one%s) } }"""
     assert not rejections(text % ("Item", use), "2028")
     assert rejections(text % (other, use), "2028")
+
+
+@pytest.mark.parametrize("key", ["-7", "{n}", "{n + 0}", "{opaque(n)}"])
+def test_a_spread_adds_an_int_key(key):
+    body = f'let n = -7\nlet m: Map<Int, Int> = {{ "1": 2 }}\nm = {{ ...m, "{key}": 3 }}'
+    assert result(body + "\n(m.keys, m[n])") == "[[-7,1],3]"

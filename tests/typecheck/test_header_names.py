@@ -1,0 +1,39 @@
+"""The headers of every message are found in any case, and other Maps keep exact keys."""
+
+import pytest
+
+from somac.cli import run_command
+
+PROGRAM = """
+cell A {
+    on show() [GET "/"] { response(200, "", "ETag", "v1") }
+    on fetched(name: String) {
+        let headers = http_request("GET", "https://feed.example/").headers
+        return [headers[name], headers.get(name), headers.has(name)]
+    }
+    on either(other: Map, sends: Bool) {
+        let reply = if sends { http_request("GET", "https://feed.example/") } else { other }
+        reply.headers["ETag"]
+    }
+    on failed() { http_request("GET", "https://down.example/").headers == () }
+}
+
+test "header names" {
+    stub("GET https://feed.example/", { headers: { ETag: "v1" } })
+    stub("GET https://down.example/", failure("reset"))
+    for name in ["etag", "ETag", "ETAG"] {
+        assert fetched(name) == ["v1", "v1", true]
+        assert send_request("GET", "/").headers[name] == "v1"
+        assert show().headers[name] == "v1"
+    }
+    assert either({ headers: { ETag: "exact" } }, false) == "exact"
+    assert failed()
+}
+"""
+
+
+@pytest.mark.slow
+def test_headers_are_found_in_any_case(tmp_path):
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "app.cell").write_text(PROGRAM)
+    assert run_command(["test", str(tmp_path / "app.cell")]) == 0
