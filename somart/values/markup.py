@@ -14,6 +14,8 @@ TYPE = "text/html"
 _NAME = "markup"
 _HTMX = '<script src="https://unpkg.com/htmx.org@2.0.4"></script>'
 _NOT_IN_XML = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
+_START_TAG, _QUOTED = re.compile(r"<\w[^<>]*+>"), re.compile(r"\"[^\"]*+\"|'[^']*+'")
+_ATTRIBUTE_SPACES = str.maketrans({"\t": "&#9;", "\n": "&#10;", "\r": "&#13;"})
 _ESCAPES = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;", "'": "&#39;"})
 
 
@@ -37,7 +39,12 @@ def escaped(plain: str) -> str:
 
 
 def as_xml(document: str) -> str:
-    """Replace the characters that make a parser reject an XML document even if they are escaped."""
+    """Replace the characters that an XML parser rejects, or reads as spaces in an attribute."""
+
+    def with_references(tag: re.Match[str]) -> str:
+        return _QUOTED.sub(lambda value: value[0].translate(_ATTRIBUTE_SPACES), tag[0])
+
+    document = _START_TAG.sub(with_references, document)
     return _NOT_IN_XML.sub("\N{REPLACEMENT CHARACTER}", document)
 
 

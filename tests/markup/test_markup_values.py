@@ -200,5 +200,5 @@ def test_markup_sent_as_xml_is_well_formed_for_any_value(content_type: str) -> N
     app = app_of(f"cell A {{ on show(v: String) {{ {body} }} }}")
     for character in map(chr, (*range(0xA1), 0xFFFE, 0xFFFF, 0x1F600)):
         item = ElementTree.fromstring(served(app.call("A", "show", [character]))[2])
-        if character.isprintable():
+        if character.isprintable() or character in "\t\n":
             assert item.text == item.get("name") == character
