@@ -178,3 +178,17 @@ def test_corrupted_programs_do_not_crash_hints_or_fixes() -> None:
 
 def test_a_destructuring_let_is_not_an_element_assignment() -> None:
     assert "element-assignment" not in summary(program("let [a, b] = xs + )"))
+
+
+@pytest.mark.parametrize(
+    ("arm", "hint"),
+    [
+        ("1 | 2 -> 1", "pattern_alternatives"),
+        ("(1, 2) -> 1", "tuple_pattern"),
+        ("(1, a) || (a, 1) if ok -> 1", "tuple_pattern"),
+        ("1 -> ok | ok", "logic"),
+    ],
+)
+def test_a_foreign_pattern_gets_its_own_hint(arm: str, hint: str) -> None:
+    loaded = load_text(program(f"match n {{\n{arm}\n_ -> 0 }}"), "app.cell", edition=LATEST)
+    assert hints()[hint].message in repr(loaded.diagnostics[0])
