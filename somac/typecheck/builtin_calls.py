@@ -13,6 +13,7 @@ from ..frontend.builtins import HIGHER_ORDER, ROUND_PLACES, ROW_STREAMS, SETTING
 from ..frontend.limits import LOOP_PASSES
 from ..frontend.spelling import misspelt
 from ..resolve.call_syntax import calls, literal_string
+from ..resolve.routes import ERROR_HANDLER
 from . import members, operators
 from . import model as t
 from .context import BodyContext
@@ -212,8 +213,14 @@ def _parameters(call: Call, builtin: Builtin) -> str:
         and (call.type(0).is_time or _is_date_call(call.args[0]))
     ):
         return "tSS"
+    if _compares_times(call):
+        return "ss"
     strict = _STRICT_PARAMETERS if call.context.has.sound_inference else {}
     return strict.get(call.name) or _PARAMETERS.get(call.name, "")
+
+
+def _compares_times(call: Call) -> bool:
+    return call.name in ("min", "max") and len(call.args) == 2 and call.type(0).is_time
 
 
 def _is_date_call(node: n.Node) -> bool:
@@ -656,6 +663,10 @@ def _converted(call: Call) -> Type:
 
 
 def _widest(call: Call) -> Type:
+    if _compares_times(call):
+        wanted = call.context.declarations.type(n.TypeRef(call.type(0).format))
+        call.context.expect(call.args[1], wanted, f"argument 2 of `{call.name}`")
+        return wanted
     found = t.join_all(call.type(at) for at in range(len(call.args)))
     if found.members and call.context.has.sound_inference:
         message = f"`{call.name}` cannot mix Decimal and Float"
@@ -674,7 +685,10 @@ def _response(call: Call) -> Type:
         status
         and handler
         and handler.response
-        and getattr(status, "value", 0) not in range(204, 600)
+        and (
+            getattr(status, "value", 0) not in range(204, 600)
+            or ERROR_HANDLER in handler.annotations
+        )
     ):
         return t.response_of(call.context.type(call.args[1]))
     return t.RESPONSE

@@ -6,14 +6,16 @@ from collections.abc import Sequence
 
 from ..frontend import nodes as n
 from ..frontend.builtins import ROW_STREAMS
+from ..frontend.migrations import result_label
 from ..resolve.audiences import audience_of
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import literal_string, pipe_parts
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
+from ..resolve.routes import ERROR_HANDLER
 from . import model as t
 from .builtin_calls import builtin_call
 from .context import BodyContext
-from .conversions import Action
+from .conversions import Action, Conversion
 from .generics import generic_result, variables
 from .model import Type
 
@@ -40,8 +42,10 @@ def call(context: BodyContext, node: n.Call | n.Pipe) -> Type:
             context.note_lost_types(node, found, args)
         for content in args[1:2] if name == "response" else args[:1] if name in ROW_STREAMS else ():
             context.sends_untyped |= t.has_untyped_part(context.type(content))
-            layout = context.declarations.layouts.of(context.type(content))
-            context.convert_last(node, Action.RESPOND, layout)
+            sent = (
+                _convert_body(context, *args[:2]) if name == "response" else context.type(content)
+            )
+            context.convert_last(node, Action.RESPOND, context.declarations.layouts.of(sent))
         return found
     for argument in args:
         context.infer(argument)
@@ -72,6 +76,27 @@ def call(context: BodyContext, node: n.Call | n.Pipe) -> Type:
             found = _handler_call(context, body, args[2:])
             return t.ANY if found.dynamic else found
     return t.ANY
+
+
+def _convert_body(context: BodyContext, status: n.Expr, content: n.Expr) -> Type:
+    """Convert a body that may be an error to the `T` of `Response<T>`, and return its type.
+
+    The check of a handler's result converts only successful responses.
+    """
+    handler, declarations, given = context.body.handler, context.declarations, context.type(content)
+    if not (handler and handler.response) or handler.type_params:
+        return given
+    wanted = declarations.type(handler.returns)
+    if not t.is_specific(wanted):
+        return given
+    how = Conversion(Action.CHECK, wanted, result_label(handler.name), omit=True, returned=True)
+    if ERROR_HANDLER not in handler.annotations:
+        is_record = declarations.fields(given) is not None
+        if isinstance(status, n.Int) or not is_record or declarations.misfit(given, wanted):
+            return given
+    for leaf, kind in context.results(content):
+        context.coerce(leaf, kind, how)
+    return wanted
 
 
 def _always_fails(callee: Body) -> bool:

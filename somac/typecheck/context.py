@@ -58,7 +58,8 @@ class BodyContext:
         self.sends_untyped = False  # whether an untyped value may leave the program from here
         self.lost_types: list[tuple[n.Node, n.Node]] = []  # operands and their untyped results
         self.enum_groups: list[tuple[Type, str]] = []  # of `group_by` on an enum with wire names
-        self.untyped_uses: list[Type] = []  # of the values that are used as `Any` or a plain Map
+        self.untyped_uses: list[Type] = []  # of the values that are sent, or used as untyped data
+        self.merged_types: list[Type] = []  # of the operands of untyped results
         self.partial_reads: set[int] = set()  # the reads that leave a nested patch a patch
 
     def type(self, node: n.Node) -> Type:
@@ -90,19 +91,17 @@ class BodyContext:
     def send(self, node: n.Node, action: Action = Action.RENAME) -> None:
         """Give the fields of a value that leaves the program their wire names."""
         self.sends_untyped |= t.has_untyped_part(self.type(node))
-        if (
-            self.body.handler
-            and self.body.handler.type_params
-            and self.type(node).kind not in t.SCALARS
-        ):
-            self.signatures.sending.add(id(self.body.root))
+        self.untyped_uses.append(self.type(node))
         self.convert_last(node, action, self.declarations.layouts.of(self.type(node)))
 
     def note_lost_types(self, whole: n.Node, result: Type, operands: Iterable[n.Node]) -> None:
         """Remember the operands whose wire names are unknown in the `result` of `whole`."""
         layouts = self.declarations.layouts
         if layouts.renamed and not result.is_response and (result.item or result).kind == "Any":
-            self.lost_types += ((node, whole) for node in operands if layouts.of(self.type(node)))
+            for node in operands:
+                self.merged_types.append(self.type(node))
+                if layouts.of(self.type(node)):
+                    self.lost_types.append((node, whole))
 
     def report_lost_types(self) -> None:
         """Report those operands, if the body may send what they have become."""

@@ -337,6 +337,8 @@ def conversion(value: Type, wanted: Type) -> str:
         return "use `round(…)`, or `idiv(a, b)` for integer division"
     if value.kind in ("Float", "String") and wanted.kind == "Decimal":
         return "convert the value with `decimal(…)`"
+    if value.is_time and wanted.kind in ("Int", "Float"):
+        return "use a number; `parse_time(…)` converts a time to Unix milliseconds"
     if value.kind == "String" and wanted.kind in ("Int", "Float"):
         return f"use a number, or convert the String with `to_{wanted.kind.lower()}(…)`"
     if value.kind in t.NUMBERS and wanted.kind == "String":

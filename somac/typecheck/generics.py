@@ -44,7 +44,7 @@ def variables(generic: Declarations, declared: Type) -> set[str]:
             names.add(kind.name)
         elif kind.kind != "Record" or kind.name not in records:
             records.add(kind.name)
-            pending += filter(None, (kind.item, *kind.parts))
+            pending += filter(None, (kind.item, *kind.parts, *kind.members))
             pending += (generic.fields(kind) or {}).values()
     return names
 

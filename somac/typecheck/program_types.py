@@ -120,7 +120,8 @@ class ProgramTypes:
         BodyChecker(context).run()
         if any(variables(generic, one.wanted) for one in facts.conversions.values()):
             signatures.unchecked.add(id(body.root))
-        if any(variables(generic, kind) for kind in context.untyped_uses):
+        untyped = context.untyped_uses + (context.merged_types if context.sends_untyped else [])
+        if any(variables(generic, kind) for kind in untyped):
             signatures.sending.add(id(body.root))
         for node, traps in facts.traps.items():
             self.facts.traps.setdefault(node, {}).update(traps)

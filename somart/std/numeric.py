@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
+from datetime import datetime
 from decimal import Decimal
 from functools import reduce
 
 from ..errors import invalid_value, type_error
 from ..ops import add
 from ..values.arithmetic import truncated_quotient
+from ..values.dates import parse_date, parse_datetime
 from ..values.decimals import is_exact_pair, mixed_with_float, rounded
 from ..values.number_coercion import as_float, as_int, read_number
 from ..values.numbers import I64_MAX, I64_MIN, int_to_float
@@ -141,14 +143,23 @@ def _extreme(name: str, args: tuple[Value, ...]) -> Value:
     if type(a) is not int or type(b) is not int:
         if a is None or b is None:  # skipped, as by SQL's LEAST and GREATEST
             return _extreme(name, (b if a is None else a,))
+        if _are_times(a, b):
+            return (min if name == "min" else max)(a, b, key=datetime.fromisoformat)
         a, b = _same_type(name, a, b)
         if a != a or b != b:
             return b if a != a else a
     return b if (b < a) == (name == "min") and a != b else a
 
 
+def _are_times(a: Value, b: Value) -> bool:
+    """Return whether two values are both Dates or both DateTimes."""
+    if type(a) is not str or type(b) is not str:
+        return False
+    return any(parse(a) == a and parse(b) == b for parse in (parse_date, parse_datetime))
+
+
 def min_(*args: Value) -> Value:
-    """Return the smaller of two numbers. `()` and NaN lose; a third argument is ignored."""
+    """Return the smaller of two numbers or times. `()` and NaN lose; a third is ignored."""
     return _extreme("min", args)
 
 

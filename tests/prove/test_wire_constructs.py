@@ -44,6 +44,7 @@ REACHABLE = [
     ("m: Mode", '"{m}" == "Fast"'),
     ("", 'from_json("2", Level) == High && to_json(High) == "2"'),
     ("level: Level", "level == High"),
+    ("", "max(today(), add_days(today(), 1)) > min(today(), add_days(today(), 1))"),
     ("e: Event", "match e { Paid { id } -> id > 0, Void -> false }"),
     ("file: File", "len(file.content) >= 0 && len(file.name) >= 0"),
     ('agent: String? [header("User-Agent")], theme: String? [cookie]', "agent != theme"),

@@ -264,3 +264,61 @@ def test_groups_by_an_enum_need_a_declared_result_for_its_wire_names():
         assert [problem.code for problem in diagnostics(text % ("", result))] == codes
     api, rows = service(text % ("-> Map<Plan, List<Row>>", "groups")), [{"plan": "free"}]
     assert api.post("/", rows).json == {"free": rows}
+
+
+@pytest.mark.parametrize(
+    ("use", "is_lost"),
+    [
+        ("url_encode(query)", False),
+        ("url_encode({ ...query, page: 2 })", False),
+        ("to_json(rows)", True),
+        ("to_json({ rows })", True),
+        ("to_json([1, rows])", True),
+        ("to_json({ ...query, rows })", True),
+        ("if true { let both = { ...query, rows }  to_json(both) } else { to_json(1) }", True),
+    ],
+)
+def test_a_generic_handler_loses_only_the_wire_names_that_it_sends(use, is_lost):
+    reported = diagnostics(f"""
+        cell type Bill [camel_case] {{ amount_due: Int }}
+        cell type Page<T> {{ rows: List<T>, next: String }}
+        cell A {{
+            on index(bills: List<Bill>) -> Page<Bill> [POST "/"] {{ _page(bills, {{}}) }}
+            on _page<T>(rows: List<T>, query: Map) -> Page<T> {{ {{ rows, next: {use} }} }}
+        }}""")
+    assert ("A463" in [each.code for each in reported]) == is_lost
+
+
+OUTCOMES = """
+cell type Issue [camel_case, omit_null] { error_code: Int, hint: String?, level: Int = 1 }
+cell type Outcome [camel_case] { resource_type: String = "Outcome", issues: List<Issue> }
+cell A {
+    on show(status: Int) -> Response<Outcome> [GET "/outcomes/{status}"] {
+        response(status, { issues: [{ error_code: status }] })
+    }
+    on failed(error: Map) -> Response<Outcome> [error_handler] {
+        let issues = [{ error_code: error.status }]
+        %s
+    }
+}"""
+
+
+@pytest.mark.parametrize(
+    "result",
+    [
+        "response(error.status, { issues })",
+        'response(404, { issues }, "Content-Type", "application/problem+json")',
+        "response(404, { issues, internal: error.message })",
+        "show(error.status)",
+    ],
+)
+def test_a_declared_body_has_the_same_form_with_every_status(result):
+    api = service(OUTCOMES % result)
+    for path, status in ("/outcomes/200", 200), ("/outcomes/409", 409), ("/missing", 404):
+        reply, issues = api.get(path), [{"errorCode": status, "level": 1}]
+        assert (reply.status, reply.json) == (status, {"resourceType": "Outcome", "issues": issues})
+
+
+def test_the_body_of_an_error_handler_must_have_its_declared_type():
+    reported = diagnostics(OUTCOMES % "response(404, { issues: len(issues) })")
+    assert any("result of 'failed'" in each.message for each in reported)

@@ -122,7 +122,10 @@ class Declarations:
             case "sum", (items,):
                 return item_of(self.type_of(items, scope))
             case "min" | "max" | "round", (first, second):
-                return _operation("+", self.type_of(first, scope), self.type_of(second, scope))
+                left, right = self.type_of(first, scope), self.type_of(second, scope)
+                if left and left.name in ("Date", "DateTime"):
+                    return n.TypeRef(left.name)
+                return _operation("+", left, right)
             case _, (first, *_) if name in (*_KEEP_TYPE, *_KEEP_TIME):
                 return self.type_of(first, scope)
         result = _RESULTS.get(name, builtin.result)
