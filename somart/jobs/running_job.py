@@ -232,7 +232,7 @@ class RunningJob:
         error = abort_reason()
         if error is None or not is_generated(job.runs):
             return []
-        head = f"[later] run {excerpt(args[0])} aborts after {job.runs}"
+        head = f"[later] warning: run {excerpt(args[0])} aborts after {job.runs}"
         if self._app.outboxes[self.outbox.owner].rules.encrypted:
             head += ": its code was rejected"  # the message may quote the run's variables
         else:

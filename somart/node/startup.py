@@ -94,13 +94,16 @@ class BackgroundWork:
                 self._log_failure,
                 grace,
                 job_owner=job_owner,
-                log_warning=lambda line: log(f"warning: {line}"),
+                log_warning=self._log_warning,
             )
             self._nursery.start_soon(self._jobs.run)
         if app.has_timers:
             tasks.start_soon(run_timers, app, self._log_failure, gate, log)
         else:
             tasks.start_soon(sweep, app)
+
+    def _log_warning(self, line: str) -> None:
+        self._log("warning: " + line.replace("[later] warning:", "[later]", 1))
 
     async def start_passive(self) -> None:
         """Run the start hook and expire entries, but leave all other work to other processes."""
