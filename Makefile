@@ -116,7 +116,7 @@ soak: $(READY) ## run the long campaigns of fuzzers, simulations and faults
 	$(BIN)/python tests/soak/deploy_campaign.py --seed $(SEED) --deploys $(KILLS)
 	$(BIN)/python tests/soak/deploy_campaign.py --seed $(SEED) --deploys $(call part,3,$(KILLS)) --rows $(ROWS) --pauses
 	$(BIN)/python tests/soak/postgres_campaign.py $(MINUTES) --sharded
-	TEST_FORK=0 TEST_SEED=$(SEED) $(BIN)/python -m pytest -n auto --dist worksteal -m soak
+	TEST_FORK=0 TEST_SEED=$(SEED) TEST_FACTOR=$(FACTOR) $(BIN)/python -m pytest -n auto --dist worksteal -m soak
 	$(BIN)/python tests/soak/overload.py 30
 	$(BIN)/python tests/soak/overload.py 30 --postgres
 	$(BIN)/python tests/soak/members_at_scale.py

@@ -14,6 +14,7 @@ import pytest
 import trio
 from migration_programs import spec_of, strong
 from remote_database import RemoteDatabase
+from soak_cases import soak_count
 from test_migration_upgrades import Node, call, in_virtual_time
 
 from somac.data.migration_check import compare
@@ -162,7 +163,7 @@ class Deployment:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seeds", [4, pytest.param(100, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("seeds", [4, soak_count(100)])
 def test_a_compatible_change_loses_no_field_and_rejects_no_write(seeds):
     verdicts = Counter()
 

@@ -10,6 +10,7 @@ from random import Random
 import pytest
 import trio
 from rule_backends import BACKENDS
+from soak_cases import soak_count
 
 from somart import SomaError
 from somart.context.call_context import SYSTEM, Identity
@@ -187,7 +188,7 @@ async def violations(backend, is_named, seeds):
     return problems
 
 
-@pytest.mark.parametrize("seeds", [1, pytest.param(20, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("seeds", [1, soak_count(20)])
 @pytest.mark.parametrize("is_named", [True, False])
 @pytest.mark.parametrize("backend", BACKENDS, indirect=True)
 def test_a_team_observes_its_own_calls_and_no_others(backend, is_named, seeds):

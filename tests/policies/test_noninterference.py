@@ -5,6 +5,7 @@ from random import Random
 import pytest
 import trio
 from rule_backends import BACKENDS
+from soak_cases import soak_count
 
 from somart import SomaError
 from somart.context.call_context import SYSTEM, Identity, call_scope
@@ -121,7 +122,7 @@ async def responses(app, caller, n):
     return found
 
 
-@pytest.mark.parametrize("seeds", [2, pytest.param(25, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("seeds", [2, soak_count(25)])
 @pytest.mark.parametrize("backend", BACKENDS, indirect=True)
 def test_hidden_rows_change_no_response(backend, seeds):
     async def check(app, seed):

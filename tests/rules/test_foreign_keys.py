@@ -4,6 +4,7 @@ import pytest
 import trio
 from rule_backends import BACKENDS
 from schema_programs import changed, compiled
+from soak_cases import soak_count
 from soundness_trial import RandomRun
 
 from somac.check import check
@@ -220,7 +221,7 @@ def test_the_prover_knows_what_a_cascade_deletes(parent, deletion, proved):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seeds", [2, pytest.param(60, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("seeds", [2, soak_count(60)])
 @pytest.mark.parametrize("parent", ["b", "c, cascade), references(up -> a"])
 def test_the_formulas_of_a_cascade_admit_what_the_runtime_does(parent, seeds):
     changes = {

@@ -5,6 +5,7 @@ from contextlib import suppress
 
 import pytest
 from schema_programs import compiled
+from soak_cases import soak_count
 
 from somart import App, SomaError
 from somart.rules.status import Status, advance
@@ -71,7 +72,7 @@ def succeeds(function, *args):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("steps", [120, pytest.param(10_000, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("steps", [120, soak_count(10_000)])
 @pytest.mark.parametrize("condition", CONDITIONS)
 def test_the_check_of_changes_agrees_with_full_evaluation(condition, steps):
     app, chance = App(compiled(PROGRAM.replace("CONDITION", condition))), random.Random(steps)

@@ -5,6 +5,7 @@ from random import Random
 
 import pytest
 from schema_programs import started
+from soak_cases import soak_count
 
 from somart.schema.check import SchemaMismatch
 from somart.txn.transaction import drive
@@ -117,7 +118,7 @@ def has_type(schema, kind, value):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("pairs", [40, pytest.param(3000, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("pairs", [40, soak_count(3000)])
 def test_a_program_that_starts_reads_every_row_as_its_type(tmp_path, pairs):
     outcomes = Counter()
     for seed in range(pairs):

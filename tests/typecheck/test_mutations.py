@@ -5,6 +5,7 @@ import re
 from pathlib import Path
 
 import pytest
+from soak_cases import soak_count
 from typed_programs import LIBRARY, loaded, rejections
 
 from somac.frontend import nodes as n
@@ -111,7 +112,7 @@ def mutants():
 
 @pytest.mark.parametrize(
     "count",
-    [pytest.param(40, marks=pytest.mark.slow), pytest.param(10_000, marks=pytest.mark.soak)],
+    [pytest.param(40, marks=pytest.mark.slow), soak_count(10_000)],
 )
 def test_nine_in_ten_mutations_are_rejected(count):
     found = list(mutants())
