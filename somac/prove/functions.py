@@ -25,7 +25,8 @@ def applied(run: Execution, name: str, args: Sequence[Term], types: v.Types) -> 
 
     if _TOTAL.get(name) != len(args) or any(arg.sort != "String" for arg in args):
         run.fail(fails(name, args))
-    return v.symbolic(read, lambda path: v.ANY if path else types)
+    items = (v.STRING,) if name in ("split", "regex_split", "regex_find_all") else v.ANY
+    return v.symbolic(read, lambda path: items if path else types)
 
 
 def fails(name: str, args: Sequence[Term]) -> Term:

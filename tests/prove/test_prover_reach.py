@@ -44,6 +44,13 @@ TIMEOUT = (
 
 # Each program is correct with the first text in place of `§`, and wrong with the second.
 PAIRS = {
+    "a key from a split String": (
+        "memory { m: Map<String, Bool> [persistent]  refs: Map<Int, String> [persistent] }"
+        ' rule "r" for key in refs { m.has(key) } on f(path: String) {'
+        ' let key = split(path, "/")[1]  m.set(key, true)  refs.set(1, §) }',
+        "key",
+        'split(path, "/")[0]',
+    ),
     "a falling variable": (LOOP % "let n = 9  for l in lines { n -= min(l.n, §) }", "n", "9"),
     "a loop with break": (
         LOOP % "let n = 0  for l in lines { if n + l.n > § { break }  n += l.n }",
