@@ -21,6 +21,7 @@ from ..frontend.row_rules import change_of
 from ..frontend.source import Span
 from ..plan.pipelines import pipelines_of
 from ..plan.program_plans import plans_of
+from ..plan.references import further_columns
 from ..resolve.meaning import condition_digest
 from ..resolve.rule_reads import Read, RuleReads, rule_parts
 from ..resolve.stored_names import stored_names
@@ -121,11 +122,15 @@ class RuleLowering:
         if index is None or read.parent is None or read.link is None:
             return found
         is_tuple = read.field is None and isinstance(read.member, n.Slot) and tuple_key(read.member)
+        components = tuple(read.link) if is_tuple else ()
+        if further := tuple(further_columns(plans_of(self._program).code, read)):
+            components = tuple(range(1 + len(further)))
         return found._replace(
             rows="key" if read.field is None else "field",
             parent=part.reads.index(read.parent),
             via=str(index),
-            components=tuple(read.link) if is_tuple else (),
+            components=components,
+            further_fields=further,
             defaults=tuple(key for origin in read.link.values() for key in origin.defaults),
         )
 

@@ -24,7 +24,35 @@ def referring_columns(code: Code, read: Read) -> tuple[FoundSlot, Columns] | Non
         if path is None or not _is_comparable(code, read, at, path):
             return None
         columns.append(finder.column(path))
-    return slot, tuple(columns)
+    return slot, (*columns, *further_columns(code, read).values())
+
+
+def further_columns(code: Code, read: Read) -> dict[str, str]:
+    """Return the parent's column for each of a read's `further_links` that an index can follow."""
+    parent, columns = read.parent, {}
+    if parent is None or not isinstance(parent.member, n.Slot):
+        return {}
+    finder = ColumnFinder(code, Source((parent.cell, parent.member), "values"))
+    for name, origin in read.further_links:
+        is_new = origin not in (read.link or {}).values()
+        path = _path(finder, origin) if is_new and not (origin.in_key or origin.defaults) else None
+        own = _selected_field(code, read, name)
+        # A `()` in the written row would make the commit check every row.
+        if path and own and not own.type.absence and _have_one_type(code, own, path):
+            columns[finder.column(path)] = name
+    return {name: column for column, name in columns.items()}
+
+
+def _selected_field(code: Code, read: Read, name: str) -> Path | None:
+    assert isinstance(read.member, n.Slot)
+    finder = ColumnFinder(code, Source((read.cell, read.member), "values"))
+    return finder.field(finder.row, name) if name else finder.row
+
+
+def _have_one_type(code: Code, own: Path, other: Path) -> bool:
+    """Return whether both are Strings or Ints. With others, `==` may fail for unrelated rows."""
+    is_typed = code.program.has.checked_writes and other.type.kind in ("String", "Int")
+    return is_typed and own.type.kind == other.type.kind
 
 
 def _path(finder: ColumnFinder, origin: Origin) -> Path | None:
@@ -40,11 +68,9 @@ def _is_comparable(code: Code, read: Read, component: int, path: Path) -> bool:
     """Return whether a value at `path` selects exactly the rows that have an equal one."""
     if not isinstance(read.member, n.Slot):
         return True
-    if read.field is not None:  # with other types, `==` would fail for unrelated rows
-        finder = ColumnFinder(code, Source((read.cell, read.member), "values"))
-        own = finder.field(finder.row, read.field) if read.field else finder.row
-        is_typed = code.program.has.checked_writes and path.type.kind in ("String", "Int")
-        return is_typed and own is not None and own.type.kind == path.type.kind
+    if read.field is not None:
+        own = _selected_field(code, read, read.field)
+        return own is not None and _have_one_type(code, own, path)
     keys = read.member.type.args[:-1]
     name = (keys[0].args[component] if tuple_key(read.member) else keys[0]).name if keys else ""
     # Several Strings spell the same UUID or time.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from itertools import takewhile
 from typing import NamedTuple
 
 from ..frontend import nodes as n
@@ -49,6 +50,7 @@ class Read:
     `rows` is "key" for the row of the id, "field" for the rows whose `field` equals the id (the
     whole value if `field` is empty), and "any" otherwise. A read of "any" rows that has a `link`
     takes its key, the components of that at some positions, or its `field`, from another row.
+    That row also gives the values of the fields in `further_links`.
     A `quantifier` tests each of its `items`, "values" or "keys", and the rule needs all to pass.
     """
 
@@ -64,6 +66,7 @@ class Read:
     skips_null: bool = False
     quantifier: n.Node | None = None
     items: str = ""
+    further_links: tuple[tuple[str, Origin], ...] = ()
 
     @property
     def parent(self) -> Read | None:
@@ -335,8 +338,23 @@ class _BodyReads:
             read = Read(*values.slot, source, field=name, uses=None if returns_rows else set())
             if is_own and self._select(read, "field", right):
                 read.skips_null = left in present or (left is written and right in present)
+                read.further_links = tuple(self._further_links(read, test).items())
                 self._bind(row, Origin(self._add(read)))
                 return
+
+    def _further_links(self, read: Read, test: n.Lambda) -> dict[str, Origin]:
+        """Return the other fields that a selection equates with fields of its parent's row.
+
+        Only the leading equalities count, since another test may fail for a row that they exclude.
+        """
+        row, links = self._scopes.var(test), {}
+        for equality in takewhile(_is_plain_equality, _operands(test.body, "&&")):
+            for left, right in _comparisons(equality, "=="):
+                if isinstance(left, n.Field) and self._scopes.var(left.target) is row:
+                    origin = self._origin(right)
+                    if origin and origin.steps and origin.read is read.parent:
+                        links[left.name] = origin
+        return links if links.pop(read.field or "", None) else {}
 
     def _operation(self, node: n.Node, operation: Operation) -> Read | None:
         _, _, effects, name, args, slot = operation
@@ -403,6 +421,14 @@ def _is_bool(program: Program, body: Body, node: n.Node) -> bool:
         return node.op in (*COMPARISONS, "||", "!")
     is_lookup = isinstance(node, n.Method) and node.name == "has"
     return is_lookup or _builtin(program, body, node)[0] in ("all", "any")
+
+
+def _is_plain_equality(node: n.Node) -> bool:
+    """Return whether a node is `==` or `!=` of variables, their fields or `()`."""
+    if not (isinstance(node, n.Binary) and node.op in ("==", "!=")):
+        return False
+    owners = (x.target if isinstance(x, n.Field) else x for x in (node.left, node.right))
+    return all(isinstance(owner, n.Name | n.Unit) for owner in owners)
 
 
 def _operands(node: n.Node, op: str) -> Iterator[n.Node]:

@@ -16,7 +16,8 @@ class RuleRead(NamedTuple):
     With a `parent`, the value comes from a row of the read at that position: the first columns of
     `via`, an index, give the value or the `components` of a tuple key. Any id may read the keys in
     `defaults`. Only the fields in `uses` matter, or only deletions if it `needs_row`.
-    If it `skips_null`, no row whose `field` is `()` matters.
+    If it `skips_null`, no row whose `field` is `()` matters. With `further_fields`, the
+    `components` are those of the tuple of `field` and these fields.
 
     The second range of a rule has a `pair_method`. That is the method of its part with one more
     parameter, a List of `items` ("values" or "keys") that replaces the result of this read.
@@ -34,6 +35,7 @@ class RuleRead(NamedTuple):
     skips_null: bool = False
     pair_method: str = ""
     items: str = ""
+    further_fields: tuple[str, ...] = ()
 
 
 class RulePart(NamedTuple):

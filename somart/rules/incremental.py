@@ -10,6 +10,7 @@ from functools import partial
 from itertools import compress
 from typing import Any
 
+from .. import ops
 from ..base import limits
 from ..errors import FAILURES, REQUIRE_FAILED, SomaError, invalid_value, require_failed
 from ..model.rule_spec import ANYWHERE, BY_FIELD, BY_KEY, CHANGES, FOREIGN_KEY, RuleRead
@@ -225,17 +226,19 @@ def _is_null(read: RuleRead, source: Source, entry: TableEntry) -> bool:
         return False
 
 
+def _target(read: RuleRead, source: Source, key: Key, entry: TableEntry | None) -> Value:
+    if read.rows == BY_KEY or entry is None:
+        return source.key(key)
+    if read.further_fields:
+        row = source.value(entry)
+        return [ops.field(row, name) for name in (read.field, *read.further_fields)]
+    return field_of(read, source, entry)
+
+
 def _targets(read: RuleRead, source: Source, rows: list[Row]) -> list[Value] | None:
     """Return the values by which other rows refer to these, or None if any id may read them."""
     try:
-        values = [
-            (
-                source.key(key)
-                if read.rows == BY_KEY or entry is None
-                else field_of(read, source, entry)
-            )
-            for key, entry in rows
-        ]
+        values = [_target(read, source, key, entry) for key, entry in rows]
     except FAILURES:
         return None
     distinct = {encode(value): value for value in values}.values()

@@ -49,6 +49,11 @@ CONDITIONS = [
     "a.values |> all(x => !(b.values |> any(y => y.other == x.other && y.n >= x.n)))",
     "a.values |> all(x => x.n == 0 || !(b.values |> any(y => y.to == x.to && !a.has(y.n))))",
     "a.keys |> all(k => { let x = a[k]  b.keys |> all(j => j == k || b[j].n != x.n) })",
+    "a.values |> all(x => (a.values |> filter(y => y.to == x.to && y.n == x.n) |> len()) < 2)",
+    "a.values |> all(x => (b.values |> count(y => x.n == y.n && y.to == x.other)) == 0)",
+    "a.values |> all(x => b.values |> any(y => y.to == x.to && y.n == x.n))",
+    "a.values |> all(x => !(b.values |> any(y => y.other == x.other && y.n == x.n)))",
+    "a.values |> all(x => !(b.values |> any(y => y.n == x.n && y.other == x.other)))",
 ]
 KEYS = ["1", "2", "x", "null"]
 
@@ -128,3 +133,30 @@ def test_a_write_reads_each_partner_of_its_row_a_few_times(guard, rack, partners
         drive(app.Shop.devices.set(-1, {"rack": rack, "unit": -2}))
         assert succeeds(app.rules.check, transaction)
         assert 0 < transaction.rows_read <= 5 * partners
+
+
+HOURS = """cell type Entry { user: Int, day: Date, hours: Int }
+cell Shop {
+    memory { entries: Map<Int, Entry> [persistent] }
+    rule "r" [enforced] for e in entries {
+        (entries.values |> filter(o => GUARD) |> sum_by("hours")) <= 24
+    }
+}"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "guard", ["o.user == e.user && o.day == e.day", "e.day == o.day && e.user == o.user"]
+)
+def test_a_write_reads_only_the_group_that_all_equalities_select(guard):
+    app = App(compiled(HOURS.replace("GUARD", guard)))
+    with app.transaction():
+        for key in range(GROUP):
+            drive(app.Shop.entries.set(key, {"user": 0, "day": f"{2000 + key}-01-01", "hours": 20}))
+            drive(app.Shop.entries.set(-key, {"user": key, "day": "2000-01-01", "hours": 20}))
+    for hours, holds in [(4, True), (5, False)]:
+        with app.transaction() as transaction:
+            drive(app.Shop.entries.set(GROUP, {"user": 0, "day": "2000-01-01", "hours": hours}))
+            assert succeeds(app.rules.check, transaction) == holds
+            assert 0 < transaction.rows_read < GROUP / 2
+            transaction.restart()
