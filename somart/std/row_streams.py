@@ -84,6 +84,7 @@ class _RowReader:
         self._transaction.batches = app.engine.has_remote_tables
         self._stream: Stream | None = None
         self._columns: dict[str, None] = {}
+        self._header_fields: frozenset[str] = frozenset()
 
     async def __call__(self) -> bytes:
         token = CURRENT.set(self._transaction)
@@ -104,9 +105,10 @@ class _RowReader:
         if self._stream is None:
             self._stream = await self._open(self._renew)
             if header := self._header():
+                self._header_fields = frozenset(self._fields)
                 return header
         while page := await self._stream.read():
-            if chunk := self._encoded(self._converted(page)):
+            if chunk := self._encoded(self._converted([*map(self._known_part, page)])):
                 return chunk
         return b""
 
@@ -117,6 +119,13 @@ class _RowReader:
                 sample = self._encoded(self._converted([dict.fromkeys(self._fields, "")]))
                 return b"".join(sample.splitlines(keepends=True)[:-1])
         return b""
+
+    def _known_part(self, row: Value) -> Value:
+        """Return a row without the fields of a newer version, which the header lacks."""
+        known = self._header_fields
+        if not known or type(row) is not dict or row.keys() <= known:
+            return row
+        return {name: value for name, value in row.items() if name in known}
 
     def _converted(self, page: Items) -> Items:
         for convert in self._conversions:

@@ -109,6 +109,17 @@ def test_streams_follow_policies_and_types_and_show_a_failure(start):
         node.wait_for_log("a streamed response was aborted")
 
 
+def test_a_download_omits_the_fields_of_a_newer_version(start, tmp_path):
+    with start() as node:
+        node.ready().call("fill", size=4)
+    (tmp_path / "app.cell").write_text(SHOP.replace("owner: String", "owner: String, tax: Int = 7"))
+    with start() as node:
+        node.ready().call("fill", size=2)
+    (tmp_path / "app.cell").write_text(SHOP)
+    with start() as node:
+        assert node.ready().get("/items.csv") == "id,owner,unitPrice\n0,all,1.50\n2,all,1.50\n"
+
+
 def test_the_search_runs_the_batches_of_a_job():
     source = """cell Shop {
         memory { counts: Map<Int, Int> [persistent] }
