@@ -26,11 +26,10 @@ from somart.std.http_streaming import STREAM_OPTIONS
 from somart.values import Value, text
 
 from ..frontend.builtins import BUILTINS, Effect
+from ..resolve.rule_reads import PASSED
 from .trace_step import CLOCK, FAILURE, HTTP, PYTHON, RANDOM, Draw, Script
 
 LOST = "no response (injected failure)"
-PASSED = "\0passed"
-"""The marker that instrumented handlers print before a block number (see `write_coverage`)."""
 COMPARED = "\0compared"
 """The marker that instrumented rules print before a value (see `with_compared_values`)."""
 SCRIPTS_MAX = 64

@@ -368,7 +368,7 @@ class ModelWorld:
             self._run_transactions(body, args)
             if transaction.final:  # A `try` has hidden that an effect was not performed.
                 raise SomaError("it has an effect that cannot be explored", FINAL)
-            checked(None)
+            self._without_coverage(checked, None)
             self.passed.update(self.stubs.passed)
             for table in self._evicting:
                 pending = transaction.writes.get(table)
@@ -394,6 +394,12 @@ class ModelWorld:
             transaction.abort()
             self._store.reset_record_numbers()
 
+    def _without_coverage(self, check: Callable[[Any], object], argument: object) -> None:
+        """Check rules. A block of a helper is not covered if only a rule has reached it."""
+        covered = len(self.stubs.passed)
+        check(argument)
+        del self.stubs.passed[covered:]
+
     def _note_rejection(self, error: Exception) -> None:
         for block in (block for block in self.stubs.passed if block not in self.passed):
             lines = [line for _, line in walk_tb(error.__traceback__)]
@@ -409,7 +415,7 @@ class ModelWorld:
             if self.app.policies is not None:
                 drive(self.app.policies.before_commit(CURRENT.get()), "the explored program")
             if self.monitor.conditions:
-                self.monitor.check(committed)
+                self._without_coverage(self.monitor.check, committed)
             return result
 
         plan = ended(body(*args))

@@ -18,7 +18,7 @@ from ..frontend.source import Span
 from ..resolve.bodies import Body
 from ..resolve.callgraph import call_graph
 from ..resolve.effects import effects_of
-from .external_stubs import PASSED
+from ..resolve.rule_reads import PASSED
 from .slicing import slots_written
 
 Written = frozenset[str]

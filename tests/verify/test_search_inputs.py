@@ -107,3 +107,19 @@ def test_the_merge_of_a_concurrent_write_is_a_change(level, status):
     handlers = f"""scale {{ replicas: 3, consistency: {level} }}
         on put(id: String, n: Int) {{ if !cash.has(id) {{ cash.set(id, n) }} }}"""
     assert finding(bank(handlers, "for old -> new in cash { old == () }"), 30).status == status
+
+
+@pytest.mark.parametrize(
+    ("rule", "guard", "status"),
+    [
+        ("for old -> new in cash { fits(new ?? 0) }", "n", "pass"),
+        ("for old -> new in cash { fits(new ?? 0) }", "n + 1", "fail"),
+        ('for n in cash { n > 0 }  rule "e" [enforced] for n in cash { fits(n) }', "n + 1", "pass"),
+    ],
+)
+def test_a_rule_can_share_a_helper_with_a_handler_that_writes(rule, guard, status):
+    handlers = f"""on fits(n: Int) -> Bool {{ n > 0 }}
+        on put(n: Int) {{ if fits({guard}) {{ cash.set("a", n) }} }}"""
+    result = finding(bank(handlers, rule), 10)
+    assert result.status == status
+    assert "effects" not in str(result)

@@ -122,12 +122,13 @@ def _bills(rng, sample):
     sample.slots.append("bills: Map<String, Bill> [persistent]")
     sample.rule(
         "refunds",
-        _mostly(rng, "", "[enforced] ") + "for b in bills { b.refunded <= b.paid }",
+        _mostly(rng, "", "[enforced] ") + "for b in bills { b.refunded <= refundable(b) }",
         lambda data: all(bill["refunded"] <= bill["paid"] for bill in data["bills"]),
     )
     body = "bills.set(id, { paid, refunded: 1 })"
     sample.route("bill", "id: String, paid: Int [gt(0)]", body, [("a", 1), ("a", 3), ("b", 2)])
-    test = rng.choice(["b.refunded < b.paid"] * 4 + ["b.refunded <= b.paid"])
+    test = rng.choice(["b.refunded < b.paid"] * 4 + ["b.refunded <= refundable(b)"])
+    sample.code.append("on refundable(b: Bill) -> Int { b.paid }")
     body = f'let b = bills[id] ?? fail(404, "no")\n require {test} else "no"\n'
     body += " bills.set(id, { ...b, refunded: b.refunded + 1 })"
     sample.route("refund", "id: String", body, [("a",), ("b",), ("i",)])
