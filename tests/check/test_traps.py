@@ -282,3 +282,9 @@ def test_fix_names_a_changed_meaning_until_it_is_accepted(soma):
 def test_fix_names_what_it_cannot_keep(soma, text, change):
     assert change in soma("fix", text, "2027")[1]
     assert '"2027"' in Path("soma.toml").read_text()
+
+
+def test_a_block_in_place_of_a_record_is_named_beside_its_type_error(soma):
+    report = soma("check", "on wrap(xs: List<Int>) -> List<Map> { map(xs, x => { x }) } @ 1")[1]
+    assert "result of 'wrap'" in report
+    assert "is a block here" in report

@@ -63,5 +63,6 @@ def unreported_traps(found: Sequence[Diagnostic], context: CheckContext) -> Iter
     lines = {(span.source, span.line) for span in causes if span is not None}
     for one in (*find_traps(context), *(check_synonyms(context) if context.warns else ())):
         is_explained = one.span is not None and (one.span.source, one.span.line) in lines
-        if one.severity is not Severity.NOTE and not is_explained:
+        is_cause = one.code == "A483"  # a block in place of a record leads to type errors
+        if one.severity is not Severity.NOTE and (is_cause or not is_explained):
             yield one
