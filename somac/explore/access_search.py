@@ -23,7 +23,7 @@ from ..resolve.absence_checks import AbsenceCheck
 from ..resolve.policy_gaps import PolicyGaps
 from .access_faults import SECRET_NUMBERS, SECRET_TEXT, Fault, FaultDetector
 from .access_model import AccessModel, Call, Step
-from .actions import ActionGenerator, EntryPoint
+from .actions import ActionGenerator, EntryPoint, tested_roles
 from .explorer import ProgramExplorer
 from .field_sampler import FieldSampler
 from .program_state import State
@@ -121,7 +121,7 @@ class _Search:
         self._focuses = list(self._suspects(Slicer(program), checks))
         self._traces: list[list[Step]] = []
         """The earlier walks, each up to the first change by one of the handlers."""
-        self._roles = sorted(set(_tested_roles(program)))
+        self._roles = sorted(set(tested_roles(program)))
         self._claims = [self._world.claims_of(user) for user in USERS]
         claims = self._world.claims_of(STRANGER)
         foreign = {name: _FOREIGN_NUMBER for name, value in claims.items() if type(value) is int}
@@ -337,12 +337,3 @@ def _accepts(entry: EntryPoint, args: Sequence[object]) -> bool:
 
 def _nodes(program: Program) -> Iterator[n.Node]:
     return (node for cell in program.live for node in resolve(program).written(cell))
-
-
-def _tested_roles(program: Program) -> Iterator[str]:
-    for node in _nodes(program):
-        match node:
-            case n.Call(_, (n.Field(_, "roles"), n.Str(role))):
-                yield role
-            case n.Pipe(n.Field(_, "roles"), n.Call(_, (n.Str(role),))):
-                yield role

@@ -128,8 +128,13 @@ class EntryPoint:
 
 
 def request_from(world: ModelWorld, info: HandlerInfo, user: str) -> object:
-    """Return a request from `user` that has the roles the handler requires."""
+    """Return a request from `user` that has the roles the handler requires.
+
+    A user who is named after a role has that one too, so the name suffices to replay the call.
+    """
     roles = list(info.access.roles) if info.access else []
+    if user in world.tested_roles and user not in roles:
+        roles.append(user)
     claims = world.claims_of(user)
     return request_value(VIA, {"method": "POST", "user": user, "roles": roles, "claims": claims})
 
@@ -144,6 +149,7 @@ class ActionGenerator:
         self.world = world
         self.values = values
         world.untyped_claims = sorted(set(_claim_names(program))) if world.app.policies else ()
+        world.tested_roles = sorted(set(tested_roles(program)))
         self.hook = _start_hook(world)
         """The handler that runs when a node starts. Clients cannot call it."""
         self.usual = values.ids
@@ -300,6 +306,16 @@ def _with_request(
     types = "Request", *(info.types or [""] * len(info.params))
     wider = replace(info, params=(_CALLER, *info.params), types=types, requests=(_CALLER,))
     return wider, lambda _, *args: body(*args)
+
+
+def tested_roles(program: Program) -> Iterator[str]:
+    """Yield the roles that policies and handlers look for among those of their caller."""
+    for node in (node for cell in program.live for node in resolve(program).written(cell)):
+        match node:
+            case n.Call(_, (n.Field(_, "roles"), n.Str(role))):
+                yield role
+            case n.Pipe(n.Field(_, "roles"), n.Call(_, (n.Str(role),))):
+                yield role
 
 
 def _claim_names(program: Program) -> Iterator[str]:

@@ -75,7 +75,7 @@ class ArgumentSampler:
             for entry in actions.entry_points
             for at, name in enumerate(entry.info.params)
         }
-        self.fields = FieldSampler(actions, rng)
+        self.fields = FieldSampler(actions, rng, actions.world.tested_roles)
         self._commits = {entry: SuccessRate() for entry in actions.entry_points}
         self._structured = {
             entry

@@ -33,6 +33,8 @@ REPEATED = 0.3
 """The probability of varying the last call that committed, as in a second withdrawal."""
 CONFORMING, DRAWS = 0.85, 4
 """The probability that a field follows what it has learned, and the values that it tries for it."""
+PRIVILEGED = 0.3
+"""The probability that the caller has one of the `roles`."""
 FIELD_COST = 8
 """The nominal microseconds that it takes to choose a field."""
 _SIZES = (1, 1, 1, 2, 2, 3, 0)
@@ -50,10 +52,11 @@ class FieldSampler:
     """A source of valid arguments.
 
     `examples` are the solver's arguments by parameter name, and `leads` the numbers in the failed
-    induction of the property that is being searched.
+    induction of the property that is being searched. Some callers get one of the `roles`.
     """
 
-    def __init__(self, actions: ActionGenerator, rng: Random) -> None:
+    def __init__(self, actions: ActionGenerator, rng: Random, roles: Sequence[str] = ()) -> None:
+        self._roles = roles
         self._actions, self._world, self._rng = actions, actions.world, rng
         hints = actions.values.hints
         narrow = ValueGenerator(hints, edges=False)
@@ -85,11 +88,15 @@ class FieldSampler:
             example = self._last.get(entry, example)
         for name, kind in zip(entry.info.params, entry.kinds, strict=True):
             if name in entry.info.requests:
-                user = self._value((entry, name, "user_id"), _CALLER)
-                args.append(request_from(self._world, entry.info, str(user or ids[0])))
+                args.append(request_from(self._world, entry.info, self._user(entry, name)))
             else:
                 args.append(self._value((entry, name), kind, example.get(name)))
         return tuple(args)
+
+    def _user(self, entry: EntryPoint, parameter: str) -> str:
+        if self._roles and self._rng.random() < PRIVILEGED:
+            return self._rng.choice(self._roles)
+        return str(self._value((entry, parameter, "user_id"), _CALLER) or self._ids[0])
 
     def forget(self) -> None:
         """Note that the last arguments are not those of the next call."""

@@ -162,6 +162,7 @@ class ModelWorld:
         self.transaction: Transaction | None = None
         self.state: State = frozenset()
         """The state that is currently loaded into the tables."""
+        self.tested_roles: list[str] = []
         self.untyped_claims: Collection[str] = ()
         """The claims that a program with policies reads without declaring them."""
         self._drawn = 0

@@ -123,3 +123,11 @@ def test_a_rule_can_share_a_helper_with_a_handler_that_writes(rule, guard, statu
     result = finding(bank(handlers, rule), 10)
     assert result.status == status
     assert "effects" not in str(result)
+
+
+def test_the_search_tries_a_role_that_only_a_policy_requires():
+    handlers = """policy "p" for n in cash { contains(caller.roles, "teller") }
+        on put(n: Int) [POST "/cash", user] { cash.set("a", n) }"""
+    result = finding(bank(handlers))
+    assert result.status == "fail"
+    assert "--role teller" in str(result)
