@@ -54,6 +54,7 @@ def _check(
     require_rolling: bool,
 ) -> int:
     from ..data.deploy_plan import Deployed, plan_of
+    from ..data.exposed_fields import exposed_fields
     from ..data.migration_check import compare
     from .compile_pipeline import compile_in_memory, read_runnable
 
@@ -67,6 +68,8 @@ def _check(
         deployed, spec = compile_in_memory(before), compile_in_memory(after)
         found = compare(deployed, spec)
         plan = plan_of(Deployed.from_source(deployed), spec, found)
+        for warning in exposed_fields(before.program, after.program):
+            print_stderr(f"warning: {warning}")
     elif (tried := _try_on_data(old, after, key)) is not None:
         found, plan = tried
     else:

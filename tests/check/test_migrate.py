@@ -251,6 +251,31 @@ def test_compatible_changes_are_listed(
     assert capsys.readouterr().out.splitlines()[-1].startswith(last)
 
 
+@pytest.mark.parametrize(
+    ("before", "after", "warns"),
+    [
+        ("§ { users.values }", "-> List<Shown> § { users.values }", True),
+        ("§ { users.values |> stream_jsonl() }", "§ { 1 }", True),
+        ("§ { response(201, { user: users[1] }) }", "§ { 1 }", True),
+        ("§ { users.values |> map(u => { ...u, n: 1 }) }", "§ { 1 }", True),
+        ("§ { users.values }", "§ { users.values }", False),
+        ("-> List<User> § { users.values }", "§ { 1 }", False),
+        ("§ { users.values |> map(u => { name: u.name }) }", "§ { 1 }", False),
+    ],
+)
+def test_a_new_field_that_only_old_nodes_would_send_is_reported(
+    before, after, warns, tmp_path, capsys
+):
+    text = """cell type Shown { name: String }  cell type User { name: String %s }
+    cell A { memory { users: Map<Int, User> [persistent] }  on index() %s }"""
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    old, new = tmp_path / "old.cell", tmp_path / "new.cell"
+    for path, field, route in (old, "", before), (new, ", pin: Int = 0", after):
+        path.write_text(text % (field, route.replace("§", '[GET "/", scan]')))
+    assert run_command(["migrate", "--check", str(old), str(new)]) == 0
+    assert ("'pin' of 'User' from `A.index`" in capsys.readouterr().err) == warns
+
+
 def test_migrate_json_output(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     words = [*files(tmp_path, ("failed -> queued", "failed -> done\nfailed -> queued")), "--json"]
     assert run_command(words) == 0
