@@ -536,7 +536,7 @@ def batched_jobs(program, rng):
 @construct(share=0.25)
 def field_references(program, rng):
     """A foreign key to a unique field, whose value cannot change while rows refer to it."""
-    (code,) = rng.choice([parts for parts in KEY_TYPES if len(parts) == 1])
+    code = rng.choice(["String", "Int", "UUID", "Date", "DateTime"])
     program.declarations.append(f"cell type Shelf {{ code: {code} }}")
     program.declarations.append(f"cell type Crate {{ shelf: {code}? }}")
     action = rng.choice(["", ", cascade", ", set_null"])

@@ -100,7 +100,10 @@ def strong_scale(deployment, rng):
     _add_scale(deployment.program, "strong")
 
 
-@law(0.7, excludes=("rules", "unique", "foreign_keys", "strong_scale"))
+@law(
+    0.7,
+    excludes=("rules", "unique", "foreign_keys", "field_references", "workflows", "strong_scale"),
+)
 def weak_scale(deployment, rng):
     _add_scale(deployment.program, rng.choice(["eventual", "causal"]))
 
