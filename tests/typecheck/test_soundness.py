@@ -5,7 +5,9 @@ import random
 import pytest
 from typed_programs import loaded, rejections, running
 
-from somac.typecheck import infer
+from somac.check import check
+from somac.frontend.diagnostics import Severity
+from somac.manifest import Manifest
 
 DECLARATIONS = """
 cell type Item { name: String, count: Int, note: String?, tags: List<String> }
@@ -77,8 +79,8 @@ def test_an_accepted_handler_raises_no_type_error(seed):
         text = f"on f{number}({PARAMETERS}) -> Int {{ {body} return {generated(rng, 'Int', 2)} }}"
         handlers.append(" ".join(text.split()))
     first = DECLARATIONS.count("\n") + 1
-    mismatches = infer(loaded(DECLARATIONS + "\n".join(handlers) + "}")).mismatches
-    rejected = {mismatch.span.line - first for mismatch in mismatches}
+    diagnostics = check(loaded(DECLARATIONS + "\n".join(handlers) + "}"), Manifest(), warns=False)
+    rejected = {x.span.line - first for x in diagnostics if x.severity is Severity.ERROR}
     accepted = {at: text for at, text in enumerate(handlers) if at not in rejected}
     assert min(len(accepted), len(rejected)) > 10
     with running(DECLARATIONS + "\n".join(accepted.values()) + "}") as app:
