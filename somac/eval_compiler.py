@@ -84,7 +84,7 @@ def _parsed(code: str, params: Sequence[str], edition: str | None) -> n.Handler:
         raise Rejected("unexpected end of input: a bracket, a quote or an operand is missing")
     _reject(parsed.diagnostics)
     match parsed.module:
-        case n.Module((), (n.Cell(sections=(n.Handler() as handler,)),), (), (), (), ()):
+        case n.Module((), (n.Cell(sections=(n.Handler() as handler,)),), (), (), (), (), (), ()):
             return handler
     raise Rejected("the code must be statements, without declarations")
 

@@ -14,7 +14,7 @@ from .contracts.enforced_rules import check_enforced_rules
 from .contracts.face_contracts import check_faces, check_interior
 from .contracts.hidden_rows import check_hidden_rows
 from .contracts.identity_handlers import check_identity_handlers
-from .contracts.memory_budget import check_budget
+from .contracts.memory_budget import check_budget, check_program_budget
 from .contracts.model_cost import check_cost, check_models
 from .contracts.policies import check_policies
 from .contracts.promise_checks import check_checkers, check_custom, check_promises
@@ -45,9 +45,10 @@ from .state_machines.volatile_state_machines import check_durability
 from .storage.former_names import check_former_names
 from .storage.migrations import check_migrations
 from .storage.query_costs import check_queries
-from .storage.scale import check_agent, check_scale, check_single_shard
+from .storage.scale import check_agent, check_program_scale, check_scale, check_single_shard
 from .storage.slot_properties import check_key_components, check_slots
 from .storage.unique_constraints import check_unique
+from .storage.unshared_cells import check_unshared_cells
 from .traps.passes import unreported_traps, without_consequences
 from .types.constraints import check_constraints
 from .types.declared_types import check_decimals, check_types
@@ -107,6 +108,9 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_later,
     check_workflows,
     check_single_shard,
+    check_program_scale,
+    check_program_budget,
+    check_unshared_cells,
     check_python,
     check_routes,
     check_token_issuer,

@@ -6,11 +6,13 @@ import os
 from pathlib import Path
 
 from .compile_pipeline import read_runnable
-from .terminal import print_error, print_stderr, print_stdout
+from .terminal import print_error, print_stderr, print_stdout, report_diagnostics
 
 
 def deploy(kind: str, path: str, out: str | None, force: bool, postgres: bool = False) -> int:
     """Write the files to `out` or the program's folder. Return 1 if an edited file was kept."""
+    from ..check.context import CheckContext
+    from ..check.storage.unshared_cells import check_unshared_cells
     from ..deploy import (
         KINDS,
         WriteOutcome,
@@ -36,6 +38,9 @@ def deploy(kind: str, path: str, out: str | None, force: bool, postgres: bool = 
         return 1
     for warning in facts.warnings:
         print_stderr(f"warning: {warning}")
+    if not postgres:
+        context = CheckContext(unit.program, unit.manifest)
+        report_diagnostics(list(check_unshared_cells(context)))
     kept = 0
     try:
         folder.mkdir(parents=True, exist_ok=True)

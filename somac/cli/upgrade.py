@@ -19,6 +19,7 @@ from ..check.contracts.policies import check_policies
 from ..check.legacy.changes import silent_changes
 from ..check.names.visibility import check_visibility
 from ..check.storage.query_costs import check_queries
+from ..check.storage.unshared_cells import check_unshared_cells
 from ..check.traps.passes import find_traps
 from ..check.traps.propagation import check_propagation
 from ..check.traps.responses import check_responses
@@ -131,6 +132,7 @@ def _fixable(context: CheckContext) -> list[Diagnostic]:
         *check_visibility(context),
         *check_responses(context),
         *check_queries(context),
+        *check_unshared_cells(context),
         *(trap for trap in find_traps(context) if trap.code in ("A483", "A484")),
     ]
 

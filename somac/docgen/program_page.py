@@ -9,6 +9,7 @@ from ..frontend import nodes as n
 from ..frontend.comments import comment_above
 from ..frontend.printer import expr_text, signature_text, type_text
 from ..frontend.program import LoweredWorkflow, Program, handlers_of, sections, slots_of
+from ..frontend.program_scale import top_level_scales
 from ..frontend.settings import setting_text
 from ..frontend.workflows.outline import steps_in
 from ..frontend.workflows.sequential import without_generated_code
@@ -26,6 +27,8 @@ def program_page(program: Program, title: str) -> SitePage:
     program = without_generated_code(program)
     machines = [machine for cell in program.live for machine in sections(cell, n.Machine)]
     blocks = [f"# {_escape_markdown(title)}", _head(program)]
+    if scales := top_level_scales(program):
+        blocks += ["## Replication", *(f"`{' '.join(_source_text(s).split())}`" for s in scales)]
     if settings := [
         (f"`{setting_text(one)}`".replace("|", "\\|"), _in_cell(one))
         for one in program.settings.values()

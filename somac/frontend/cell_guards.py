@@ -8,6 +8,7 @@ from . import nodes as n
 from .diagnostics import Diagnostic, Severity
 from .printer import is_name, quoted
 from .program import LIVE_KINDS, Program, sections
+from .program_scale import LOCAL
 
 _TAKES_NAMES = {"user": False, "public": False, "role": True, "signed": True}
 _HOOKS = frozenset(("error_handler", "authenticate", "login", "first_login"))
@@ -16,24 +17,27 @@ _HOOKS = frozenset(("error_handler", "authenticate", "login", "first_login"))
 
 def with_cell_guards(program: Program) -> tuple[Program, list[Diagnostic]]:
     """Return the program with the access rules of cells on their handlers, and the errors."""
-    annotated = [cell for cell in program.all_cells if cell.annotations and cell.kind != "type"]
+    annotated = [cell for cell in program.all_cells if _rules(cell) and cell.kind != "type"]
     if not annotated:
         return program, []
-    fix = "a top-level cell takes `prefix: …`, `tag: …`, `user`, `role(…)`, `signed(…)` or `public`"
+    fix = (
+        "a top-level cell takes `prefix: …`, `tag: …`, `user`, `role(…)`, `signed(…)`, `public` or"
+        " `local`"
+    )
     errors = [
         Diagnostic("E400", Severity.ERROR, f"invalid option of '{cell.name}'", note.span, fix=fix)
         for cell in annotated
-        for note in cell.annotations
+        for note in _rules(cell)
         if _TAKES_NAMES.get(note.word) != bool(note.names) or cell not in program.live
     ]
     has_routes = any(one.routes for cell in program.live for one in sections(cell, n.Handler))
 
     def guarded(cell: n.Cell) -> n.Cell:
-        if not cell.annotations or cell.kind not in LIVE_KINDS:
+        if not _rules(cell) or cell.kind not in LIVE_KINDS:
             return cell
         updated = (
             (
-                _with_rules(section, cell.annotations)
+                _with_rules(section, _rules(cell))
                 if isinstance(section, n.Handler) and _is_served(section, has_routes)
                 else section
             )
@@ -42,6 +46,10 @@ def with_cell_guards(program: Program) -> tuple[Program, list[Diagnostic]]:
         return replace(cell, sections=tuple(updated))
 
     return program.with_cells(tuple(map(guarded, program.cells))), errors
+
+
+def _rules(cell: n.Cell) -> tuple[n.Annotation, ...]:
+    return tuple(note for note in cell.annotations if note != LOCAL or cell.kind not in LIVE_KINDS)
 
 
 def _own_rules(handler: n.Handler) -> set[str]:

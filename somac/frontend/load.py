@@ -21,6 +21,7 @@ from .lazy_dataclass import Frozen
 from .module_names import with_unique_names
 from .parser import ParseResult, parse
 from .program import Program
+from .program_scale import with_program_scale
 from .source import Source, Span
 
 Parser = Callable[..., ParseResult]
@@ -138,7 +139,9 @@ class _Loader:
             tuple(modules),
             imports,
         )
-        program, invalid = desugar(program, modules)
+        program, invalid = with_program_scale(program)
+        if not invalid:
+            program, invalid = desugar(program, modules)
         self.diagnostics += invalid
         return None if invalid else program
 

@@ -1111,3 +1111,4 @@ class Module(Node):
     tests: tuple[Test, ...] = ()
     settings: tuple[Setting, ...] = ()
     aliases: tuple[Alias, ...] = ()
+    scales: tuple[Scale, ...] = ()

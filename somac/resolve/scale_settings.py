@@ -6,6 +6,7 @@ from collections.abc import Collection
 
 from ..frontend import nodes as n
 from ..frontend.program import LIVE_KINDS, Program, sections
+from ..frontend.program_scale import is_local, top_level_scales
 
 REFERENCE = "reference"
 """The property of a slot that every database of a sharded deployment holds whole."""
@@ -20,6 +21,11 @@ _PER_PROCESS = frozenset({"ephemeral", "local"})
 def scale_entries(cell: n.Cell) -> dict[str, n.ScaleEntry]:
     """Return the entries of all `scale` sections by key. The last of a duplicate key wins."""
     return {e.key: e for scale in sections(cell, n.Scale) for e in scale.entries}
+
+
+def program_entries(program: Program) -> dict[str, n.ScaleEntry]:
+    """Return the entries of the main file's top-level `scale` sections by key."""
+    return {entry.key: entry for scale in top_level_scales(program) for entry in scale.entries}
 
 
 def scale_of(cell: n.Cell) -> dict[str, int | str] | None:
@@ -66,18 +72,22 @@ def is_replicated(cell: n.Cell, properties: Collection[str]) -> bool:
 def is_shared(program: Program, cell: n.Cell) -> bool:
     """Return whether all nodes on PostgreSQL share a cell's machines, jobs, timers and ids.
 
-    Since edition 2028 that needs no `scale`. A cell opts out by marking all its persistent slots
-    `local`, or all its slots if none is persistent. Its ids and states then stay on the disk that
-    has its rows, as they did in older editions.
+    Since edition 2028 that needs no `scale`, unless the cell opts out.
     """
     if scale_of(cell) is not None:
         return True
-    if not program.has.shared_cells or cell.kind not in LIVE_KINDS:
-        return False
+    return program.has.shared_cells and cell.kind in LIVE_KINDS and not opts_out(cell)
+
+
+def opts_out(cell: n.Cell) -> bool:
+    """Return whether `local` marks a cell, all its persistent slots, or all slots if it has none.
+
+    Without `scale`, its ids and states then stay on the disk that has its rows.
+    """
     slots = [slot for memory in sections(cell, n.Memory) for slot in memory.slots]
     declared = [{prop.name for prop in slot.properties} for slot in slots]
     deciding = [names for names in declared if names & _DURABLE] or declared
-    return not slots or any("local" not in names for names in deciding)
+    return is_local(cell) or (bool(slots) and all("local" in names for names in deciding))
 
 
 def is_shared_slot(program: Program, cell: n.Cell, properties: Collection[str]) -> bool:

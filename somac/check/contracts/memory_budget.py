@@ -14,10 +14,10 @@ from somart.base.units import format_size
 
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.program import sections
+from ...frontend.program import LIVE_KINDS, sections
 from ...resolve.bodies import handler_bodies
 from ...resolve.name_resolution import Resolution
-from ...resolve.scale_settings import scale_entries
+from ...resolve.scale_settings import program_entries, scale_entries
 from ..context import CheckContext, error, proven, warning
 from .allocation_bounds import AllocationMeter
 
@@ -73,14 +73,7 @@ def check_budget(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
         return
     budget = size_in_bytes(entry.value)
     if budget is None:
-        yield error(
-            "E165",
-            "other",
-            f"scale: invalid memory size '{entry.value}' in cell '{cell.name}'",
-            entry,
-            f"write the memory of cell '{cell.name}' as a whole number with Ki, Mi, Gi or Ti"
-            ' (or K, M, G, T): "8Gi"',
-        )
+        yield _invalid_size(entry, f"cell '{cell.name}'")
         return
     peak = peak_of(cell, context.resolution)
     name = cell.name
@@ -88,7 +81,7 @@ def check_budget(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     if context.program.has.full_reports:
         for child in children:
             peak.add(peak_of(child, context.resolution))
-        yield _estimate(name, entry, peak, budget)
+        yield _estimate(f"cell '{name}'", entry, peak, budget)
         return
     yield _verdict(cell, entry, peak, budget, name, name)
     if children:
@@ -97,6 +90,33 @@ def check_budget(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
         yield _verdict(
             cell, entry, peak, budget, f"{name} (aggregate with interior)", f"{name} (aggregate)"
         )
+
+
+def check_program_budget(context: CheckContext) -> Iterator[Diagnostic]:
+    """Report whether the cells without a budget of their own fit the top-level one together."""
+    entry = program_entries(context.program).get("memory")
+    if entry is None:
+        return
+    if (budget := size_in_bytes(entry.value)) is None:
+        yield _invalid_size(entry, "the program")
+        return
+    peak = PeakMemory()
+    for cell in context.program.all_cells:
+        if cell.kind in LIVE_KINDS and _declared(cell) is None:
+            peak.add(peak_of(cell, context.resolution))
+    peak.runtime = RUNTIME_BYTES  # the cells share one process
+    yield _estimate("the program", entry, peak, budget)
+
+
+def _invalid_size(entry: n.ScaleEntry, owner: str) -> Diagnostic:
+    return error(
+        "E165",
+        "other",
+        f"scale: invalid memory size '{entry.value}' in {owner}",
+        entry,
+        f"write the memory of {owner} as a whole number with Ki, Mi, Gi or Ti"
+        ' (or K, M, G, T): "8Gi"',
+    )
 
 
 def _declared(cell: n.Cell) -> n.ScaleEntry | None:
@@ -151,9 +171,9 @@ def _amount(properties: tuple[n.Property, ...], name: str, default: int) -> int:
     return default
 
 
-def _estimate(name: str, entry: n.ScaleEntry, peak: PeakMemory, budget: int) -> Diagnostic:
+def _estimate(owner: str, entry: n.ScaleEntry, peak: PeakMemory, budget: int) -> Diagnostic:
     message = (
-        f"memory of cell '{name}' is estimated at {format_size(peak.total)},"
+        f"memory of {owner} is estimated at {format_size(peak.total)},"
         f" {'above' if peak.total > budget else 'within'} the declared {format_size(budget)}"
     )
     if peak.reasons:

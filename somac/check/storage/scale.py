@@ -7,11 +7,13 @@ from collections.abc import Iterator
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import sections, slots_of
+from ...frontend.program_scale import inherits_scale
 from ...frontend.spelling import nearest
 from ...resolve.scale_settings import (
     REFERENCE,
     SINGLE_SHARD,
     consistency_of,
+    program_entries,
     reference_conflict,
     scale_entries,
     shards_of,
@@ -28,6 +30,32 @@ def check_scale(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
         yield from findings or _strong_shards(cell, entries["shard"])
     if context.properties.by_name[REFERENCE] in ADDED:
         yield from _references(cell)
+
+
+def check_program_scale(context: CheckContext) -> Iterator[Diagnostic]:
+    """Check that top-level `scale` sections are in the main file, and shard existing slots."""
+    program = context.program
+    for scale in (scale for module in program.modules[1:] for scale in module.scales):
+        yield warning(
+            "W172",
+            "a top-level `scale` has no effect in an imported file",
+            scale,
+            f"move it to the main file, {program.source.path}, or into a cell",
+        )
+    if (entry := program_entries(program).get("shard")) is None:
+        return
+    heirs = [cell for cell in program.all_cells if inherits_scale(program, cell)]
+    slots = [name for cell in heirs for name in slots_of(cell)]
+    for name in (name for name in (str(entry.value), *entry.others) if name not in slots):
+        near = nearest(name, slots)
+        yield error(
+            "E160",
+            "shard_not_found",
+            f"scale: shard '{name}' is not a slot of a cell to which this section applies",
+            entry,
+            "name a slot of a cell that is not `local` and has no `scale` of its own"
+            + (f": `shard: {near}`" if near else ""),
+        )
 
 
 def _strong_shards(cell: n.Cell, entry: n.ScaleEntry) -> Iterator[Diagnostic]:

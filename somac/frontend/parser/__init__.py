@@ -30,7 +30,7 @@ from .parse_tree import RuleMismatch
 
 _TOP_LEVEL = {
     "use": "use",
-    **dict.fromkeys(("cell", "protocol", "const", "setting", "test", "type"), "item"),
+    **dict.fromkeys(("cell", "protocol", "const", "setting", "test", "type", "scale"), "item"),
 }
 
 
@@ -69,6 +69,7 @@ def parse(
         tuple(i for i in items if isinstance(i, n.Test)),
         tuple(i for i in items if isinstance(i, n.Setting)),
         tuple(i for i in items if isinstance(i, n.Alias)),
+        tuple(i for i in items if isinstance(i, n.Scale)),
         span=Span(source, 0, len(source.text)),
     )
     return ParseResult(module, ())
@@ -106,7 +107,7 @@ class _Parser:
     def __init__(self, source: Source, scanned: ScanResult | None, legacy: bool) -> None:
         self.source = source
         self.uses: list[n.Use] = []
-        self.items: list[n.Cell | n.Protocol | n.Const | n.Setting | n.Test | n.Alias] = []
+        self.items: list[n.Node] = []
         self.scan: ScanResult = scanned or scan(source.text, nested_strings=not legacy)
         self.problems: list[SyntaxProblem] = list(self.scan.problems)
         self.clean = self.scan.clean

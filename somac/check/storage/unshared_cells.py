@@ -1,0 +1,115 @@
+"""Finds what stays on its node in a program for several nodes, without being declared `local`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+
+from ...frontend import nodes as n
+from ...frontend.builtins import Effect
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import LIVE_KINDS, Program, sections, slots_of
+from ...frontend.program_scale import is_local
+from ...frontend.text_edits import Edit
+from ...frontend.workflows.sequential import without_generated_code
+from ...manifest import Manifest
+from ...resolve.bodies import all_bodies
+from ...resolve.effects import effects_of
+from ...resolve.scale_settings import consistency_of, opts_out, scale_of
+from ..context import CheckContext, warning
+from .slot_properties import implied_properties, property_table
+
+_BY_EFFECT = {
+    Effect.ENQUEUE: "job queue",
+    Effect.WRITE_STREAM: "progress streams",
+    Effect.NEXT_ID: "next_id() counter",
+}
+_INHERITED = ("replicas", "consistency", "tolerance")
+_HEADER = re.compile(r"\s*(?:<[^>]*>)?\s*(?:\[\s*was\s[^\],]*\](?=\s*\[))?\s*\[")
+"""From the end of a cell's name to the bracket that opens its options."""
+
+
+def unshared_parts(program: Program, cell: n.Cell) -> tuple[str, ...]:
+    """Describe what each node of a cluster has for itself in a cell, unless that is declared."""
+    if cell.kind not in LIVE_KINDS or scale_of(cell) is not None or is_local(cell):
+        return ()
+    table = property_table(program)
+    cells = without_generated_code(program).all_cells
+    written = next(other for other in cells if (other.name, other.span) == (cell.name, cell.span))
+    properties = {
+        name: {*(prop.name for prop in slot.properties), *implied_properties(slot, table)}
+        for name, slot in slots_of(written).items()
+    }
+    parts = [
+        f"slot '{name}'" for name, has in properties.items() if not has & {"local", "ephemeral"}
+    ]
+    parts += [f"state machine '{machine.name}'" for machine in sections(cell, n.Machine)]
+    parts += [
+        f"timer `{_schedule(timer)}`"
+        for timer in written.sections
+        if isinstance(timer, n.Every | n.After)
+    ]
+    # The ids and jobs of local rows belong on the disk that has the rows.
+    if not any(has >= {"persistent", "local"} for has in properties.values()) or parts:
+        operations = effects_of(program).in_bodies(all_bodies(cell))
+        parts += [
+            part
+            for effect, part in _BY_EFFECT.items()
+            if any(operation.effects & effect for operation in operations)
+        ]
+    return tuple(parts)
+
+
+def _schedule(timer: n.Every | n.After) -> str:
+    return " ".join(timer.span.source.text[timer.span.start : timer.body.span.start].split())
+
+
+def cluster_scale(program: Program, manifest: Manifest) -> str | None:
+    """Return the `scale` section that would share a cell, or None if there is only one node.
+
+    It is that of a `strong` cell if there is one, because a cluster cannot gain a Raft log.
+    """
+    scaled = [(cell, scale) for cell in program.all_cells if (scale := scale_of(cell)) is not None]
+    if manifest.cluster.etcd is None:
+        scaled = [(cell, scale) for cell, scale in scaled if int(scale.get("replicas", 1)) > 1]
+    if not scaled:
+        return None
+    _, scale = max(scaled, key=lambda pair: consistency_of(pair[0]) == "strong")
+    entries = ", ".join(f"{key}: {scale[key]}" for key in _INHERITED if key in scale)
+    return f"scale {{ {entries or 'replicas: 1'} }}"
+
+
+def check_unshared_cells(context: CheckContext) -> Iterator[Diagnostic]:
+    """Warn about each cell that would differ from node to node."""
+    program = context.program
+    scale = cluster_scale(program, context.manifest) if context.warns else None
+    if scale is None:
+        return
+    for cell in program.all_cells:
+        if parts := unshared_parts(program, cell):
+            message = (
+                f"in a cluster, each node has its own {', '.join(parts)} of cell '{cell.name}'"
+            )
+            fix = (
+                f"share it with `{scale}` in the cell or at the top level of the main file, or"
+                f" declare it `cell {cell.name} [local]`"
+            )
+            edit = _declared_local(cell) if opts_out(cell) else _appended(cell, scale)
+            yield replace(warning("W171", message, cell, fix), span=cell.name_span, edits=(edit,))
+
+
+def _declared_local(cell: n.Cell) -> Edit:
+    text, end = cell.span.source.text, cell.name_span.end
+    if options := _HEADER.match(text, end):
+        return Edit(options.end(), options.end(), "local, ")
+    return Edit(end, end, " [local]")
+
+
+def _appended(cell: n.Cell, section: str) -> Edit:
+    """Return an edit that adds a last section. A cell that ends within a line stays on it."""
+    text, brace = cell.span.source.text, cell.span.end - 1
+    line = text.rfind("\n", 0, brace) + 1
+    if text[line:brace].strip():
+        return Edit(brace, brace, f"{section} " if text[brace - 1].isspace() else f" {section} ")
+    return Edit(line, line, f"\n{text[line:brace]}    {section}\n")

@@ -1,0 +1,172 @@
+"""A top-level `scale` reaches every cell, and `check` reports a cell that stays on its node."""
+
+import pytest
+from checked_programs import compiled, errors, findings
+
+from somac.check import check
+from somac.cli import run_command
+from somac.docgen.program_page import program_page
+from somac.formatter import format_text
+from somac.frontend.load import load, load_text
+from somac.manifest import Manifest
+from somart.backends.placement import database_scale
+from somart.schema.model import schema_of
+
+SCALE = "scale { replicas: 3, consistency: strong, tolerance: 1 }"
+ORDERS = "memory { orders: Map<Int, Int> [persistent] } on buy(n: Int) { orders.set(n, n) }"
+SHOP = f"cell Shop {{ {ORDERS} {SCALE} }}\n"
+ROWS = "memory { rows: Map<Int, Int> [persistent] }"
+LOCAL_ROWS = "memory { rows: Map<Int, Int> [persistent, local] }"
+
+UNSHARED = {
+    "slot 'rows'": ROWS,
+    "slot 'seen'": "memory { seen: Map<Int, Int> }",
+    "state machine 'door'": "state door { initial: shut  shut -> open }",
+    "timer `every 1s`": 'every 1s { print("tick") }',
+    "timer `after 1s`": f'{LOCAL_ROWS} after 1s {{ print("once") }}',
+    "job queue": 'on ask() { later work() } on work() { print("done") }',
+    "next_id() counter": "on number() { next_id() }",
+}
+
+
+def scales(text):
+    return {cell.soma_path: cell.soma_scale for cell in compiled(text).all_cells}
+
+
+def unshared(text, **options):
+    return [d for d in findings(text, **options) if d.code == "W171"]
+
+
+def project(folder, main, library):
+    (folder / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+    (folder / "lib").mkdir()
+    (folder / "lib" / "other.cell").write_text(library)
+    (folder / "main.cell").write_text(f"use lib::other\n{main}")
+    return str(folder / "main.cell")
+
+
+def test_cells_without_their_own_section_inherit():
+    by_cell = scales(f"""{SCALE}
+        cell Shop {{ {ORDERS} interior {{ cell Inner {{ {ROWS} }} }} }}
+        cell Stateless {{ on number() {{ next_id() }} }}
+        cell Views {{ scale {{ replicas: 2, consistency: eventual }} }}
+        cell Cache [local] {{ interior {{ cell Deep {{ {ROWS} }} }} }}
+    """)
+    assert {path: scale and scale.replicas for path, scale in by_cell.items()} == {
+        **{"Shop": 3, "Shop.Inner": 3, "Stateless": 3, "Views": 2},
+        **{"Cache": None, "Cache.Deep": None},
+    }
+
+
+def test_moving_the_section_to_the_top_keeps_the_stored_schema():
+    moved = f"{SCALE} cell Shop {{ {ORDERS} }}"
+    assert schema_of(compiled(moved)) == schema_of(compiled(SHOP))
+
+
+def test_each_cell_shards_its_own_slots():
+    cells = f"cell Shop {{ {ORDERS} }} cell Other {{ {ROWS} }} cell Plain {{ on f() {{ 1 }} }}"
+    text = f"scale {{ replicas: 3, shard: rows, orders, consistency: eventual }} {cells}"
+    shards = {path: scale.shards for path, scale in scales(text).items()}
+    assert shards == {"Shop": ("orders",), "Other": ("rows",), "Plain": ()}
+    assert errors(text) == []
+    assert errors(text.replace("shard: rows", "shard: row")) == ["E160"]
+    assert errors(text.replace("cell Other", "cell Other [local]")) == ["E160"]
+
+
+def test_the_memory_budget_covers_all_cells_together():
+    def codes(size, count):
+        cells = " ".join(f"cell C{n} {{ {ROWS.replace('rows', f'r{n}')} }}" for n in range(count))
+        return {d.code for d in findings(f'scale {{ memory: "{size}" }} {cells}')}
+
+    assert "N197" in codes("128Mi", 1)
+    assert "W196" in codes("128Mi", 3)
+    assert "E165" in codes("much", 1)
+
+
+def test_the_rules_of_a_consistency_level_apply_to_inheriting_cells():
+    flow = "cell Flows { workflow wait(id: Int) { step nap: sleep 1d } }"
+    assert load_text(f"{SCALE} {flow}", edition="2028").program is not None
+    assert load_text(f"scale {{ consistency: eventual }} {flow}", edition="2028").program is None
+
+
+@pytest.mark.parametrize("part", UNSHARED)
+def test_what_stays_on_a_node_is_reported_unless_it_is_declared(part):
+    other = f"cell Other {{ {UNSHARED[part]} }}"
+    (warning,) = unshared(SHOP + other)
+    assert f"its own {part} of cell 'Other'" in warning.message
+    assert unshared(SHOP + other, edition=None)
+    assert not unshared(SHOP + other.replace("Other", "Other [local]"))
+    assert not unshared(SCALE + SHOP + other)
+    assert not unshared(SHOP.replace("replicas: 3", "replicas: 1") + other)
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        f"{LOCAL_ROWS} on add() {{ rows.set(next_id(), 1) }}",
+        "memory { cache: Map<Int, Int> [ephemeral] }",
+        "on double(n: Int) { n * 2 }",
+    ],
+)
+def test_a_cell_with_nothing_to_share_is_not_reported(body):
+    assert not unshared(f"{SHOP} cell Other {{ {body} }}")
+
+
+def test_an_interior_cell_does_not_follow_the_section_of_its_parent():
+    text = f"cell Shop {{ {SCALE} interior {{ cell Inner {{ {ROWS} }} }} }}"
+    assert ["'Inner'" in d.message for d in unshared(text)] == [True]
+
+
+def test_a_local_cell_is_not_shared_on_postgresql():
+    (cell,) = compiled('cell Cache [local, public] { every 1s { print("tick") } }').all_cells
+    assert database_scale(cell) is None
+
+
+@pytest.mark.parametrize("body", [SCALE, "memory { rows: Map<Int, Int> [consistent] }"])
+def test_a_local_cell_cannot_be_shared(body):
+    loaded = load_text(f"cell Cache [local] {{ {body} }}", edition="2028")
+    assert [d.code for d in loaded.diagnostics] == ["E169"]
+
+
+def test_the_section_of_an_imported_file_has_no_effect(tmp_path):
+    program = load(project(tmp_path, f"cell Shop {{ {ORDERS} }}", SCALE)).program
+    assert "W172" in {d.code for d in check(program, Manifest())}
+    assert "scale" not in program_page(program, "shop").markdown
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        (f"cell Other {{ {ROWS} }}", f"cell Other {{ {ROWS} {SCALE} }}"),
+        (f"cell Other {{\n    {ROWS}\n}}", f"cell Other {{\n    {ROWS}\n\n    {SCALE}\n}}"),
+        *(
+            (
+                f"cell Other{old} {{ {LOCAL_ROWS} every 1s {{ rows.delete(1) }} }}",
+                f"cell Other{new} {{ {LOCAL_ROWS} every 1s {{ rows.delete(1) }} }}",
+            )
+            for old, new in [
+                ("", " [local]"),
+                (" [was Old]", " [local, was Old]"),
+                (" [was Old] [user]", " [was Old] [local, user]"),
+            ]
+        ),
+    ],
+)
+def test_fix_shares_a_cell_or_declares_it_local(before, after, tmp_path):
+    main = project(tmp_path, SHOP, before)
+    assert run_command(["fix", main]) == 0
+    assert (tmp_path / "lib" / "other.cell").read_text() == after
+    assert "W171" not in {d.code for d in check(load(main).program, Manifest())}
+
+
+@pytest.mark.parametrize(("options", "count"), [([], 1), (["--postgres"], 0)])
+def test_deploy_warns_unless_postgresql_shares_the_cell(options, count, tmp_path, capsys):
+    main = project(tmp_path, SHOP, f"cell Other {{ {ROWS} }}")
+    assert run_command(["deploy", "compose", main, *options]) == 0
+    assert capsys.readouterr().err.count("each node has its own slot 'rows'") == count
+
+
+def test_the_section_is_formatted_and_documented():
+    text = f"{SCALE}\n\ncell Shop {{\n    on f() {{ 1 }}\n}}\n"
+    assert format_text(text.replace(", ", "  ")).text == text
+    assert SCALE in program_page(load_text(text, edition="2028").program, "shop").markdown
