@@ -130,6 +130,8 @@ entry = "main.cell"
 MAIN = """\
 // {title}: run it with `soma run main.cell World`, serve it with `soma serve main.cell`.
 
+scale { replicas: 3, consistency: strong, tolerance: 1 }
+
 cell Main {
     memory {
         greeted: Map<String, Int> [persistent, consistent]

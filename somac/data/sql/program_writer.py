@@ -22,6 +22,7 @@ _SPECIAL_TYPES = (
     *("Request", "Response", "File", "Caller", "Claims", "Duration", "None", "True", "False"),
 )
 _DJANGO_ROLES = {"is_staff": "staff", "is_superuser": "superuser"}
+_SCALE = "scale { replicas: 3, consistency: strong, tolerance: 1 }"
 _HOME = '\n    on home() [GET "/", public] { "Add your routes to main.cell." }'
 """A program needs a handler to be served. This one reveals no data."""
 _LOGIN = """
@@ -55,7 +56,7 @@ class ProgramWriter:
                 model.add_foreign_key(key, models)
         records = list(map(self._record, self._models))
         cell = "\n".join(self._cell_lines(DJANGO_MARK in models))
-        source = "\n\n".join([*self._enum_declarations(), *records, cell]) + "\n"
+        source = "\n\n".join([_SCALE, *self._enum_declarations(), *records, cell]) + "\n"
         self.source = format_text(source).text or source
         own = (line for model in self._models for line in model.omissions)
         self.omissions = sorted({*database.omissions, *own})
