@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import io
+import sqlite3
 import tomllib
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
 from somac.check import check
+from somac.cli import run_command
 from somac.cli.compile_pipeline import compile_in_memory, read_runnable
-from somac.cli.new import new_project, starters
+from somac.cli.new import init_project, new_project, starters
 from somac.deploy import deployment_spec
 from somac.verify import verify
 from somart.node.cell_test_runner import run_tests
@@ -36,6 +39,23 @@ def test_starter_passes_its_checks(template: str) -> None:
     assert (result.total >= 1, result.failed) == (True, 0), told.getvalue()
     report = verify([unit.program], unit.manifest, delivers)
     assert report.passed
+
+
+@pytest.mark.parametrize("template", [*starters(), "init", "database"])
+def test_every_new_project_can_join_and_has_no_warnings(template: str) -> None:
+    if template == "init":
+        assert init_project("shop") == 0
+    elif template == "database":
+        with closing(sqlite3.connect("old.db")) as database:
+            database.execute("CREATE TABLE items(id INTEGER PRIMARY KEY, name TEXT UNIQUE)")
+        assert new_project("shop", "service", "old.db") == 0
+    else:
+        assert new_project("shop", template) == 0
+    assert run_command(["check", "--strict", "shop"]) == 0
+    unit = read_runnable("shop/main.cell")
+    assert unit is not None
+    spec = compile_in_memory(unit)
+    assert {cell.soma_scale and cell.soma_scale.replicas for cell in spec.live} == {3}
 
 
 def test_existing_files_are_not_overwritten(

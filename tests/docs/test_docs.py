@@ -211,7 +211,10 @@ def steps(body: str) -> Iterator[tuple[str, str]]:
 
 SHELLS = ("console", "terminal")
 TUTORIAL = ROOT / "docs" / "tutorial" / "getting-started.md"
-CONSOLE_PAGES = [p for p in PAGES if p != TUTORIAL and any(f.kind in SHELLS for f in fences(p))]
+INSTALLING = (ROOT / "README.md", TUTORIAL)  # test_installing.py runs them in a new environment
+CONSOLE_PAGES = [
+    p for p in PAGES if p not in INSTALLING and any(f.kind in SHELLS for f in fences(p))
+]
 
 
 @pytest.mark.slow

@@ -29,8 +29,8 @@ def test_the_front_page_matches_the_readme() -> None:
 
 
 @pytest.mark.slow
-def test_the_tutorial_works_with_only_what_it_installs(tmp_path, request):
-    """Typed in one shell after the README, it shares no folder, data, port or job number."""
+def test_the_readme_and_the_tutorial_work_with_only_what_they_install(tmp_path, request):
+    """The README's build, install and join come first, in the same shell and folder."""
     environment = install("", tmp_path)
     environment["PATH"] = os.pathsep.join([str(tmp_path / "venv" / "bin"), environment["PATH"]])
     # Requested late, so that the installation is also tested on a machine without PostgreSQL.
