@@ -99,7 +99,7 @@ def test_sqlite_may_break_its_own_declarations(tmp_path, capsys):
     assert [*first.values()] == [1, "", "2020-01-01T10:00:00.000Z", "xy", "abcd", 1.0]
     execute(source, "update b set bad = 8")
     with NodeProcess(tmp_path, "app", "", program=folder / "main.cell") as node:
-        bus = node.wait_for_log(r"bus: listening on :(\d+)")[1]
+        bus = node.ready().wait_for_log(r"bus: listening on :(\d+)")[1]
         assert run_command(["import", f"127.0.0.1:{bus}", source]) == 1
     assert "b: 1 in the source, 1 in Main.b, 1 missing or different" in capsys.readouterr().out
 
