@@ -29,7 +29,7 @@ help: ## show this list
 
 venv: $(READY) ## make .venv with the compiler, the runtime and all tools
 
-$(READY): pyproject.toml requirements-dev.txt somart/base/version.py
+$(READY): pyproject.toml requirements-dev.txt somart/core/base/version.py
 	test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
 	$(BIN)/python -m pip install --quiet --upgrade pip
 	$(BIN)/python -m pip install --quiet --constraint requirements-dev.txt --editable '.[test,bench]'

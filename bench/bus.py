@@ -20,16 +20,16 @@ from figures import Figure, print_table
 from serving import TICKS, cpu_seconds
 
 from somart import App, Cell, ProgramSpec, Prop, SlotDecl, StandaloneEngine, Value, handler
-from somart.cluster.bus.channel import Channel, dial
-from somart.cluster.bus.program_links import Links
-from somart.cluster.bus.server import Bus
-from somart.protocols.wire.clocks import SystemClock
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.frames import Received
-from somart.protocols.wire.handshake import Hello
-from somart.protocols.wire.io_actions import Output, Send
-from somart.protocols.wire.messages import Alive, Handled, Heartbeat, Message, Signal
-from somart.protocols.wire.transport_security import BusSecurity
+from somart.core.bus.channel import Channel, dial
+from somart.core.bus.program_links import Links
+from somart.core.bus.server import Bus
+from somart.core.protocols.wire.clocks import SystemClock
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.frames import Received
+from somart.core.protocols.wire.handshake import Hello
+from somart.core.protocols.wire.io_actions import Output, Send
+from somart.core.protocols.wire.messages import Alive, Handled, Heartbeat, Message, Signal
+from somart.core.protocols.wire.transport_security import BusSecurity
 
 SECRET = b"the secret of this benchmark"
 CONFIG = ClusterConfig()

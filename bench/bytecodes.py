@@ -19,10 +19,10 @@ import trio
 
 from somac.cli.compile_cache import load_compiled
 from somart import App
-from somart.http.access_log import ServerLog
-from somart.http.application import Site, SiteOptions, served_cell
-from somart.http.message import Request
-from somart.txn.transaction import drive
+from somart.core.http.access_log import ServerLog
+from somart.core.http.application import Site, SiteOptions, served_cell
+from somart.core.http.message import Request
+from somart.core.txn.transaction import drive
 
 HERE = Path(__file__).resolve().parent
 sys.path += [str(HERE / "tpcc"), str(HERE / "conduit")]

@@ -213,11 +213,11 @@ async def run_bus(ports: list[int], clients: int, seconds: float) -> Tally:
     """Drive one link per client. A signal is acknowledged when its handler's commit is durable."""
     import trio
 
-    from somart.cluster.bus.channel import dial
-    from somart.protocols.wire.cluster_config import ClusterConfig
-    from somart.protocols.wire.handshake import Hello
-    from somart.protocols.wire.messages import Handled, Signal
-    from somart.protocols.wire.transport_security import BusSecurity
+    from somart.core.bus.channel import dial
+    from somart.core.protocols.wire.cluster_config import ClusterConfig
+    from somart.core.protocols.wire.handshake import Hello
+    from somart.core.protocols.wire.messages import Handled, Signal
+    from somart.core.protocols.wire.transport_security import BusSecurity
 
     config = ClusterConfig()
     tally = Tally(seconds)

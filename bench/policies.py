@@ -16,12 +16,12 @@ import trio
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import load_manifest
-from somart.context.call_context import SYSTEM
-from somart.http.access_log import ServerLog
-from somart.http.application import Site, SiteOptions
-from somart.http.auth.credentials import credentials_of
-from somart.http.message import Request
-from somart.node.lifespan import app_lifespan, storage_of
+from somart.core.context.call_context import SYSTEM
+from somart.core.http.access_log import ServerLog
+from somart.core.http.application import Site, SiteOptions
+from somart.core.http.auth.credentials import credentials_of
+from somart.core.http.message import Request
+from somart.core.node.lifespan import app_lifespan, storage_of
 
 POLICY = 'policy "members" for d in docs { members.has((d.team, caller.user)) }'
 PROGRAM = """

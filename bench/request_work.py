@@ -19,11 +19,11 @@ from somac.codegen.in_memory import load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App
-from somart.base.gc_tuning import tuned_gc
-from somart.http.access_log import ServerLog
-from somart.http.application import Site, SiteOptions
-from somart.http.limits import DEFAULT_LIMITS
-from somart.http.request_parser import RequestParser
+from somart.core.base.gc_tuning import tuned_gc
+from somart.core.http.access_log import ServerLog
+from somart.core.http.application import Site, SiteOptions
+from somart.core.http.limits import DEFAULT_LIMITS
+from somart.core.http.request_parser import RequestParser
 
 PROGRAM = """
 cell type Row { a: Int?, b: Int?, c: Int?, d: Int?, e: Int?, f: Int?, g: Int?, h: Int? }

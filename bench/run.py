@@ -78,7 +78,7 @@ def summary(n: int) -> list[int]:
 def pure_code() -> list[Figure]:
     """Compare generated code with hand-written Python, using handler-to-handler calls."""
     from somac.cli.compile_pipeline import compile_in_memory, read_runnable
-    from somart.executor.app import App
+    from somart.core.executor.app import App
 
     unit = read_runnable(str(HERE / "pure.cell"))
     if unit is None:

@@ -29,7 +29,7 @@ from processes import HERE, Server, server
 from serving import free_port
 
 from somart import App, StandaloneEngine
-from somart.base.gc_tuning import tuned_gc
+from somart.core.base.gc_tuning import tuned_gc
 
 SIZES = (10_000, 100_000, 1_000_000, 10_000_000)
 ROUNDS = 15

@@ -1,7 +1,7 @@
 """somac: the compiler for the cell language Soma (frontend → check/verify → codegen)."""
 
-from somart.base.version import VERSION
 from somart.compat import AliasImporter
+from somart.core.base.version import VERSION
 
 from .compat import MOVED_MODULES
 

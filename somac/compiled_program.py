@@ -13,7 +13,7 @@ from types import ModuleType
 from typing import TYPE_CHECKING, NamedTuple, cast
 
 if TYPE_CHECKING:
-    from somart.txn.program import ProgramSpec
+    from somart.core.txn.program import ProgramSpec
 
 _NUMBERS = itertools.count(1)
 
@@ -31,8 +31,8 @@ class CompiledModules(NamedTuple):
 
     def load(self) -> ProgramSpec:
         """Execute the modules under a unique package name, which stays importable."""
-        from somart.base.generated_modules import execute_module
-        from somart.model.program_spec import SourceMap
+        from somart.core.base.generated_modules import execute_module
+        from somart.core.model.program_spec import SourceMap
 
         package = f"soma_program_{next(_NUMBERS)}"
         root = f"<{package}>"

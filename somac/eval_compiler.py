@@ -2,7 +2,7 @@
 
 The code becomes one more handler of a cell. That handler returns `[END, result, variables]`, unless
 the code returns early. The request is JSON on stdin, and the response JSON on stdout
-(`somart/executor/evaluation.py`, design/schemas.md).
+(`somart/data_commands/evaluation.py`, design/schemas.md).
 """
 
 from __future__ import annotations

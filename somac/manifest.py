@@ -20,10 +20,10 @@ from ipaddress import ip_network
 from pathlib import Path
 from typing import Annotated, Any, NamedTuple, TypeVar, get_args, get_origin, get_type_hints
 
-from somart.base.byte_sizes import EXAMPLE, bytes_of
-from somart.base.editions import EDITIONS, LATEST
-from somart.base.limits import CACHE_LEAST, HISTORY_KEEP
-from somart.base.text_decoding import TextDecodingError, decode_text
+from somart.core.base.byte_sizes import EXAMPLE, bytes_of
+from somart.core.base.editions import EDITIONS, LATEST
+from somart.core.base.limits import CACHE_LEAST, HISTORY_KEEP
+from somart.core.base.text_decoding import TextDecodingError, decode_text
 
 from .frontend import editions
 from .frontend.diagnostics import Diagnostic, Severity
@@ -416,7 +416,7 @@ class _Table:
         return value
 
     def _secret(self, key: str) -> str | None:
-        from somart.http.auth.secrets import is_reference  # few programs need this package
+        from somart.core.http.auth.secrets import is_reference  # few programs need this package
 
         if isinstance(value := self.data[key], str) and is_reference(value):
             return value
@@ -596,7 +596,7 @@ def _provider(table: _Table, section: type[Provider], **required: str) -> Provid
 
 
 def _webhook(name: str, table: _Table) -> WebhookSection:
-    from somart.http.auth.webhook_signatures import PLAIN, SCHEMES
+    from somart.core.http.auth.webhook_signatures import PLAIN, SCHEMES
 
     webhook = _with_secret(table, WebhookSection)
     if (scheme := webhook.scheme or name) not in SCHEMES:

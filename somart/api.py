@@ -1,8 +1,8 @@
 """The public names of `somart`, for generated packages and Python programs."""
 
-from . import ops, std
-from .backends.sqlite.engine import StandaloneEngine
-from .errors import (
+from .core import ops, std
+from .core.backends.sqlite.engine import StandaloneEngine
+from .core.errors import (
     FAILURES,
     SomaError,
     as_soma_error,
@@ -15,12 +15,12 @@ from .errors import (
     unsupported,
     wrong_arity,
 )
-from .executor.app import App, current_app
-from .executor.python import call_python
-from .model.calendar_schedule import Calendar
-from .model.migration_spec import ConversionSpec, DropSpec, MigrationSpec
-from .model.policy_spec import AudienceSpec, PolicySpec
-from .model.program_spec import (
+from .core.executor.app import App, current_app
+from .core.executor.python import call_python
+from .core.model.calendar_schedule import Calendar
+from .core.model.migration_spec import ConversionSpec, DropSpec, MigrationSpec
+from .core.model.policy_spec import AudienceSpec, PolicySpec
+from .core.model.program_spec import (
     Arrow,
     EtcdSpec,
     Exposure,
@@ -41,20 +41,29 @@ from .model.program_spec import (
     TestProperty,
     TimerInfo,
 )
-from .model.rule_spec import RulePart, RuleRead, RuleSpec
-from .model.workflow_spec import StepSpec, WorkflowSpec
-from .ops import fail, failed, succeeded
-from .std import native
-from .txn import preempt, read_ahead
-from .txn.async_slot import SharedSlot
-from .txn.cell import Cell, after, every, handler, invariant, test_assert, test_block, test_property
-from .txn.entity_state_machine import Machine, MachineDecl
-from .txn.program import ProgramSpec
-from .txn.slot import Slot
-from .txn.slot_decl import SlotDecl
-from .txn.slot_rows import SlotRows
-from .txn.transaction import Mark
-from .values import Lambda, Value, Variant
+from .core.model.rule_spec import RulePart, RuleRead, RuleSpec
+from .core.model.workflow_spec import StepSpec, WorkflowSpec
+from .core.ops import fail, failed, succeeded
+from .core.std import native
+from .core.txn import preempt, read_ahead
+from .core.txn.async_slot import SharedSlot
+from .core.txn.cell import (
+    Cell,
+    after,
+    every,
+    handler,
+    invariant,
+    test_assert,
+    test_block,
+    test_property,
+)
+from .core.txn.entity_state_machine import Machine, MachineDecl
+from .core.txn.program import ProgramSpec
+from .core.txn.slot import Slot
+from .core.txn.slot_decl import SlotDecl
+from .core.txn.slot_rows import SlotRows
+from .core.txn.transaction import Mark
+from .core.values import Lambda, Value, Variant
 
 __all__ = [
     "FAILURES",

@@ -22,7 +22,7 @@ from typing import Any, ClassVar, TypeVar
 from urllib.parse import quote, urlencode, urlsplit
 from uuid import UUID
 
-from .model.parameter_sources import (
+from .core.model.parameter_sources import (
     BODY,
     COOKIE,
     FIELD,
@@ -31,11 +31,11 @@ from .model.parameter_sources import (
     UPLOAD,
     header_name,
 )
-from .model.path_template import REMAINDER, VARIABLE
-from .model.python_objects import PythonObjects
-from .model.stored_types import parse_type
-from .values.form_fields import form_fields
-from .values.scalars import JSON_NATIVE
+from .core.model.path_template import REMAINDER, VARIABLE
+from .core.model.python_objects import PythonObjects
+from .core.model.stored_types import parse_type
+from .core.values.form_fields import form_fields
+from .core.values.scalars import JSON_NATIVE
 
 Value = Any
 Sources = Mapping[str, tuple[str, str]]

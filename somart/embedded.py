@@ -12,18 +12,18 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
-from .context.call_context import SYSTEM, Identity
-from .errors import as_soma_error, no_handler
-from .values import Value
-from .values.from_python import from_python, to_python
+from .core.context.call_context import SYSTEM, Identity
+from .core.errors import as_soma_error, no_handler
+from .core.values import Value
+from .core.values.from_python import from_python, to_python
 
 if TYPE_CHECKING:
     from contextlib import AbstractAsyncContextManager
 
-    from .executor.app import App
-    from .model.program_spec import HandlerInfo
-    from .txn.program import ProgramSpec
-    from .validation.handler_signature import HandlerContract
+    from .core.executor.app import App
+    from .core.model.program_spec import HandlerInfo
+    from .core.txn.program import ProgramSpec
+    from .core.validation.handler_signature import HandlerContract
 
 GRACE_SECONDS = 30.0
 """Grace period for in-flight calls at close: as long as a handler may wait for another server."""
@@ -37,7 +37,7 @@ class EmbeddedApp:
     """
 
     def __init__(self, spec: ProgramSpec, lifespan: AbstractAsyncContextManager[App]) -> None:
-        from .node.event_loop_thread import (
+        from .core.node.event_loop_thread import (
             LoopPortal,  # imported lazily because it loads trio
         )
 
@@ -76,7 +76,7 @@ class EmbeddedApp:
 
         Access rules and row policies apply to them, and their `Request` parameters are filled in.
         """
-        from .validation.claims import stated_request
+        from .core.validation.claims import stated_request
 
         view, stated = copy(self), from_python([user, roles, dict(claims or {})])
         view._request, view._contracts = stated_request(self._spec, self._codecs, *stated), {}
@@ -130,9 +130,9 @@ class EmbeddedApp:
     def _arguments(
         self, cell: str, handler: str, args: Sequence[object], named: Mapping[str, object]
     ) -> list[Value]:
-        from .validation.claims import check_guards
-        from .validation.python_arguments import arguments_of
-        from .validation.request_type import with_request
+        from .core.validation.claims import check_guards
+        from .core.validation.python_arguments import arguments_of
+        from .core.validation.request_type import with_request
 
         contract = self._contracts.get((cell, handler))
         if contract is None:
@@ -144,7 +144,7 @@ class EmbeddedApp:
         return with_request(info, arguments_of(contract, args, named), self._request)
 
     def _contract(self, cell: str, handler: str) -> HandlerContract:
-        from .validation.handler_signature import HandlerContract
+        from .core.validation.handler_signature import HandlerContract
 
         for found in self._spec.cells:  # among namesakes, the first with the handler wins
             if found.soma_name == cell and handler in found.soma_handlers:
@@ -198,8 +198,8 @@ def open_app(
     PostgreSQL URL, or one per shard; unless `data` is None, it defaults to SOMA_DATABASE_URL.
     `settings` override the environment. Raises SomaError if they or the data cannot be used.
     """
-    from .executor.app import configured
-    from .node.lifespan import app_lifespan, storage_of
+    from .core.executor.app import configured
+    from .core.node.lifespan import app_lifespan, storage_of
 
     spec = configured(spec, settings)
     return EmbeddedApp(spec, app_lifespan(spec, storage_of(spec, data, database, key_file), timers))

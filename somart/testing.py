@@ -9,13 +9,13 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from .core.executor.app import configured
+from .core.node.manual_clock import TestClock, doubles_of
+from .core.values import Value
 from .embedded import EmbeddedApp
-from .executor.app import configured
-from .node.manual_clock import TestClock, doubles_of
-from .values import Value
 
 if TYPE_CHECKING:
-    from .txn.program import ProgramSpec
+    from .core.txn.program import ProgramSpec
 
 __all__ = ["TestApp", "TestClock"]
 

@@ -14,8 +14,8 @@ from random import Random
 
 import jwt
 
-from somart.http.auth.sessions import SessionSigner
-from somart.txn.sessions import IDLE_HOURS, MAX_HOURS, Session
+from somart.core.http.auth.sessions import SessionSigner
+from somart.core.txn.sessions import IDLE_HOURS, MAX_HOURS, Session
 
 HERE = Path(__file__).resolve().parent
 sys.path.append(str(HERE.parent))

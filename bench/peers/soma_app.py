@@ -25,11 +25,11 @@ from somart import (
     handler,
     ops,
 )
-from somart.base import limits
-from somart.model.program_spec import ScaleSpec
-from somart.node.process import main
-from somart.storage.interface import DURABLE
-from somart.txn.transaction import Transaction
+from somart.core.base import limits
+from somart.core.model.program_spec import ScaleSpec
+from somart.core.node.process import main
+from somart.core.storage.interface import DURABLE
+from somart.core.txn.transaction import Transaction
 
 
 class Ungrouped(StandaloneEngine):

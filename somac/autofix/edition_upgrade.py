@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 from ..check.context import CheckContext
 from ..check.names.ambiguous_names import ambiguous_calls

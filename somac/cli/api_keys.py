@@ -10,7 +10,7 @@ from .terminal import print_error, print_stderr, print_stdout
 
 def new_key(user: str, roles: Sequence[str], keys: Path | None, claims: str | None = None) -> int:
     """Print a new key on stdout. Append its entry to the file `keys`, or print that on stderr."""
-    from somart.http.auth import api_keys as known
+    from somart.core.http.auth import api_keys as known
 
     if any(role in ("", "-") or "," in role for role in roles):
         print_error("a role needs a valid name, without a comma: repeat --role for several roles")

@@ -6,7 +6,7 @@ import os
 import stat
 from pathlib import Path
 
-from somart.base.text_decoding import encode_like
+from somart.core.base.text_decoding import encode_like
 
 
 def write_in_place(path: Path, text: str) -> None:

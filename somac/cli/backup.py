@@ -13,10 +13,10 @@ from .remote_eval import operator_name
 from .terminal import print_error, print_stderr, print_stdout, progress
 
 if TYPE_CHECKING:
-    from somart.backends.postgres.url import DatabaseUrl
-    from somart.cluster.bus.channel import Channel
-    from somart.cluster.restore import Meter, RestoreSummary
-    from somart.protocols.wire.messages import Message
+    from somart.core.bus.channel import Channel
+    from somart.core.node.database_url import DatabaseUrl
+    from somart.core.protocols.wire.messages import Message
+    from somart.standalone.restore import Meter, RestoreSummary
 
 AHEAD = 8
 """The number of chunk requests kept in flight."""
@@ -26,11 +26,11 @@ _VERIFYING = "verifying the backup"
 
 def back_up(source: NodeEndpoint | DatabaseUrl, output: str, key_file: Path | None = None) -> int:
     """Atomically write a backup of a node or a database to `output`. Return the exit code."""
-    from somart.base.atomic_files import private_opener, sync_folder
-    from somart.base.system import sync_file
-    from somart.cluster.backup import BackupError
-    from somart.cluster.restore import verify
-    from somart.errors import SomaError
+    from somart.core.base.atomic_files import private_opener, sync_folder
+    from somart.core.base.system import sync_file
+    from somart.core.errors import SomaError
+    from somart.standalone.backup import BackupError
+    from somart.standalone.restore import verify
 
     target = Path(output)
     partial = target.with_name(f"{target.name}.partial")
@@ -89,12 +89,12 @@ def _revision(found: RestoreSummary) -> str:
 
 
 def _copy_database(url: DatabaseUrl, write: Callable[[bytes], None], key_file: Path | None) -> None:
-    from somart.cluster.backup import file_chunks
-    from somart.node.database_checks import require_driver
-    from somart.node.options import key_file_of
+    from somart.core.node.options import key_file_of
+    from somart.postgres.database_checks import require_driver
+    from somart.standalone.backup import file_chunks
 
     require_driver()
-    from somart.backends.sharded.backup import database_snapshot
+    from somart.postgres.sharded.backup import database_snapshot
 
     with database_snapshot(url, key_file_of(key_file)) as snapshot:
         snapshot.audit(operator_name())
@@ -104,7 +104,7 @@ def _copy_database(url: DatabaseUrl, write: Callable[[bytes], None], key_file: P
 
 def _copy_node(endpoint: NodeEndpoint, write: Callable[[bytes], None]) -> int:
     """Return the exit code of the connection. Raises BackupError if the node rejects it."""
-    from somart.cluster.backup import BackupError
+    from somart.standalone.backup import BackupError
 
     writer = _BackupWriter(write, endpoint.address)
     code = with_bus(endpoint, "admin", writer.use)
@@ -121,7 +121,7 @@ class _BackupWriter:
         self.failure = f"{address} closed the connection"
 
     async def use(self, channel: Channel) -> None:
-        from somart.protocols.wire.messages import BACKUP, Chunk, Command, Done
+        from somart.core.protocols.wire.messages import BACKUP, Chunk, Command, Done
 
         async def receive(batch: Sequence[tuple[Message, int]]) -> None:
             for message, _ in batch:
@@ -149,9 +149,9 @@ def _write_all(file: int, data: bytes) -> None:
 
 def restore_data(file: str, data: str) -> int:
     """Restore a backup into a new data directory. Return the exit code."""
-    from somart.cluster.backup import BackupError
-    from somart.cluster.restore import restore
-    from somart.errors import SomaError
+    from somart.core.errors import SomaError
+    from somart.standalone.backup import BackupError
+    from somart.standalone.restore import restore
 
     path, status = Path(file), _Progress(_VERIFYING)
     verifying, writing = status.meter(_VERIFYING, path), status.meter("restoring", path)
@@ -172,15 +172,15 @@ def restore_data(file: str, data: str) -> int:
 
 def restore_into_database(file: str, url: DatabaseUrl, key_file: Path | None) -> int:
     """Restore a backup into an unused database. Return the exit code."""
-    from somart.cluster.backup import BackupError
-    from somart.cluster.restore import BackupReader, verify
-    from somart.errors import SomaError
-    from somart.node.database_checks import require_driver
-    from somart.node.options import key_file_of
+    from somart.core.errors import SomaError
+    from somart.core.node.options import key_file_of
+    from somart.postgres.database_checks import require_driver
+    from somart.standalone.backup import BackupError
+    from somart.standalone.restore import BackupReader, verify
 
     try:
         require_driver()
-        from somart.backends.sharded.backup import restore_databases
+        from somart.postgres.sharded.backup import restore_databases
 
         path, status = Path(file), _Progress(_VERIFYING)
         with progress(status), open(file, "rb") as lines:

@@ -10,7 +10,7 @@ from importlib.metadata import version
 from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING, Any
 
-from somart.model.program_spec import PYTHON_FOLDER
+from somart.core.model.program_spec import PYTHON_FOLDER
 
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program
@@ -166,7 +166,7 @@ def _python_files(program: Program) -> Iterator[tuple[str, bytes]]:
 
 def _static_files(root: Path) -> Iterator[tuple[str, bytes]]:
     """Yield the files that a node would serve under `/static/`, except for private ones."""
-    from somart.http.static_files import confine, is_private
+    from somart.core.http.static_files import confine, is_private
 
     real_root = os.path.realpath(root)
 

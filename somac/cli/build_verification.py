@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
-from somart.protocols.capabilities import delivers
+from somart.core.protocols.capabilities import delivers
 
 from ..frontend import nodes as n
 from ..frontend.diagnostics import Severity

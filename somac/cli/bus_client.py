@@ -7,15 +7,15 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from somart.errors import SomaError
+from somart.core.errors import SomaError
 
 from .process_setup import INTERRUPTED, broken_pipe_exit_code
 from .terminal import print_error
 
 if TYPE_CHECKING:
-    from somart.cluster.bus.channel import Channel
-    from somart.protocols.wire.handshake import Role
-    from somart.protocols.wire.transport_security import BusSecurity
+    from somart.core.bus.channel import Channel
+    from somart.core.protocols.wire.handshake import Role
+    from somart.core.protocols.wire.transport_security import BusSecurity
 
 MISUSE = 2
 TLS_OPTIONS = "TLS needs all of --tls-cert, --tls-key and --tls-ca"
@@ -48,9 +48,9 @@ def with_bus(
     """
     import trio
 
-    from somart.cluster.bus.channel import LinkError
-    from somart.protocols.wire.cluster_options import address_of, split_address
-    from somart.protocols.wire.transport_security import BusSecurityError
+    from somart.core.bus.channel import LinkError
+    from somart.core.protocols.wire.cluster_options import address_of, split_address
+    from somart.core.protocols.wire.transport_security import BusSecurityError
 
     if split_address(address_of(endpoint.address)) is None:
         print_error(f"'{endpoint.address}' is not a valid address: expected HOST:PORT or a URL")
@@ -94,9 +94,9 @@ def _secret(file: Path) -> bytes:
 
 
 def _protection(secret: bytes | None, tls: Tls) -> BusSecurity:
-    from somart.protocols.wire.cluster_options import TlsFiles
-    from somart.protocols.wire.transport_security import BusSecurity
-    from somart.protocols.wire.transport_security import MutualTls as MutualTls
+    from somart.core.protocols.wire.cluster_options import TlsFiles
+    from somart.core.protocols.wire.transport_security import BusSecurity
+    from somart.core.protocols.wire.transport_security import MutualTls as MutualTls
 
     files = [Path(file) for file in tls if file is not None]
     return BusSecurity(secret, MutualTls(TlsFiles(*files)) if files else None)
@@ -107,10 +107,10 @@ async def _dial(address: str, role: Role, protection: BusSecurity) -> Channel | 
 
     Return None if the node has no bus; the port above it may then belong to another node.
     """
-    from somart.cluster.bus.channel import LinkError, dial
-    from somart.protocols.wire.cluster_config import ClusterConfig
-    from somart.protocols.wire.cluster_options import address_of, bus_address_for
-    from somart.protocols.wire.handshake import Hello
+    from somart.core.bus.channel import LinkError, dial
+    from somart.core.protocols.wire.cluster_config import ClusterConfig
+    from somart.core.protocols.wire.cluster_options import address_of, bus_address_for
+    from somart.core.protocols.wire.handshake import Hello
 
     from .http_commands import takes_http_commands
 

@@ -10,8 +10,8 @@ from .bus_client import NodeEndpoint, with_bus
 from .terminal import print_stderr, print_stdout
 
 if TYPE_CHECKING:
-    from somart.cluster.bus.channel import Channel
-    from somart.protocols.wire.messages import Traffic
+    from somart.core.bus.channel import Channel
+    from somart.core.protocols.wire.messages import Traffic
 
 
 def tail_bus(endpoint: NodeEndpoint, json: bool) -> int:
@@ -24,7 +24,7 @@ def tail_bus(endpoint: NodeEndpoint, json: bool) -> int:
 
 
 async def _watch(channel: Channel, address: str, json: bool) -> None:
-    from somart.protocols.wire.messages import Message, Traffic
+    from somart.core.protocols.wire.messages import Message, Traffic
 
     print_stderr(f"watching {channel.peer.id or address}")
 
@@ -51,7 +51,7 @@ def _as_json(traffic: Traffic) -> str:
 
 
 def _as_line(traffic: Traffic) -> str:
-    from somart.http.access_log import printable
+    from somart.core.http.access_log import printable
 
     time = datetime.fromtimestamp(traffic.time / 1000).strftime("%H:%M:%S.%f")[:-3]
     arrow = "→" if traffic.direction == "out" else "←"

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Sequence
 from functools import partial
 
-from somart.base.editions import behaviours_of
+from somart.core.base.editions import behaviours_of
 
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.gc_pause import gc_paused

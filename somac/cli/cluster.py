@@ -7,14 +7,14 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from somart.base.log_escaping import printable
+from somart.core.base.log_escaping import printable
 
 from .bus_client import NodeEndpoint, with_bus
 from .terminal import print_error, print_stdout
 
 if TYPE_CHECKING:
-    from somart.cluster.bus.channel import Channel
-    from somart.protocols.wire.messages import Command, Message
+    from somart.core.bus.channel import Channel
+    from somart.core.protocols.wire.messages import Command, Message
 
 RESPONSE_SECONDS = 10.0
 LEAVE_SECONDS = 200.0
@@ -32,7 +32,7 @@ _SHARD_HEAD = ("shard", "database", "ring", "rows", "status")
 
 def show_status(endpoint: NodeEndpoint, as_json: bool) -> int:
     """Print the cluster's status as seen by the node at `endpoint`. Return the exit code."""
-    from somart.protocols.wire.messages import Status
+    from somart.core.protocols.wire.messages import Status
 
     responses: list[Status] = []
     code = query_node(endpoint, None, Status, responses)
@@ -47,7 +47,7 @@ def show_status(endpoint: NodeEndpoint, as_json: bool) -> int:
 
 def run_admin_command(endpoint: NodeEndpoint, name: str, member: str = "") -> int:
     """Run an operator command on a node and print its result. Return the exit code."""
-    from somart.protocols.wire.messages import Command, Done
+    from somart.core.protocols.wire.messages import Command, Done
 
     responses: list[Done] = []
     seconds = LEAVE_SECONDS if name in ("leave", "recover", "complete") else RESPONSE_SECONDS
@@ -78,10 +78,10 @@ def query_node(
         await send_request(channel, command, kind, responses, seconds)
 
     def over_http() -> None:
-        from somart.errors import SomaError
-        from somart.http.dashboard.routes import STATUS
-        from somart.node.options import database_of
-        from somart.protocols.wire.messages import Command, Done
+        from somart.core.errors import SomaError
+        from somart.core.http.dashboard.routes import STATUS
+        from somart.core.node.options import database_of
+        from somart.core.protocols.wire.messages import Command, Done
 
         from .http_commands import send_command
 

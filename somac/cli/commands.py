@@ -35,7 +35,7 @@ from .shell_completion import (
 from .source_discovery import entry_of, program_path, program_paths, split_words, unchecked_entry
 
 if TYPE_CHECKING:
-    from somart.backends.postgres.url import DatabaseUrl
+    from somart.core.node.database_url import DatabaseUrl
 
 app = typer.Typer(
     name="soma",
@@ -605,7 +605,7 @@ def cluster_complete(
     ] = False,
 ) -> None:
     """Complete the deploy of the version that a node runs."""
-    from somart.protocols.wire.messages import COMPLETE, FORCE
+    from somart.core.protocols.wire.messages import COMPLETE, FORCE
 
     from .cluster import run_admin_command
 
@@ -861,7 +861,7 @@ def reshard(
     ] = None,
 ) -> None:
     """Add or drain a database of a sharded service while it runs."""
-    from somart.node.options import database_of
+    from somart.core.node.options import database_of
 
     from .reshard import reshard
 
@@ -876,7 +876,7 @@ def reshard(
 
 def _database_instead(given: list[str] | None, alternative: str, value: str | None) -> DatabaseUrl:
     """Return the database of `--database` or the environment, unless `value` contradicts it."""
-    from somart.node.options import database_of
+    from somart.core.node.options import database_of
 
     try:
         url = database_of(given)

@@ -9,8 +9,8 @@ import sys
 from dataclasses import asdict, replace
 from typing import Any, NamedTuple
 
-from somart.model.program_spec import CellEvidence
-from somart.txn.program import ProgramSpec
+from somart.core.model.program_spec import CellEvidence
+from somart.core.txn.program import ProgramSpec
 
 from ..compiled_program import CompiledModules
 from .result_cache import digests_read, load_cached, manifest_digest, store_with_digests

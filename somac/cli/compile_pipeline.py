@@ -13,7 +13,7 @@ from .result_cache import TemplateCache
 from .terminal import progress, report_diagnostics
 
 if TYPE_CHECKING:
-    from somart.txn.program import ProgramSpec
+    from somart.core.txn.program import ProgramSpec
 
     from ..compiled_program import CompiledModules
     from ..manifest import Manifest

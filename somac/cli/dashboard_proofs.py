@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from somart.model.program_spec import CellEvidence
-from somart.model.step_labels import labelled
+from somart.core.model.program_spec import CellEvidence
+from somart.core.model.step_labels import labelled
 
 from ..check.contracts.memory_budget import declared_bytes, handler_peaks, peak_of
 from ..frontend import nodes as n

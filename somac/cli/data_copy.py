@@ -8,24 +8,24 @@ from contextlib import redirect_stdout
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from somart.backends.sqlite.closed_directory import closed_directory
-from somart.backends.sqlite.database import DATABASE
-from somart.backends.sqlite.encryption import load_key
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.cluster.backup import BackupError
 from somart.cluster.data_preflight import DataPreflight
-from somart.cluster.restore import restore
-from somart.errors import SomaError
-from somart.node.options import key_file_of
-from somart.protocols.wire.messages import Status
+from somart.core.backends.sqlite.closed_directory import closed_directory
+from somart.core.backends.sqlite.database import DATABASE
+from somart.core.backends.sqlite.encryption import load_key
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.errors import SomaError
+from somart.core.node.options import key_file_of
+from somart.core.protocols.wire.messages import Status
+from somart.standalone.backup import BackupError
+from somart.standalone.restore import restore
 
 from .backup import back_up
 from .bus_client import NodeEndpoint
 from .cluster import query_node
 
 if TYPE_CHECKING:
-    from somart.backends.postgres.url import DatabaseUrl
-    from somart.txn.program import ProgramSpec
+    from somart.core.node.database_url import DatabaseUrl
+    from somart.core.txn.program import ProgramSpec
 
 KEY = "soma.key"
 

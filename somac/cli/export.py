@@ -10,11 +10,11 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
-from somart.cluster.backup import BackupError
-from somart.cluster.restore import BackupReader, verify
-from somart.errors import SomaError
-from somart.executor.app import App
-from somart.node.options import key_file_of
+from somart.core.errors import SomaError
+from somart.core.executor.app import App
+from somart.core.node.options import key_file_of
+from somart.standalone.backup import BackupError
+from somart.standalone.restore import BackupReader, verify
 
 from ..data.export_rows import BackupRows, ExportRow
 from .backup import copy_backup, reason_of
@@ -25,8 +25,8 @@ from .process_setup import with_deep_stack
 from .terminal import print_error, print_stderr, print_stdout, progress
 
 if TYPE_CHECKING:
-    from somart.backends.postgres.url import DatabaseUrl
-    from somart.txn.program import ProgramSpec
+    from somart.core.node.database_url import DatabaseUrl
+    from somart.core.txn.program import ProgramSpec
 
 _SUFFIXES = {".sqlite": "sqlite", ".sqlite3": "sqlite", ".db": "sqlite", ".jsonl": "jsonl"}
 

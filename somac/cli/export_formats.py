@@ -13,13 +13,13 @@ from typing import Any
 
 import apsw
 
-from somart.base import limits
-from somart.model.stored_types import RECORD_MARK
-from somart.std.csv_writer import escape_formula, escape_text
-from somart.storage.value_codec import encode
-from somart.validation.mismatch import TypeMismatch
-from somart.values import Value
-from somart.values.json_codec import keeping_digits, to_json
+from somart.core.base import limits
+from somart.core.model.stored_types import RECORD_MARK
+from somart.core.std.csv_writer import escape_formula, escape_text
+from somart.core.storage.value_codec import encode
+from somart.core.validation.mismatch import TypeMismatch
+from somart.core.values import Value
+from somart.core.values.json_codec import keeping_digits, to_json
 
 from ..data.export_rows import ExportRow
 from ..data.table_cells import EXACT, CellReader, identity, load_json, sql_cell, text_cell

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
-from somart.base.text_decoding import encode_like
+from somart.core.base.text_decoding import encode_like
 
 from ..formatter import format_text
 from ..frontend.load import decode_source, os_message, read_source

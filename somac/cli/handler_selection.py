@@ -10,25 +10,25 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from somart.errors import no_handler, wrong_arity
-from somart.executor.command_line_arguments import EntryCall, choose_entry, parse_argument
-from somart.executor.interior_runner import first_child_handler
-from somart.model.stored_types import parse_type
-from somart.validation.declared_types import BytesType, DecimalType, FormattedType, Type
-from somart.validation.handler_signature import ContractRegistry, ValidationError
-from somart.validation.request_type import COMMAND_LINE, request_value, with_request
-from somart.validation.sum_types import SumType
-from somart.values.json_codec import InvalidJSON, keeping_digits
+from somart.core.errors import no_handler, wrong_arity
+from somart.core.executor.command_line_arguments import EntryCall, choose_entry, parse_argument
+from somart.core.executor.interior_runner import first_child_handler
+from somart.core.model.stored_types import parse_type
+from somart.core.validation.declared_types import BytesType, DecimalType, FormattedType, Type
+from somart.core.validation.handler_signature import ContractRegistry, ValidationError
+from somart.core.validation.request_type import COMMAND_LINE, request_value, with_request
+from somart.core.validation.sum_types import SumType
+from somart.core.values.json_codec import InvalidJSON, keeping_digits
 
 from ..frontend import nodes as n
 from ..frontend.program import Program, handlers_of, sections
 from ..frontend.spelling import nearest
 
 if TYPE_CHECKING:
-    from somart.errors import SomaError
-    from somart.model.program_spec import HandlerInfo
-    from somart.txn.program import ProgramSpec
-    from somart.values import Value
+    from somart.core.errors import SomaError
+    from somart.core.model.program_spec import HandlerInfo
+    from somart.core.txn.program import ProgramSpec
+    from somart.core.values import Value
 
 FAILED = 1
 MISUSE = 2

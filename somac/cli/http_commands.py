@@ -13,12 +13,12 @@ from select import select
 from time import monotonic
 from typing import TYPE_CHECKING
 
-from somart.base.log_escaping import printable
-from somart.errors import SomaError
+from somart.core.base.log_escaping import printable
+from somart.core.errors import SomaError
 
 if TYPE_CHECKING:
-    from somart.backends.postgres.url import DatabaseUrl
-    from somart.protocols.wire.messages import Command, Done, Status
+    from somart.core.node.database_url import DatabaseUrl
+    from somart.core.protocols.wire.messages import Command, Done, Status
 
 _HTTP_URL = re.compile(r"https?://", re.IGNORECASE)
 _SECONDS = 60.0
@@ -42,7 +42,7 @@ def page_url(address: str, page: str) -> str:
 
 def takes_http_commands(address: str) -> bool:
     """Return whether the HTTP server at `address` is a node without a bus."""
-    from somart.http.dashboard.signed_commands import NO_BUS_HEADER
+    from somart.core.http.dashboard.signed_commands import NO_BUS_HEADER
 
     try:
         with node_opener(address).open(
@@ -60,7 +60,7 @@ def send_command(
 
     It is signed only if the node insists, so that a status can be read while the database is down.
     """
-    from somart.protocols.wire.messages import Done, Status
+    from somart.core.protocols.wire.messages import Done, Status
 
     body = json.dumps(
         {"name": command.name, "member": command.member, "payload": command.payload}
@@ -111,7 +111,7 @@ def _post(address: str, body: bytes, headers: dict[str, str], seconds: float) ->
 
 
 def _signed(address: str, body: bytes) -> dict[str, str]:
-    from somart.http.dashboard.signed_commands import SIGNATURE_HEADER, signature
+    from somart.core.http.dashboard.signed_commands import SIGNATURE_HEADER, signature
 
     if address not in _signing:
         return {}
@@ -120,10 +120,10 @@ def _signed(address: str, body: bytes) -> dict[str, str]:
 
 
 def _read_secret(database: DatabaseUrl) -> tuple[bytes, int]:
-    from somart.node.database_checks import require_driver
+    from somart.postgres.database_checks import require_driver
 
     require_driver()
-    from somart.backends.postgres.connection import connect
+    from somart.postgres.store.connection import connect
 
     with connect(database) as connection:
         query = "select value, soma.now() from soma.secrets where name = 'commands'"
@@ -135,9 +135,9 @@ def _read_secret(database: DatabaseUrl) -> tuple[bytes, int]:
 
 def node_opener(address: str) -> urllib.request.OpenerDirector:
     """Return a client that uses no proxy, and sends the dashboard token to a local node."""
-    from somart.base.dashboard_token import TOKEN_HEADER, dashboard_token
-    from somart.protocols.wire.cluster_options import address_of
-    from somart.protocols.wire.transport_security import is_loopback
+    from somart.core.base.dashboard_token import TOKEN_HEADER, dashboard_token
+    from somart.core.protocols.wire.cluster_options import address_of
+    from somart.core.protocols.wire.transport_security import is_loopback
 
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     if is_loopback(address_of(address).rpartition(":")[0]):

@@ -12,14 +12,14 @@ from tempfile import TemporaryDirectory
 import msgspec
 import trio
 
-from somart.base.log_escaping import printable
+from somart.core.base.log_escaping import printable
+from somart.core.errors import SomaError
+from somart.core.executor.app import App, configured
+from somart.core.node.data_commands import run_data_command
+from somart.core.node.options import DEFAULT_DATA, database_of
+from somart.core.protocols.wire.messages import IMPORT, Command, Done, Status
+from somart.data_commands.row_import import ImportRequest, ImportResponse, import_rows
 from somart.embedded import EmbeddedApp
-from somart.errors import SomaError
-from somart.executor.app import App, configured
-from somart.executor.row_import import ImportRequest, ImportResponse, import_rows
-from somart.node.data_commands import run_data_command
-from somart.node.options import DEFAULT_DATA, database_of
-from somart.protocols.wire.messages import IMPORT, Command, Done, Status
 
 from ..data.bulk_load import BulkLoad
 from ..data.import_options import ImportOptions
@@ -103,7 +103,7 @@ def _connected(node: NodeEndpoint) -> Iterator[Transport]:
 @contextmanager
 def _opened(project: Path, node: NodeEndpoint, key: Path | None) -> Iterator[Transport]:
     """Open the data that `soma serve` uses in a project, without running `init`, jobs or timers."""
-    from somart.node.lifespan import loaded_app, storage_of
+    from somart.core.node.lifespan import loaded_app, storage_of
 
     spec = configured(compiled_program(entry_of(project)))
     storage = storage_of(spec, project / DEFAULT_DATA, node.database or None, key)

@@ -75,7 +75,7 @@ def explain_code(code: str, as_json: bool = False) -> int:
 
 def _explain_reads(path: str, line: str | None, as_json: bool) -> int:
     """Print the query plans and shards of one line, or of the whole program if `line` is None."""
-    from somart.model.step_labels import labelled, with_labels
+    from somart.core.model.step_labels import labelled, with_labels
 
     from ..reports.query_plans import plans_json, plans_text
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
-from somart.base.log_escaping import printable
+from somart.core.base.log_escaping import printable
 
 from .bus_client import MISUSE, NodeEndpoint
 from .cluster import query_node, report_no_response, run_admin_command
@@ -17,9 +17,9 @@ from .terminal import print_error, print_stdout
 
 def show_jobs(endpoint: NodeEndpoint, as_json: bool) -> int:
     """Print the jobs of a running node."""
-    from somart.executor.job_switch import ALL, JobSwitch
-    from somart.jobs.job_commands import LIST
-    from somart.protocols.wire.messages import Command, Status
+    from somart.core.executor.job_switch import ALL, JobSwitch
+    from somart.core.jobs.job_commands import LIST
+    from somart.core.protocols.wire.messages import Command, Status
 
     responses: list[Status] = []
     code = query_node(endpoint, Command(LIST, "", operator_name()), Status, responses)
@@ -39,7 +39,7 @@ def show_jobs(endpoint: NodeEndpoint, as_json: bool) -> int:
 
 def retry_or_drop(endpoint: NodeEndpoint, action: str, key: str | None, all_jobs: bool) -> int:
     """Retry or drop one job, or all jobs in the dead-letter queue."""
-    from somart.jobs.job_commands import DROP, RETRY
+    from somart.core.jobs.job_commands import DROP, RETRY
 
     if (key is None) != all_jobs:
         print_error("specify either a KEY from `soma calls list` or --all")
@@ -49,7 +49,7 @@ def retry_or_drop(endpoint: NodeEndpoint, action: str, key: str | None, all_jobs
 
 def pause_or_resume(endpoint: NodeEndpoint, pause: bool) -> int:
     """Stop a node from starting jobs, or let it start them again."""
-    from somart.jobs.job_commands import PAUSE, RESUME
+    from somart.core.jobs.job_commands import PAUSE, RESUME
 
     return run_admin_command(endpoint, PAUSE if pause else RESUME)
 

@@ -14,7 +14,7 @@ from .terminal import print_error, print_stderr, print_stdout, progress, report_
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from somart.backends.postgres.url import DatabaseUrl
+    from somart.core.node.database_url import DatabaseUrl
 
     from ..data.deploy_plan import DeployPlan
     from ..data.migration_check import MigrationFinding
@@ -114,14 +114,14 @@ def _try_on_data(
 
     import trio
 
-    from somart.backends.placement import SCHEMA
-    from somart.backends.postgres.url import DatabaseUrl
-    from somart.backends.sqlite.closed_directory import closed_directory
-    from somart.errors import SomaError
-    from somart.executor.app import App
-    from somart.model.migration_spec import WrongVersion
-    from somart.model.slot_properties import SlotRules
-    from somart.node.database_checks import check_program
+    from somart.core.backends.placement import SCHEMA
+    from somart.core.backends.sqlite.closed_directory import closed_directory
+    from somart.core.errors import SomaError
+    from somart.core.executor.app import App
+    from somart.core.model.migration_spec import WrongVersion
+    from somart.core.model.slot_properties import SlotRules
+    from somart.core.node.database_url import DatabaseUrl
+    from somart.postgres.database_checks import check_program
 
     from ..data.data_check import DataCheck
     from ..data.deploy_plan import plan_of

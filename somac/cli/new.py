@@ -51,8 +51,8 @@ def new_project(name: str, template: str, database: str = "") -> int:
 
 
 def _from_database(folder: Path, source: str) -> int:
-    from somart.base.log_escaping import printable
-    from somart.errors import SomaError
+    from somart.core.base.log_escaping import printable
+    from somart.core.errors import SomaError
 
     from ..data.sql.program_writer import ProgramWriter
     from ..data.sql.snapshot import is_postgres, open_snapshot

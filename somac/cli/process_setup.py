@@ -9,7 +9,7 @@ import threading
 from collections.abc import Callable
 from typing import NoReturn
 
-from somart.base.standard_streams import replace_closed_streams
+from somart.core.base.standard_streams import replace_closed_streams
 
 INTERRUPTED = 130
 SIGNAL_POLL_SECONDS = 0.2
@@ -53,7 +53,7 @@ def with_deep_stack(work: Callable[[], int]) -> int:
     Ctrl-C and SIGTERM end the wait with exit code 130 (or 143). The program is abandoned, and its
     open transaction is rolled back as if the process had been killed.
     """
-    from somart.base.thread_stacks import recursion_limit, start_deep
+    from somart.core.base.thread_stacks import recursion_limit, start_deep
 
     outcome: list[int] = []
     failure: list[BaseException] = []

@@ -6,8 +6,8 @@ import json
 from dataclasses import replace
 from typing import Any
 
-from somart.base import limits
-from somart.errors import SomaError
+from somart.core.base import limits
+from somart.core.errors import SomaError
 
 from .bus_client import NodeEndpoint
 from .cluster import query_node, report_no_response
@@ -19,7 +19,7 @@ _SECONDS = 6 * limits.PURGE_SECONDS
 
 def purge_cluster(endpoint: NodeEndpoint, vacuum: bool) -> int:
     """Run each step of a purge on all members in turn. Return the exit code."""
-    from somart.protocols.wire.messages import PURGE_STEPS, Status
+    from somart.core.protocols.wire.messages import PURGE_STEPS, Status
 
     found: list[Status] = []
     code = query_node(endpoint, None, Status, found)
@@ -58,7 +58,7 @@ def _nodes(endpoint: NodeEndpoint, status: dict[str, Any]) -> dict[str, NodeEndp
 
 
 def _run_step(name: str, node: NodeEndpoint, step: str) -> str:
-    from somart.protocols.wire.messages import Command, Done
+    from somart.core.protocols.wire.messages import Command, Done
 
     results: list[Done] = []
     if query_node(node, Command(step), Done, results, _SECONDS) or not results:
@@ -69,9 +69,9 @@ def _run_step(name: str, node: NodeEndpoint, step: str) -> str:
 
 
 def _purge_databases(endpoint: NodeEndpoint, vacuum: bool) -> None:
-    from somart.backends.postgres.purge import purge_database
-    from somart.backends.sharded.identity import require_all_shards
-    from somart.node.options import database_of
+    from somart.core.node.options import database_of
+    from somart.postgres.sharded.identity import require_all_shards
+    from somart.postgres.store.purge import purge_database
 
     given = database_of(endpoint.database)
     assert given is not None, "the steps were signed with its key"

@@ -8,9 +8,9 @@ import socket
 import sys
 from dataclasses import dataclass
 
-from somart.base import limits
-from somart.base.log_escaping import printable
-from somart.base.system import optional_module, user_id
+from somart.core.base import limits
+from somart.core.base.log_escaping import printable
+from somart.core.base.system import optional_module, user_id
 
 from .bus_client import NodeEndpoint
 from .cluster import query_node, report_no_response
@@ -35,7 +35,7 @@ class RemoteSession:
 
     def run(self, code: str) -> int:
         """Run code as one transaction and print its result. Return the exit code."""
-        from somart.protocols.wire.messages import EVAL, Command, Done, Status
+        from somart.core.protocols.wire.messages import EVAL, Command, Done, Status
 
         request = {"code": code, "by": operator_name(), "cell": self.cell, "write": self.write}
         request["skip_rules"] = self.skip_rules

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from somart.base.system import optional_module
+from somart.core.base.system import optional_module
 
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.lexer import scan
@@ -27,8 +27,8 @@ from .process_setup import with_deep_stack
 from .terminal import print_error, print_hint, print_stdout, report_diagnostics
 
 if TYPE_CHECKING:
-    from somart.backends.sqlite.engine import StandaloneEngine
-    from somart.txn.program import ProgramSpec
+    from somart.core.backends.sqlite.engine import StandaloneEngine
+    from somart.core.txn.program import ProgramSpec
 
 BINDING = re.compile(r"\s*(?:let\s+)?([a-z_]\w*)\s*(=|[-+*/]=)(?![=>])", re.ASCII)
 CELL = re.compile(r"\s*cell\s+(?:[a-z]+\s+)?([A-Za-z_]\w*)")
@@ -142,9 +142,9 @@ class InteractiveSession:
         return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
 
     def _call(self, spec: ProgramSpec, names: list[str]) -> None:
-        from somart.errors import SomaError
-        from somart.executor.app import App
-        from somart.values import text
+        from somart.core.errors import SomaError
+        from somart.core.executor.app import App
+        from somart.core.values import text
 
         app = (spec.app_class or App)(spec, self.engine)
         try:
@@ -177,7 +177,7 @@ def _relative_to_line(found: Diagnostic, line: str) -> Diagnostic:
 
 def repl() -> int:
     """Run `soma repl`: read input until `:quit` or end of file."""
-    from somart.backends.sqlite.engine import StandaloneEngine
+    from somart.core.backends.sqlite.engine import StandaloneEngine
 
     session = InteractiveSession(StandaloneEngine())
     if sys.stdin.isatty():

@@ -25,11 +25,11 @@ from .source_discovery import log_path_of
 from .terminal import print_error, print_stderr, print_stdout
 
 if TYPE_CHECKING:
-    from somart.executor.app import App
-    from somart.executor.command_line_arguments import EntryCall
-    from somart.model.wire_form import WireForm
-    from somart.txn.replay_recording import Recording, Taken
-    from somart.values import Value
+    from somart.core.executor.app import App
+    from somart.core.executor.command_line_arguments import EntryCall
+    from somart.core.model.wire_form import WireForm
+    from somart.core.txn.replay_recording import Recording, Taken
+    from somart.core.values import Value
 
 VERSION = 1
 
@@ -55,8 +55,8 @@ def append_entry(
     log: Path, entry: EntryCall, result: Value, tape: Recording, to_wire: WireForm
 ) -> int:
     """Append a call to the log and return the exit code."""
-    from somart.base.atomic_files import private_opener
-    from somart.values.json_codec import to_json
+    from somart.core.base.atomic_files import private_opener
+    from somart.core.values.json_codec import to_json
 
     line = {
         "args": list(entry.args),
@@ -93,8 +93,8 @@ def _replay(path: str, log: str | None, at: int | None) -> int:
     except InvalidReplayLog as error:
         print_error(str(error))
         return 1
-    from somart.backends.sqlite.engine import StandaloneEngine
-    from somart.executor.app import App
+    from somart.core.backends.sqlite.engine import StandaloneEngine
+    from somart.core.executor.app import App
 
     spec = compile_in_memory(unit)
     with (spec.app_class or App)(spec, StandaloneEngine(None)) as app:
@@ -146,7 +146,7 @@ def _recorded(data: Any) -> RecordedCall:
 
 def _replay_call(app: App, number: int, call: RecordedCall) -> bool:
     """Replay one call with its output muted, print the outcome and return whether it matched."""
-    from somart.txn.replay_recording import Recording
+    from somart.core.txn.replay_recording import Recording
 
     tape = Recording(call.nondet)
     with _muted(), tape.running():
@@ -171,10 +171,10 @@ def _muted() -> Iterator[None]:
 
 
 def _result(app: App, call: RecordedCall) -> str:
-    from somart.context.call_context import SYSTEM
-    from somart.errors import SomaError
-    from somart.executor.interior_runner import call_at
-    from somart.values.json_codec import to_json
+    from somart.core.context.call_context import SYSTEM
+    from somart.core.errors import SomaError
+    from somart.core.executor.interior_runner import call_at
+    from somart.core.values.json_codec import to_json
 
     try:
         args, caller = _arguments(app, call), None
@@ -189,7 +189,7 @@ def _result(app: App, call: RecordedCall) -> str:
 
 def _arguments(app: App, call: RecordedCall) -> list[Value]:
     """Restore the variants and Decimals in JSON arguments, if the handler still accepts them."""
-    from somart.validation.handler_signature import HandlerContract, ValidationError
+    from somart.core.validation.handler_signature import HandlerContract, ValidationError
 
     from .handler_selection import needs_codecs
 
@@ -201,6 +201,6 @@ def _arguments(app: App, call: RecordedCall) -> list[Value]:
 
 
 def _format_args(args: list[Any]) -> str:
-    from somart.values.json_codec import to_json
+    from somart.core.values.json_codec import to_json
 
     return ", ".join(to_json(arg) for arg in args)

@@ -2,7 +2,7 @@
 
 Each replica is a separate app, and the runtime's cluster code is not involved. The trace determines
 which writes reach a replica and when. Conflicts are resolved by
-`somart.protocols.conflict_resolution`, as in a real cluster.
+`somart.core.protocols.conflict_resolution`, as in a real cluster.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from typing import TYPE_CHECKING, Any
 from .trace_replay import Steps, app_under_test, compiled, find_machine, take
 
 if TYPE_CHECKING:
-    from somart.executor.app import App
-    from somart.protocols.conflict_resolution import HlcTimestamp, LwwRegister
-    from somart.txn.program import ProgramSpec
+    from somart.core.executor.app import App
+    from somart.core.protocols.conflict_resolution import HlcTimestamp, LwwRegister
+    from somart.core.txn.program import ProgramSpec
 
 Happening = Sequence[Any]  # the event's kind, its replica (from 1) and its arguments
 DOWN = "(down)"
@@ -81,7 +81,7 @@ class _ReplicatedWrite:
 
 class _ReplayReplica:
     def __init__(self, app: App, machine: str, entity: str, number: int) -> None:
-        from somart.protocols.conflict_resolution import BEGINNING
+        from somart.core.protocols.conflict_resolution import BEGINNING
 
         self.app = app
         self.entity = entity
@@ -108,7 +108,7 @@ class _ReplayReplica:
         trio.run(self.app.run, self.cell, True, step)
 
     def acknowledge(self, target: str, clock: int, takers: Any) -> _ReplicatedWrite:
-        from somart.protocols.conflict_resolution import LwwRegister, tick
+        from somart.core.protocols.conflict_resolution import LwwRegister, tick
 
         self.take(target, takers)
         self.stamp = tick(self.stamp, clock, self.name)
@@ -118,7 +118,7 @@ class _ReplayReplica:
         )
 
     def hear(self, write: _ReplicatedWrite, causal: bool) -> None:
-        from somart.protocols.conflict_resolution import LwwRegister, deliverable, latest
+        from somart.core.protocols.conflict_resolution import LwwRegister, deliverable, latest
 
         if causal and not deliverable(self.delivered, write.node, write.seen):
             raise ValueError(f"replica {self.name} received a write from {write.node} too early")
@@ -130,8 +130,8 @@ class _ReplayReplica:
 
     def _put(self, state: str) -> None:
         """Store a replicated state directly, without requiring a transition to it."""
-        from somart.model.slot_properties import SlotRules
-        from somart.storage.rows import TableEntry
+        from somart.core.model.slot_properties import SlotRules
+        from somart.core.storage.rows import TableEntry
 
         name = f"{self.cell.soma_path}.#machine.{self.machine.decl.name}"
         with self.app.transaction() as transaction:

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 from .terminal import print_error, print_stderr, print_stdout, progress
 
 if TYPE_CHECKING:
-    from somart.backends.postgres.url import DatabaseUrl
-    from somart.backends.sharded.resharding import Resharding
+    from somart.core.node.database_url import DatabaseUrl
+    from somart.postgres.sharded.resharding import Resharding
 
 _RESUME = "nothing is lost, and the service keeps working: run the same command again to resume"
 
@@ -35,13 +35,13 @@ def reshard(
     """Change the databases, or finish an interrupted change. Return the exit code."""
     import trio
 
-    from somart.errors import SomaError
-    from somart.node.database_checks import require_driver
+    from somart.core.errors import SomaError
+    from somart.postgres.database_checks import require_driver
 
     work = None
     try:
         require_driver()
-        from somart.backends.sharded.resharding import Resharding
+        from somart.postgres.sharded.resharding import Resharding
 
         work = Resharding(url, added, print_stderr)
         with progress(_Status(work)):

@@ -20,7 +20,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from somart.base.system import user_id
+from somart.core.base.system import user_id
 
 from .. import __version__
 

@@ -23,11 +23,11 @@ from .source_discovery import log_path_of
 from .terminal import print_error, print_hint, print_stderr, progress
 
 if TYPE_CHECKING:
-    from somart.executor.app import App
-    from somart.executor.command_line_arguments import EntryCall
-    from somart.model.error_location import Location
-    from somart.node.cell_test_runner import TestResult
-    from somart.txn.program import ProgramSpec
+    from somart.cell_tests.runner import TestResult
+    from somart.core.executor.app import App
+    from somart.core.executor.command_line_arguments import EntryCall
+    from somart.core.model.error_location import Location
+    from somart.core.txn.program import ProgramSpec
 
     from ..frontend.program import Program
     from .handler_selection import Call, InteriorRun
@@ -107,8 +107,8 @@ def _run(
     if unit is None:
         return 1
     spec = compile_in_memory(unit)
-    from somart.errors import SomaError
-    from somart.executor.app import configured
+    from somart.core.errors import SomaError
+    from somart.core.executor.app import configured
 
     from .handler_selection import CallRejection, InteriorRun, choose_call, is_recorded
 
@@ -136,11 +136,11 @@ def _run(
 
 def _as_user(spec: ProgramSpec, call: EntryCall | InteriorRun, user: StatedUser) -> Call:
     """Return the call with the user's request, if the handler's access rules admit the user."""
-    from somart.context.call_context import Identity
-    from somart.errors import SomaError
-    from somart.validation.claims import check_guards, stated_request
-    from somart.validation.codecs import Codecs
-    from somart.values.json_codec import InvalidJSON, parse_json
+    from somart.core.context.call_context import Identity
+    from somart.core.errors import SomaError
+    from somart.core.validation.claims import check_guards, stated_request
+    from somart.core.validation.codecs import Codecs
+    from somart.core.values.json_codec import InvalidJSON, parse_json
 
     from .handler_selection import FAILED, CallRejection, InteriorRun
 
@@ -164,8 +164,8 @@ def _as_user(spec: ProgramSpec, call: EntryCall | InteriorRun, user: StatedUser)
 
 
 def _archive_data() -> bool:
-    from somart.errors import SomaError
-    from somart.node.fresh_start import archive_data
+    from somart.core.errors import SomaError
+    from somart.core.node.fresh_start import archive_data
 
     try:
         print_stderr(archive_data(Path(DATA_DIR)))
@@ -177,8 +177,8 @@ def _archive_data() -> bool:
 
 def _run_interior(spec: ProgramSpec, tour: InteriorRun) -> int:
     """Run a program that has `interior` or `runtime` sections."""
-    from somart.errors import SomaError
-    from somart.executor.interior_runner import run_interior
+    from somart.core.errors import SomaError
+    from somart.core.executor.interior_runner import run_interior
 
     try:
         with _open_app(spec) as app:
@@ -189,8 +189,8 @@ def _run_interior(spec: ProgramSpec, tour: InteriorRun) -> int:
 
 
 def _test(tests: CellTestOptions) -> int:
-    from somart.errors import SomaError
-    from somart.node.cell_test_runner import run_tests
+    from somart.cell_tests.runner import run_tests
+    from somart.core.errors import SomaError
 
     main, also = with_test_files(tests.path)
     unit = read_runnable(main, also)
@@ -221,11 +221,11 @@ def _write_junit_report(result: TestResult, junit: Path | None) -> int:
 
 
 def _call(program: Program, spec: ProgramSpec, entry: EntryCall, log: Path | None) -> int:
-    from somart.errors import SomaError
-    from somart.executor.interior_runner import call_at
-    from somart.model.error_location import locate
-    from somart.txn.replay_recording import Recording
-    from somart.values import text
+    from somart.core.errors import SomaError
+    from somart.core.executor.interior_runner import call_at
+    from somart.core.model.error_location import locate
+    from somart.core.txn.replay_recording import Recording
+    from somart.core.values import text
 
     tape = Recording()
     try:
@@ -266,10 +266,10 @@ def _report_foreign_syntax(program: Program, failure_location: Location | None) 
 
 
 def _open_app(spec: ProgramSpec) -> App:
-    from somart.backends.postgres.url import VARIABLE
-    from somart.backends.sqlite.engine import StandaloneEngine
-    from somart.executor.app import App
-    from somart.schema.start import check_schema_blocking
+    from somart.core.backends.sqlite.engine import StandaloneEngine
+    from somart.core.executor.app import App
+    from somart.core.node.database_url import VARIABLE
+    from somart.core.schema.start import check_schema_blocking
 
     if os.environ.get(VARIABLE):
         sys.stderr.write(f"warning: `soma run` ignores {VARIABLE}, and uses {DATA_DIR}\n")
@@ -284,7 +284,7 @@ def _open_app(spec: ProgramSpec) -> App:
 
 def fail(error: BaseException, spec: ProgramSpec) -> int:
     """Print a runtime error with its location and return the exit code."""
-    from somart.model.error_location import render_error
+    from somart.core.model.error_location import render_error
 
     if isinstance(error.__cause__, BrokenPipeError):
         raise error.__cause__

@@ -13,7 +13,7 @@ from .source_discovery import stored_program
 
 def serve_parser() -> ArgumentParser:
     """Return the node's argument parser, extended with FILE and `--watch`."""
-    from somart.node.options import make_parser
+    from somart.core.node.options import make_parser
 
     parser = make_parser("soma serve", "Serve a program over HTTP until it is stopped.")
     about = "the .cell file (in a project: the entry of soma.toml)"
@@ -26,7 +26,7 @@ def serve_parser() -> ArgumentParser:
 
 def _child_words(words: Sequence[str], databases: Sequence[str] | None) -> list[str]:
     """Return the arguments of a watched server. Database URLs move to its environment."""
-    from somart.backends.postgres.url import VARIABLE
+    from somart.core.node.database_url import VARIABLE
 
     dropped = {"-w", "--watch"}
     if databases and all(databases):  # any user of the machine can read a process's arguments
@@ -39,8 +39,8 @@ def serve(words: Sequence[str]) -> int:
     """Run `soma serve FILE [options]` until a signal stops it. Usage errors exit with 2."""
     gc.disable()  # imported objects are never freed, so collecting during imports wastes time
     try:
-        from somart.node.options import options_of
-        from somart.node.process import serve_program
+        from somart.core.node.options import options_of
+        from somart.core.node.process import serve_program
 
         from .compile_cache import load_compiled
     finally:

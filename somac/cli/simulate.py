@@ -19,11 +19,11 @@ from .process_setup import with_deep_stack
 from .terminal import print_error, print_stderr, print_stdout, progress
 
 if TYPE_CHECKING:
-    from somart.protocols.wire.cluster_config import ClusterConfig
+    from somart.core.protocols.wire.cluster_config import ClusterConfig
+    from somart.core.txn.program import ProgramSpec
     from somart.sim.random_clients import EntryPoint
     from somart.sim.simulation import SimulationResult, SimulationSettings
     from somart.sim.state_machine_checks import AllRules, StateMachineRules
-    from somart.txn.program import ProgramSpec
 
     from ..manifest import Manifest
 
@@ -105,7 +105,7 @@ def _config(spec: ProgramSpec, settings: SimulationSettings) -> ClusterConfig:
     With the `expel` fault, `forget_ms` is shortened so that a node leaves the ring during the run.
     Raises ValueError if the intervals are inconsistent.
     """
-    from somart.protocols.wire.cluster_config import ClusterConfig
+    from somart.core.protocols.wire.cluster_config import ClusterConfig
     from somart.sim.fault_schedule import FORGET_MS
 
     intervals = dict(spec.manifest.intervals)

@@ -13,7 +13,7 @@ from http.client import HTTPException
 from typing import Any
 from urllib.parse import quote
 
-from somart.base.log_escaping import printable
+from somart.core.base.log_escaping import printable
 
 from .http_commands import node_opener, page_url
 from .process_setup import INTERRUPTED

@@ -16,10 +16,10 @@ from .build import build_package
 from .compile_pipeline import compile_for_models, read_runnable
 
 if TYPE_CHECKING:
-    from somart.executor.app import App
-    from somart.txn.cell import Cell
-    from somart.txn.entity_state_machine import Machine
-    from somart.txn.program import ProgramSpec
+    from somart.core.executor.app import App
+    from somart.core.txn.cell import Cell
+    from somart.core.txn.entity_state_machine import Machine
+    from somart.core.txn.program import ProgramSpec
 
 Values = Sequence[Sequence[object]]  # candidate values for each parameter
 Takers = Sequence[tuple[str, Values]]
@@ -69,8 +69,8 @@ def journey(
 
 def app_under_test(spec: ProgramSpec) -> App:
     """Open a program in memory. If its tests are isolated, a handler that would send fails."""
-    from somart.executor.app import App
-    from somart.node.doubles import Doubles
+    from somart.core.executor.app import App
+    from somart.core.node.doubles import Doubles
 
     app = App(spec)
     app.doubles = Doubles(app)
@@ -125,8 +125,8 @@ async def take(
 
     Raises SomaError if neither a handler nor a direct transition succeeds.
     """
-    from somart.errors import FAILURES
-    from somart.values.each_steps import within_async
+    from somart.core.errors import FAILURES
+    from somart.core.values.each_steps import within_async
 
     for name, method, values in _handlers(app, cell, takers):
         for args in islice(product(*values), TRIES_MAX):

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
 
-from somart.base.editions import EDITIONS, LATEST, behaviours_of
+from somart.core.base.editions import EDITIONS, LATEST, behaviours_of
 
 from ..autofix import Fix
 from ..autofix.diagnostic_fixes import apply_fixes, fix_of, outermost

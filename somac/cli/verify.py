@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from somart.base.editions import behaviours_of
+from somart.core.base.editions import behaviours_of
 
 from .process_setup import INTERRUPTED, with_deep_stack
 from .result_cache import (
@@ -131,7 +131,7 @@ def _verify(
         gc.enable()
     if report is None:
         return 1
-    from somart.model.step_labels import with_labels
+    from somart.core.model.step_labels import with_labels
 
     shown = with_labels(run.shown(report, options.full))
     found = VerifyOutput(not report.passed, report.has_warnings, shown)
@@ -326,7 +326,7 @@ def _as_error(finding: Diagnostic) -> Diagnostic:
 
 def _runtime_supports(capability: str) -> bool:
     """Return whether the runtime provides `capability`. Only programs with `scale` need this."""
-    from somart.protocols.capabilities import delivers
+    from somart.core.protocols.capabilities import delivers
 
     return delivers(capability)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from somart.model.policy_spec import EARLIER_DATA, EARLIER_KEYS, PROTECTED, UNPROTECTED, VALUE
+from somart.core.model.policy_spec import EARLIER_DATA, EARLIER_KEYS, PROTECTED, UNPROTECTED, VALUE
 
 from ..frontend import nodes as n
 from ..frontend.program import Program

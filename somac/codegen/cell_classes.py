@@ -7,8 +7,8 @@ from dataclasses import replace
 from itertools import count
 from typing import NamedTuple
 
-from somart.model.read_plan import CALL
-from somart.values.string_format import float_text
+from somart.core.model.read_plan import CALL
+from somart.core.values.string_format import float_text
 
 from ..check.storage.affinity import affinity_of
 from ..frontend import nodes as n

@@ -1,7 +1,7 @@
 """The continuation of an `each` in a timer block or job: the remaining code, and what it reads.
 
 It becomes a method of its own, so that the runtime can call it again with stored variables after a
-crash (`somart/jobs/resumable_runs.py`).
+crash (`somart/core/jobs/resumable_runs.py`).
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ from ..compiled_program import CompiledModules
 from .generate import GeneratedProgram
 
 if TYPE_CHECKING:
-    from somart.txn.program import ProgramSpec
+    from somart.core.txn.program import ProgramSpec
 
 
 def load_in_memory(generated: GeneratedProgram) -> ProgramSpec:

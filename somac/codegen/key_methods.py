@@ -1,4 +1,4 @@
-"""Lowers key slices to methods, and hands them to `somart/txn/read_ahead.py`.
+"""Lowers key slices to methods, and hands them to `somart/core/txn/read_ahead.py`.
 
 See design/execution.md.
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Protocol
 
-from somart.model.program_spec import KEY_METHOD
+from somart.core.model.program_spec import KEY_METHOD
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk

@@ -13,9 +13,9 @@ from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import assert_never
 
-from somart.errors import several_transactions
-from somart.model.workflow_spec import BODY, is_generated
-from somart.values.string_order import MILLISECOND_END
+from somart.core.errors import several_transactions
+from somart.core.model.workflow_spec import BODY, is_generated
+from somart.core.values.string_order import MILLISECOND_END
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -688,7 +688,7 @@ class RoutineLowering:
     def _each(self, node: n.Each, dest: Dest) -> bool:
         """Lower `each`: the handler returns a plan of the remaining steps.
 
-        See `somart/values/each_steps.py`.
+        See `somart/core/values/each_steps.py`.
         """
         source = self.each_sources.source(node)
         with self._recording_rows(node):
@@ -878,7 +878,7 @@ class RoutineLowering:
         return [values[id(arg)] for arg in args], f", to={to}", waits
 
     def _later(self, node: n.Later, dest: Dest) -> bool:
-        """Lower `later` or `cancel`, which enqueue or cancel jobs (`somart/txn/job_outbox.py`)."""
+        """Lower `later` or `cancel`, which enqueue or cancel jobs (`core/txn/job_outbox.py`)."""
         options = [o.value for o in node.options if o.word in _WHEN and isinstance(o.value, n.Expr)]
         values, to, waits = self._with_audience(node, "later", [*node.args, *options])
         callee = self.routines.resolution.handler(self.routine.cell, node.name)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from somart.model.migration_spec import ConversionSpec
+from somart.core.model.migration_spec import ConversionSpec
 
 from ..frontend import nodes as n
 from ..frontend.migrations import next_conversion, steps_of, type_after

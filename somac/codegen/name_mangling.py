@@ -1,6 +1,6 @@
 """Name mangling: maps Soma identifiers to Python identifiers.
 
-A name that Python or the runtime reserves gets a trailing `_`, which `somart.errors` strips again
+A name that Python or the runtime reserves gets a trailing `_`, which `core.errors` strips again
 when it reports an undefined variable. Other names are unchanged.
 """
 

@@ -16,10 +16,10 @@ from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from somart.base.build_certificate import CERTIFICATE, seal_certificate
+from somart.core.base.build_certificate import CERTIFICATE, seal_certificate
 
 from .. import __version__
-from .runtime_vendoring import VENDORED_NAME, runtime_folder, vendor_runtime
+from .runtime_vendoring import VENDORED_NAME, runtime_files, vendor_runtime
 from .templates import render, template_folder
 
 LINE_LENGTH = 100
@@ -27,7 +27,6 @@ STATIC = "static"  # the package's directory of static files
 _COMPILER_REQUIREMENTS = ("parsimonious>=0.10", "jinja2>=3.1")
 
 WRITTEN = ".soma-build.json"  # lists the files of the last build, with their digests
-_RUNTIME_IMPORT = re.compile(r"^ *from somart\.?([\w.]*) import (\([^)]*\)|.+)", re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -91,7 +90,7 @@ def package_files(modules: Mapping[str, str], options: PackageOptions) -> dict[s
         inner.update(vendored.files)
         requirements, has_postgres = vendored.requirements, vendored.has_postgres
         if options.with_compiler:
-            inner.update(_compiler_files(options.backend))
+            inner.update(_compiler_files())
             requirements += _COMPILER_REQUIREMENTS
     files = {f"{options.name}/{path}": content for path, content in inner.items()}
     files["pyproject.toml"] = _pyproject(options, files, requirements, has_postgres)
@@ -99,34 +98,18 @@ def package_files(modules: Mapping[str, str], options: PackageOptions) -> dict[s
     return files
 
 
-def _compiler_files(backend: str | None) -> Iterator[tuple[str, bytes]]:
-    """Yield a copy of the compiler, with its templates and the runtime that it imports."""
-    from somart.executor.evaluation import COMPILER
+def _compiler_files() -> Iterator[tuple[str, bytes]]:
+    """Yield a copy of the compiler, with its templates and the core of the runtime."""
+    from somart.data_commands.evaluation import COMPILER
 
     compiler = Path(__file__).resolve().parents[1]
-    roots = {"somac": compiler, "somac/templates": template_folder(), "somart": runtime_folder()}
-    if backend is not None:  # a complete copy would bring the other backends back
-        del roots["somart"]
-        runtime = vendor_runtime((), True, backend, _runtime_imports(compiler))
-        for file, text in runtime.files.items():
-            yield f"{COMPILER}/somart{file.removeprefix(VENDORED_NAME)}", text.encode()
+    roots = {"somac": compiler, "somac/templates": template_folder()}
+    for file, text in runtime_files():
+        yield f"{COMPILER}/somart/{file}", text.encode()
     for name, root in roots.items():
         for path in sorted(root.rglob("*")):
             if path.is_file() and "__pycache__" not in path.parts:
                 yield f"{COMPILER}/{name}/{path.relative_to(root).as_posix()}", path.read_bytes()
-
-
-def _runtime_imports(compiler: Path) -> Iterator[str]:
-    """Yield the runtime modules that the compiler imports, apart from its commands."""
-    runtime = runtime_folder()
-    for path in compiler.rglob("*.py"):
-        if path.relative_to(compiler).parts[0] == "cli":
-            continue
-        for module, names in _RUNTIME_IMPORT.findall(path.read_text("utf-8")):
-            yield module
-            for name in re.findall(r"\w+", names):
-                if runtime.joinpath(*module.split("."), f"{name}.py").is_file() and name.islower():
-                    yield f"{module}.{name}".lstrip(".")
 
 
 def _certificate(options: PackageOptions, files: Mapping[str, str | bytes]) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from decimal import Decimal
 
-from somart.values import Variant
+from somart.core.values import Variant
 
 from ..frontend import nodes as n
 from ..resolve.call_syntax import calls

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from textwrap import shorten
 
-from somart.model.policy_spec import PolicySpec
+from somart.core.model.policy_spec import PolicySpec
 
 from ..frontend import nodes as n
 from ..frontend.absent_callers import claim_name

@@ -6,7 +6,7 @@ import keyword
 import re
 from collections.abc import Iterable
 
-from somart.values.scalars import JSON_NATIVE, PRIMITIVES, SCALARS
+from somart.core.values.scalars import JSON_NATIVE, PRIMITIVES, SCALARS
 
 from ..frontend import nodes as n
 from ..frontend.program import sections

@@ -1,4 +1,4 @@
-"""Lowers the queries of one instance of a routine to calls of `somart.std.queries.Query`."""
+"""Lowers the queries of one instance of a routine to calls of `somart.core.std.queries.Query`."""
 
 from __future__ import annotations
 
@@ -177,7 +177,7 @@ class QueryLowering:
     # --- conditions -------------------------------------------------------------------------------
 
     def _policy_filter(self, planned: PolicyFilter) -> str:
-        """Return a `somart.std.query_policies.PolicyFilter`."""
+        """Return a `somart.core.std.query_policies.PolicyFilter`."""
         body, out = planned.policy.body, self._lowering.out
         lowering, awaits, span = self._lowering.inlining(body), out.awaits, out.span
         caller = lowering.py(lowering.routine.scopes.function.variables[0])
@@ -333,7 +333,7 @@ class QueryLowering:
         return self.order_of([x for one in types for x in enums_in(declarations, one)], fields)
 
     def order_of(self, enums: Sequence[str], fields: dict[str, str] | None = None) -> str:
-        """Return a `somart.std.sorting.Order`."""
+        """Return a `somart.core.std.sorting.Order`."""
         variants = {name: tuple(self._code.program.sums[name]) for name in enums}
         args = [_literal(fields or {}), *([_literal(variants)] if variants else [])]
         return f"{self._lowering.use('std')}.Order({', '.join(args)})"

@@ -7,8 +7,8 @@ from dataclasses import replace
 from itertools import count
 from typing import Any
 
-from somart.model.policy_spec import PolicySpec
-from somart.model.rule_spec import FOREIGN_KEY, INVARIANT, RULE, RulePart, RuleRead, RuleSpec
+from somart.core.model.policy_spec import PolicySpec
+from somart.core.model.rule_spec import FOREIGN_KEY, INVARIANT, RULE, RulePart, RuleRead, RuleSpec
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk

@@ -1,7 +1,7 @@
 """Lowers the body of a `test "name" { … }` block.
 
 The body runs outside any transaction and never waits. Whatever needs the running program goes
-through its `Scenario` (`somart/node/scenario.py`), which runs it as a transaction of its own.
+through its `Scenario` (`somart/cell_tests/scenario.py`), which runs it as a transaction of its own.
 """
 
 from __future__ import annotations

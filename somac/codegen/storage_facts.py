@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 
-from somart.storage.value_codec import encode
+from somart.core.storage.value_codec import encode
 
 from ..frontend import nodes as n
 from ..frontend.program import Program, sections

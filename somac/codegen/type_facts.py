@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from decimal import Decimal
 
-from somart.storage.value_codec import encode
-from somart.values import Value
+from somart.core.storage.value_codec import encode
+from somart.core.values import Value
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk

@@ -7,12 +7,12 @@ import keyword
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from somart.model.parameter_sources import BODY, FIELD, OUTSIDE_BODY, QUERY
-from somart.model.stored_types import NO_OPTIONS
-from somart.validation.handler_signature import CATCH_ALL
-from somart.values import Value, Variant
-from somart.values.json_codec import to_json
-from somart.values.scalars import SPELLINGS
+from somart.core.model.parameter_sources import BODY, FIELD, OUTSIDE_BODY, QUERY
+from somart.core.model.stored_types import NO_OPTIONS
+from somart.core.validation.handler_signature import CATCH_ALL
+from somart.core.values import Value, Variant
+from somart.core.values.json_codec import to_json
+from somart.core.values.scalars import SPELLINGS
 
 from ..frontend import nodes as n
 from ..frontend.builtin_types import formatted_types

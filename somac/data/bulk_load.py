@@ -12,10 +12,10 @@ from typing import IO
 
 import msgspec
 
-from somart.base import limits
-from somart.errors import SomaError
-from somart.executor.bulk_import import BulkRequest, BulkResponse
-from somart.protocols.wire.messages import BULK, IMPORT, Command, Status
+from somart.core.base import limits
+from somart.core.errors import SomaError
+from somart.core.protocols.wire.messages import BULK, IMPORT, Command, Status
+from somart.data_commands.bulk_import import BulkRequest, BulkResponse
 
 Pending = tuple[str, str]
 """Where a row is in its source, and its encoded writes."""

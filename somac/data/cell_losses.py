@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from decimal import Decimal
 from typing import Any
 
-from somart.values import Value
-from somart.values.dates import parse_datetime
-from somart.values.json_codec import written_digits
+from somart.core.values import Value
+from somart.core.values.dates import parse_datetime
+from somart.core.values.json_codec import written_digits
 
 _BEYOND_MICROSECONDS = re.compile(r":\d\d[.,]\d{6}0*+[1-9]")
 _DIGITS = "digits that a Float cannot hold"

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from datetime import UTC
 from zoneinfo import ZoneInfo
 
-from somart.errors import SomaError
+from somart.core.errors import SomaError
 
 from .import_options import ImportOptions
 from .import_sources import SourceTable

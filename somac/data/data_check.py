@@ -10,20 +10,20 @@ from typing import TYPE_CHECKING, Any
 
 import trio
 
-from somart.base import limits
-from somart.errors import SomaError
-from somart.executor.job_binding import missing_for
-from somart.jobs.transactions import transact
-from somart.migrations.history import held_back
-from somart.migrations.runner import run_pending
-from somart.model.stored_types import ANY, parse_type
-from somart.rules.constraint import Constraint
-from somart.rules.registry import Rules
-from somart.rules.status import Status, advance, listed_rows, problems
-from somart.schema.check import SchemaCheck
-from somart.schema.deploy_record import DeployTable
-from somart.schema.judge import Judge
-from somart.schema.model import (
+from somart.core.base import limits
+from somart.core.errors import SomaError
+from somart.core.executor.job_binding import missing_for
+from somart.core.jobs.transactions import transact
+from somart.core.migrations.history import held_back
+from somart.core.migrations.runner import run_pending
+from somart.core.model.stored_types import ANY, parse_type
+from somart.core.rules.constraint import Constraint
+from somart.core.rules.registry import Rules
+from somart.core.rules.status import Status, advance, listed_rows, problems
+from somart.core.schema.check import SchemaCheck
+from somart.core.schema.deploy_record import DeployTable
+from somart.core.schema.judge import Judge
+from somart.core.schema.model import (
     JOBS,
     KEY,
     MACHINE,
@@ -35,16 +35,16 @@ from somart.schema.model import (
     digest_of,
     schema_of,
 )
-from somart.schema.survey import Survey
-from somart.schema.type_changes import ORPHANS
-from somart.storage.hints import pages, yield_to_requests
-from somart.txn.job_outbox import decode_job
+from somart.core.schema.survey import Survey
+from somart.core.schema.type_changes import ORPHANS
+from somart.core.storage.hints import pages, yield_to_requests
+from somart.core.txn.job_outbox import decode_job
 
 from .deploy_plan import Deployed
 from .migration_check import MigrationFinding, finding_of, hold_findings, scale_findings
 
 if TYPE_CHECKING:
-    from somart.executor.app import App
+    from somart.core.executor.app import App
 
 
 EXAMPLES = 3

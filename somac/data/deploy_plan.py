@@ -6,10 +6,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from somart.migrations.history import held_back
-from somart.model.index_spec import parse_index
-from somart.model.migration_spec import MigrationSpec
-from somart.schema.model import Declaration, Schema, converted_tables, schema_of
+from somart.core.migrations.history import held_back
+from somart.core.model.index_spec import parse_index
+from somart.core.model.migration_spec import MigrationSpec
+from somart.core.schema.model import Declaration, Schema, converted_tables, schema_of
 
 from ..plan.descriptions import column_text
 from .migration_check import (
@@ -20,8 +20,8 @@ from .migration_check import (
 )
 
 if TYPE_CHECKING:
-    from somart.txn.cell import Cell
-    from somart.txn.program import ProgramSpec
+    from somart.core.txn.cell import Cell
+    from somart.core.txn.program import ProgramSpec
 
 
 @dataclass(frozen=True)

@@ -9,29 +9,29 @@ from itertools import chain, repeat
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from somart.backends.backup_machines import machine_of, transitions_of
-from somart.backends.placement import SCHEMA
-from somart.backends.sqlite.encryption import SEALED, Cipher, check_key, load_key
-from somart.base import limits
-from somart.migrations.row_types import as_read
-from somart.migrations.steps import PROGRESS
-from somart.model.migration_spec import FENCE, MIGRATIONS
-from somart.model.stored_types import ANY, TypeName, parse_type
-from somart.schema.model import KEY, Schema, SchemaRecord, decode_record, digest_of, schema_of
-from somart.storage.interface import KeyRange, TableHandle
-from somart.storage.rows import Item, is_reserved_key
-from somart.storage.value_codec import decode
-from somart.txn.int_slot import CANONICAL_INT
-from somart.txn.translation import Translator
-from somart.validation.codecs import Codecs
-from somart.validation.declared_types import ANYTHING, Type
-from somart.values import Value
-from somart.values.slot_keys import unescaped
-from somart.values.tuple_keys import decode_key
+from somart.core.backends.backup_machines import machine_of, transitions_of
+from somart.core.backends.placement import SCHEMA
+from somart.core.backends.sqlite.encryption import SEALED, Cipher, check_key, load_key
+from somart.core.base import limits
+from somart.core.migrations.row_types import as_read
+from somart.core.migrations.steps import PROGRESS
+from somart.core.model.migration_spec import FENCE, MIGRATIONS
+from somart.core.model.stored_types import ANY, TypeName, parse_type
+from somart.core.schema.model import KEY, Schema, SchemaRecord, decode_record, digest_of, schema_of
+from somart.core.storage.interface import KeyRange, TableHandle
+from somart.core.storage.rows import Item, is_reserved_key
+from somart.core.storage.value_codec import decode
+from somart.core.txn.int_slot import CANONICAL_INT
+from somart.core.txn.translation import Translator
+from somart.core.validation.codecs import Codecs
+from somart.core.validation.declared_types import ANYTHING, Type
+from somart.core.values import Value
+from somart.core.values.slot_keys import unescaped
+from somart.core.values.tuple_keys import decode_key
 
 if TYPE_CHECKING:
-    from somart.executor.app import App
-    from somart.txn.program import ProgramSpec
+    from somart.core.executor.app import App
+    from somart.core.txn.program import ProgramSpec
 
 Line = list[Any]
 """A row of a backup."""

@@ -9,9 +9,9 @@ from typing import IO
 
 import apsw
 
-from somart.executor.row_import import ImportRequest, ImportResponse
-from somart.values import Value
-from somart.values.row_digest import DIGEST_BYTES, row_digest
+from somart.core.values import Value
+from somart.core.values.row_digest import DIGEST_BYTES, row_digest
+from somart.data_commands.row_import import ImportRequest, ImportResponse
 
 _MODULUS = 256**DIGEST_BYTES
 

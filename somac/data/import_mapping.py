@@ -8,17 +8,17 @@ from dataclasses import replace
 from functools import cache
 from typing import Any
 
-from somart.errors import SomaError
-from somart.executor.row_import import Target, Write, ids_in
-from somart.model.stored_types import parse_type
-from somart.std.csv_typed_rows import folded_name
-from somart.storage.value_codec import decode
-from somart.validation.codecs import Codecs
-from somart.validation.declared_types import ANYTHING, MapType, RecordType, Type, is_string
-from somart.validation.mismatch import Problem, TypeMismatch, mismatch
-from somart.values import Value
-from somart.values.json_codec import keeping_digits, to_json
-from somart.values.string_format import excerpt
+from somart.core.errors import SomaError
+from somart.core.model.stored_types import parse_type
+from somart.core.std.csv_typed_rows import folded_name
+from somart.core.storage.value_codec import decode
+from somart.core.validation.codecs import Codecs
+from somart.core.validation.declared_types import ANYTHING, MapType, RecordType, Type, is_string
+from somart.core.validation.mismatch import Problem, TypeMismatch, mismatch
+from somart.core.values import Value
+from somart.core.values.json_codec import keeping_digits, to_json
+from somart.core.values.string_format import excerpt
+from somart.data_commands.row_import import Target, Write, ids_in
 
 from ..frontend.slot_operations import LIST_SLOT, slot_kind
 from .column_readers import ColumnReaders

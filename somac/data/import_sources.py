@@ -13,14 +13,14 @@ from typing import Any, NamedTuple
 
 import apsw
 
-from somart.base import limits
-from somart.base.text_decoding import TextDecodingError, detect_encoding
-from somart.errors import SomaError
-from somart.std.csv_format import csv_options
-from somart.std.csv_reader import DECLARED_SEPARATOR, CSVOptions, decode_csv
-from somart.std.csv_records import CSVError, Record, detect_separator, records
-from somart.std.csv_writer import unescape_formula
-from somart.std.strings import WHITE_SPACE
+from somart.core.base import limits
+from somart.core.base.text_decoding import TextDecodingError, detect_encoding
+from somart.core.errors import SomaError
+from somart.core.std.csv_format import csv_options
+from somart.core.std.csv_reader import DECLARED_SEPARATOR, CSVOptions, decode_csv
+from somart.core.std.csv_records import CSVError, Record, detect_separator, records
+from somart.core.std.csv_writer import unescape_formula
+from somart.core.std.strings import WHITE_SPACE
 
 from .import_options import ImportOptions
 from .sql.catalog import Table
@@ -203,11 +203,11 @@ def _sqlite_rows(path: Path, query: str) -> Iterator[SourceRow]:
 
 
 def _postgres_rows(options: ImportOptions) -> Iterator[SourceRow]:
-    from somart.node.database_checks import require_driver
+    from somart.postgres.database_checks import require_driver
 
     require_driver()
-    from somart.backends.postgres.connection import connect
-    from somart.backends.postgres.url import DatabaseUrl
+    from somart.core.node.database_url import DatabaseUrl
+    from somart.postgres.store.connection import connect
 
     if not options.into:
         raise SomaError("--query needs --into SLOT")

@@ -15,16 +15,16 @@ from typing import IO
 
 import apsw
 
-from somart.base import limits
-from somart.errors import SomaError
-from somart.executor.row_import import ImportRequest, ImportResponse, Target, Write, highest_id
-from somart.model.stored_types import StoredTypes
-from somart.protocols.replica.id_blocks import RESTORED_LAST
-from somart.storage.value_codec import decode, encode
-from somart.validation.codecs import Codecs
-from somart.validation.mismatch import TypeMismatch, mismatch
-from somart.values import Value
-from somart.values.json_codec import keeping_digits
+from somart.core.base import limits
+from somart.core.errors import SomaError
+from somart.core.model.stored_types import StoredTypes
+from somart.core.protocols.id_ranges import RESTORED_LAST
+from somart.core.storage.value_codec import decode, encode
+from somart.core.validation.codecs import Codecs
+from somart.core.validation.mismatch import TypeMismatch, mismatch
+from somart.core.values import Value
+from somart.core.values.json_codec import keeping_digits
+from somart.data_commands.row_import import ImportRequest, ImportResponse, Target, Write, highest_id
 
 from .bulk_load import BulkLoad, Pending
 from .column_readers import ColumnReaders, LossyConversion

@@ -1,8 +1,8 @@
 """Compares two compiled versions of a program for their effect on data (`soma migrate`).
 
-Each finding has a weight. "breaks" leaves stored data orphaned or misread: `somart.schema` decides
+Each finding has a weight. "breaks" leaves stored data orphaned or misread: `core.schema` decides
 that. "stop" is safe as long as old and new nodes never run together. "adds"
-allows a rolling upgrade and rollback, which `somart.cluster.membership.program_fingerprint`
+allows a rolling upgrade and rollback, which `somart.core.bus.program_fingerprint`
 enforces on the bus. This module does no I/O.
 """
 
@@ -14,14 +14,20 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal
 
-from somart.cluster.membership.program_fingerprint import difference, digests_of
-from somart.errors import SomaError
-from somart.migrations.history import Fence, conflict, held_back, readiness_obstacle
-from somart.model.migration_spec import MigrationSpec, stranding
-from somart.model.slot_properties import INDEXING, JUDGED_BY_SCHEMA
-from somart.model.stored_types import StoredField, StoredRecord, StoredSum, StoredTypes, parse_type
-from somart.model.timeout_identity import delay_of, predecessors
-from somart.schema.comparison import (
+from somart.core.bus.program_fingerprint import difference, digests_of
+from somart.core.errors import SomaError
+from somart.core.migrations.history import Fence, conflict, held_back, readiness_obstacle
+from somart.core.model.migration_spec import MigrationSpec, stranding
+from somart.core.model.slot_properties import INDEXING, JUDGED_BY_SCHEMA
+from somart.core.model.stored_types import (
+    StoredField,
+    StoredRecord,
+    StoredSum,
+    StoredTypes,
+    parse_type,
+)
+from somart.core.model.timeout_identity import delay_of, predecessors
+from somart.core.schema.comparison import (
     Difference,
     conversion_line,
     differences,
@@ -29,17 +35,17 @@ from somart.schema.comparison import (
     is_validated_later,
     unsafe_writes,
 )
-from somart.schema.job_changes import callbacks, positions
-from somart.schema.migrated import PendingMigrations
-from somart.schema.model import JOBS, SLOT, Declaration, Schema, Table, schema_of
-from somart.schema.scale_changes import SEVERAL, STOP, scale_changes
-from somart.schema.type_changes import CONSTRAINS, WIDENS
-from somart.storage.value_codec import decode
-from somart.values import Variant
-from somart.values.json_codec import to_json
+from somart.core.schema.job_changes import callbacks, positions
+from somart.core.schema.migrated import PendingMigrations
+from somart.core.schema.model import JOBS, SLOT, Declaration, Schema, Table, schema_of
+from somart.core.schema.scale_changes import SEVERAL, STOP, scale_changes
+from somart.core.schema.type_changes import CONSTRAINS, WIDENS
+from somart.core.storage.value_codec import decode
+from somart.core.values import Variant
+from somart.core.values.json_codec import to_json
 
 if TYPE_CHECKING:
-    from somart.txn.program import ProgramSpec
+    from somart.core.txn.program import ProgramSpec
 
 Weight = Literal["breaks", "stop", "adds"]
 

@@ -13,18 +13,18 @@ from decimal import Decimal
 from typing import Any
 from uuid import UUID
 
-from somart.model.stored_types import RECORD_MARK
-from somart.std.csv_typed_rows import cell_value
-from somart.std.csv_writer import unescape_formula
-from somart.std.strings import WHITE_SPACE
-from somart.std.time_parser import read_time_with_format
-from somart.storage.value_codec import encode
-from somart.validation import declared_types as t
-from somart.validation.mismatch import TypeMismatch, mismatch
-from somart.values import Value, text
-from somart.values.byte_strings import base64_of
-from somart.values.dates import datetime_text
-from somart.values.json_codec import keeping_digits, parse_real, to_json
+from somart.core.model.stored_types import RECORD_MARK
+from somart.core.std.csv_typed_rows import cell_value
+from somart.core.std.csv_writer import unescape_formula
+from somart.core.std.strings import WHITE_SPACE
+from somart.core.std.time_parser import read_time_with_format
+from somart.core.storage.value_codec import encode
+from somart.core.validation import declared_types as t
+from somart.core.validation.mismatch import TypeMismatch, mismatch
+from somart.core.values import Value, text
+from somart.core.values.byte_strings import base64_of
+from somart.core.values.dates import datetime_text
+from somart.core.values.json_codec import keeping_digits, parse_real, to_json
 
 from .cell_losses import losses
 from .sql.catalog import JSON, Column

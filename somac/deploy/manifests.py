@@ -8,7 +8,7 @@ from enum import Enum
 from hashlib import sha256
 from pathlib import Path
 
-from somart.protocols.wire.cluster_options import BUS_OFFSET
+from somart.core.protocols.wire.cluster_options import BUS_OFFSET
 
 from ..codegen.templates import render
 from .settings import DeploymentSpec

@@ -7,10 +7,10 @@ import re
 import shlex
 from dataclasses import dataclass, replace
 
-from somart.base.limits import CACHE_LEAST
-from somart.base.units import SIZE_UNITS, format_exactly
-from somart.http.auth.secrets import variables_in
-from somart.protocols.wire.cluster_options import BUS_OFFSET, MAX_PORT
+from somart.core.base.limits import CACHE_LEAST
+from somart.core.base.units import SIZE_UNITS, format_exactly
+from somart.core.http.auth.secrets import variables_in
+from somart.core.protocols.wire.cluster_options import BUS_OFFSET, MAX_PORT
 
 from ..check.contracts.memory_budget import size_in_bytes
 from ..check.storage.slot_properties import implied_properties, property_table

@@ -10,8 +10,8 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from somart.context.call_context import SYSTEM, Identity
-from somart.errors import FINAL, INTERNAL
+from somart.core.context.call_context import SYSTEM, Identity
+from somart.core.errors import FINAL, INTERNAL
 
 from ..frontend.policies import READ
 from ..frontend.program import Program

@@ -6,15 +6,15 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
-from somart.context.call_context import SYSTEM, Identity, call_scope, fields_of
-from somart.errors import SomaError
-from somart.policies.slot_policy import Denial
-from somart.storage.interface import TableHandle
-from somart.storage.rows import Key, TableEntry
-from somart.txn.caught_failures import unless_failed
-from somart.txn.job_outbox import Job
-from somart.txn.transaction import CURRENT, drive
-from somart.validation.request_type import request_value
+from somart.core.context.call_context import SYSTEM, Identity, call_scope, fields_of
+from somart.core.errors import SomaError
+from somart.core.policies.slot_policy import Denial
+from somart.core.storage.interface import TableHandle
+from somart.core.storage.rows import Key, TableEntry
+from somart.core.txn.caught_failures import unless_failed
+from somart.core.txn.job_outbox import Job
+from somart.core.txn.transaction import CURRENT, drive
+from somart.core.validation.request_type import request_value
 
 from ..frontend.program import Program
 from ..resolve.name_resolution import FoundSlot

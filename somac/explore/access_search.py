@@ -12,8 +12,8 @@ from itertools import cycle
 from random import Random
 from typing import Any, NamedTuple
 
-from somart.context.call_context import SYSTEM, Identity
-from somart.validation.mismatch import TypeMismatch
+from somart.core.context.call_context import SYSTEM, Identity
+from somart.core.validation.mismatch import TypeMismatch
 
 from ..frontend import nodes as n
 from ..frontend.program import Program

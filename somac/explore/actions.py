@@ -10,13 +10,13 @@ from contextlib import nullcontext
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from somart.context.call_context import call_scope
-from somart.model.program_spec import HandlerInfo
-from somart.txn.program import served_cell
-from somart.validation.declared_types import StringType, Type
-from somart.validation.handler_signature import start_hook
-from somart.validation.mismatch import TypeMismatch
-from somart.validation.request_type import request_value
+from somart.core.context.call_context import call_scope
+from somart.core.model.program_spec import HandlerInfo
+from somart.core.txn.program import served_cell
+from somart.core.validation.declared_types import StringType, Type
+from somart.core.validation.handler_signature import start_hook
+from somart.core.validation.mismatch import TypeMismatch
+from somart.core.validation.request_type import request_value
 
 from ..frontend import nodes as n
 from ..frontend.program import Program, handlers_of, slots_of
@@ -27,7 +27,7 @@ from .timer_actions import TimeActions
 from .trace_step import TraceEvent
 
 if TYPE_CHECKING:
-    from somart.txn.cell import Cell
+    from somart.core.txn.cell import Cell
 
 VIA = "http"
 IDS_MAX = 3

@@ -9,8 +9,8 @@ from decimal import Decimal
 from random import Random
 from typing import Any
 
-from somart.validation.mismatch import TypeMismatch
-from somart.values import Variant
+from somart.core.validation.mismatch import TypeMismatch
+from somart.core.values import Variant
 
 from .actions import ActionGenerator, EntryPoint
 from .field_sampler import FieldSampler

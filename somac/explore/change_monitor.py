@@ -6,14 +6,14 @@ searched for, minimized and replayed like any other.
 
 from __future__ import annotations
 
-from somart.model.rule_spec import CHANGES
-from somart.rules.condition import Condition
-from somart.rules.incremental import Violation
-from somart.rules.registry import Rules
-from somart.storage.interface import TableHandle
-from somart.storage.rows import Key, TableEntry
-from somart.txn.transaction import CURRENT, drive
-from somart.values import text
+from somart.core.model.rule_spec import CHANGES
+from somart.core.rules.condition import Condition
+from somart.core.rules.incremental import Violation
+from somart.core.rules.registry import Rules
+from somart.core.storage.interface import TableHandle
+from somart.core.storage.rows import Key, TableEntry
+from somart.core.txn.transaction import CURRENT, drive
+from somart.core.values import text
 
 Committed = dict[TableHandle, dict[Key, TableEntry | None]]
 """The writes of the earlier batches of an `each`, which the explorer runs in one transaction."""

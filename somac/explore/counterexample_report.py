@@ -9,9 +9,9 @@ from dataclasses import replace
 from decimal import Decimal
 from pathlib import Path
 
-from somart.errors import SomaError
-from somart.model.error_location import locate
-from somart.model.program_spec import SourceMap
+from somart.core.errors import SomaError
+from somart.core.model.error_location import locate
+from somart.core.model.program_spec import SourceMap
 
 from ..frontend.program import Program, handlers_of
 from ..frontend.source import Span

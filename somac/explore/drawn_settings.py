@@ -6,13 +6,13 @@ from contextlib import suppress
 from functools import cached_property
 from random import Random
 
+from somart.core.txn.program import ProgramSpec
+from somart.core.validation.declared_types import WITHIN, is_string
+from somart.core.validation.mismatch import TypeMismatch
+from somart.core.validation.settings import Settings, codecs_of
+from somart.core.values import Value
 from somart.sim.random_arguments import ArgumentGenerator, IdentifierPool
 from somart.sim.sample_settings import with_sample_settings
-from somart.txn.program import ProgramSpec
-from somart.validation.declared_types import WITHIN, is_string
-from somart.validation.mismatch import TypeMismatch
-from somart.validation.settings import Settings, codecs_of
-from somart.values import Value
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk

@@ -53,7 +53,7 @@ from .trace_runner import NodeModel
 from .trace_step import RESTART, TraceEvent
 
 if TYPE_CHECKING:
-    from somart.txn.entity_state_machine import Machine
+    from somart.core.txn.entity_state_machine import Machine
 
     from .write_coverage import CoverageBlock
 

@@ -14,16 +14,16 @@ from functools import partial
 from typing import Any, TextIO, TypeVar, cast
 
 from somart import std
-from somart.context.external_effects import begin_effect, end_request
-from somart.executor.app import current_app
-from somart.executor.python import handler_call
-from somart.executor.python.function_loader import call_function
-from somart.http.auth import passwords
-from somart.jobs.failures import error_of
-from somart.std import randomness
-from somart.std.clock import ClockOverride
-from somart.std.http_streaming import STREAM_OPTIONS
-from somart.values import Value, text
+from somart.core.context.external_effects import begin_effect, end_request
+from somart.core.executor.app import current_app
+from somart.core.executor.python import handler_call
+from somart.core.executor.python.function_loader import call_function
+from somart.core.http.auth import passwords
+from somart.core.jobs.failures import error_of
+from somart.core.std import randomness
+from somart.core.std.clock import ClockOverride
+from somart.core.values import Value, text
+from somart.http_client.streaming import STREAM_OPTIONS
 
 from ..frontend.builtins import BUILTINS, Effect
 from ..resolve.rule_reads import PASSED

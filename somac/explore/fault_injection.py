@@ -10,11 +10,11 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator
 from dataclasses import replace
 
-from somart.backends.exploration import StateTable
-from somart.model.slot_properties import rules_of
-from somart.storage.rows import TableEntry
-from somart.txn.transaction import CURRENT
-from somart.values.each_steps import Steps
+from somart.core.backends.exploration import StateTable
+from somart.core.model.slot_properties import rules_of
+from somart.core.storage.rows import TableEntry
+from somart.core.txn.transaction import CURRENT
+from somart.core.values.each_steps import Steps
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk

@@ -12,11 +12,11 @@ from contextlib import suppress
 from random import Random
 from typing import Any
 
-from somart.validation import declared_types as t
-from somart.validation.constraints import ConstrainedType
-from somart.validation.mismatch import TypeMismatch
-from somart.validation.sum_types import SumType
-from somart.values import Variant
+from somart.core.validation import declared_types as t
+from somart.core.validation.constraints import ConstrainedType
+from somart.core.validation.mismatch import TypeMismatch
+from somart.core.validation.sum_types import SumType
+from somart.core.values import Variant
 
 from .actions import ActionGenerator, EntryPoint, request_from
 from .input_values import MANY_IDS, NESTING_MAX, ValueGenerator

@@ -16,7 +16,7 @@ from decimal import Decimal
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from somart.values import scalars
+from somart.core.values import scalars
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -27,10 +27,10 @@ from ..resolve import resolve
 from ..resolve.call_syntax import calls
 
 if TYPE_CHECKING:
-    from somart.validation.codecs import Codecs
-    from somart.validation.constraints import ConstrainedType
-    from somart.validation.declared_types import Type
-    from somart.validation.sum_types import SumType
+    from somart.core.validation.codecs import Codecs
+    from somart.core.validation.constraints import ConstrainedType
+    from somart.core.validation.declared_types import Type
+    from somart.core.validation.sum_types import SumType
 
 IDS = ("a", "b", "c", "d")
 TEXTS = scalars.STRING.samples
@@ -215,8 +215,8 @@ def _collect_formats(node: n.Node, found: ValueHints) -> None:
 
 
 def _matching(pattern: str) -> list[str]:
-    from somart.errors import SomaError
-    from somart.std import regex_test
+    from somart.core.errors import SomaError
+    from somart.core.std import regex_test
 
     try:
         return [text for text in FORMATTED if regex_test(text, pattern)]
@@ -294,7 +294,7 @@ class ValueGenerator:
 
     def is_id(self, name: str, kind: Type) -> bool:
         """Return whether a parameter takes entity ids."""
-        from somart.validation.declared_types import StringType
+        from somart.core.validation.declared_types import StringType
 
         named = name == "id" or name.endswith("_id")
         is_id = named or (name in self.hints.ids and name not in self.hints.texts)
@@ -302,7 +302,7 @@ class ValueGenerator:
 
     def of(self, name: str, kind: Type) -> list[object]:
         """Return the values to try that the type accepts, simplest first."""
-        from somart.validation.declared_types import MapType
+        from somart.core.validation.declared_types import MapType
 
         found = _accepted(kind, self._raw(name, kind, 0))
         if not self._edges:
@@ -312,7 +312,7 @@ class ValueGenerator:
 
     def documents(self, name: str, kind: Type, codecs: Codecs) -> list[object]:
         """Return the values of a parameter that its calls of `from_json(name, T)` accept."""
-        from somart.values.json_codec import to_json
+        from somart.core.values.json_codec import to_json
 
         texts = [
             to_json(codecs.to_wire(codecs.to_wire.renamed(value, declared)))
@@ -323,9 +323,9 @@ class ValueGenerator:
         return [value for candidates in forms for value in _accepted(kind, candidates)[:1]]
 
     def _raw(self, name: str, kind: Type, depth: int) -> Iterable[object]:
-        from somart.validation import declared_types as t
-        from somart.validation.constraints import ConstrainedType
-        from somart.validation.sum_types import SumType
+        from somart.core.validation import declared_types as t
+        from somart.core.validation.constraints import ConstrainedType
+        from somart.core.validation.sum_types import SumType
 
         match kind:
             case t.OptionalType() | t.ListType() if depth > 3:  # ends a recursive type
@@ -367,7 +367,7 @@ class ValueGenerator:
 
     def _variants(self, kind: SumType, depth: int) -> list[object]:
         """Return each variant with its simplest fields, and then with others."""
-        from somart.values import Variant
+        from somart.core.values import Variant
 
         groups: list[Iterable[Variant]] = []
         for one in kind.variants.values():
@@ -454,7 +454,7 @@ class ValueGenerator:
 
     def _records(self, kind: Type, depth: int) -> list[object]:
         """Return the simplest record, one whose fields differ, then one-field variations."""
-        from somart.validation.declared_types import RecordType
+        from somart.core.validation.declared_types import RecordType
 
         assert isinstance(kind, RecordType)
         if depth > NESTING_MAX:
@@ -480,7 +480,7 @@ class ValueGenerator:
 
 def _accepted(kind: Type, values: Iterable[object]) -> list[object]:
     """Return the distinct values that a type accepts, as it converts them."""
-    from somart.validation.mismatch import TypeMismatch
+    from somart.core.validation.mismatch import TypeMismatch
 
     found: dict[str, object] = {}
     for value in values:
@@ -491,7 +491,7 @@ def _accepted(kind: Type, values: Iterable[object]) -> list[object]:
 
 def _at_bounds(kind: ConstrainedType, plain: list[object]) -> list[object]:
     """Return the two simplest of `plain` that are valid, then candidates at the constraints."""
-    from somart.model.stored_types import TypeName
+    from somart.core.model.stored_types import TypeName
     from somart.sim.constrained_values import constrained_scalar
 
     simplest = _accepted(kind, plain)[:2]

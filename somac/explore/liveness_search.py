@@ -7,9 +7,9 @@ from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
 from contextlib import closing, contextmanager
 from typing import Any, NamedTuple
 
-from somart.errors import FINAL
-from somart.txn.job_outbox import decode_job
-from somart.values.slot_keys import unescaped
+from somart.core.errors import FINAL
+from somart.core.txn.job_outbox import decode_job
+from somart.core.values.slot_keys import unescaped
 
 from ..frontend.builtins import Effect
 from ..frontend.program import Program

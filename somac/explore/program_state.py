@@ -27,24 +27,24 @@ from functools import cached_property
 from traceback import walk_tb
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
-from somart.backends.exploration import (
+from somart.core.backends.exploration import (
     ExplorationStore,
     StateTable,
     TrialReader,
     eviction_order_after,
     set_eviction_order,
 )
-from somart.errors import FINAL, INTERNAL, SomaError, as_soma_error
-from somart.executor.app import App
-from somart.executor.enforced_rules import checked
+from somart.core.errors import FINAL, INTERNAL, SomaError, as_soma_error
+from somart.core.executor.app import App
+from somart.core.executor.enforced_rules import checked
+from somart.core.storage.interface import TransactionReader
+from somart.core.storage.rows import Key, TableEntry, is_reserved_key
+from somart.core.storage.table_writes import TableWrites
+from somart.core.txn.caught_failures import unless_failed
+from somart.core.txn.transaction import CURRENT, Transaction, drive
+from somart.core.values import Variant
+from somart.core.values.each_steps import Steps
 from somart.sim.random_arguments import ArgumentGenerator, IdentifierPool
-from somart.storage.interface import TransactionReader
-from somart.storage.rows import Key, TableEntry, is_reserved_key
-from somart.storage.table_writes import TableWrites
-from somart.txn.caught_failures import unless_failed
-from somart.txn.transaction import CURRENT, Transaction, drive
-from somart.values import Variant
-from somart.values.each_steps import Steps
 
 from ..frontend.lazy_dataclass import Frozen
 from .change_monitor import ChangeMonitor, Committed
@@ -54,7 +54,7 @@ from .progress import SECONDS, HandlerTimeout, Watchdog, WorkMeter
 from .trace_step import Script, TraceEvent, nth_uuid
 
 if TYPE_CHECKING:
-    from somart.txn.program import ProgramSpec
+    from somart.core.txn.program import ProgramSpec
 
 State = frozenset[int]
 BEGINNING = 1_767_225_600_000

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from somart.base import system
-from somart.base.system import cpu_clock
+from somart.core.base import system
+from somart.core.base.system import cpu_clock
 
 SOME = 256
 """The number of states between checks of memory use."""

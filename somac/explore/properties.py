@@ -11,12 +11,12 @@ from dataclasses import replace
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any
 
-from somart.errors import FAILURES, as_soma_error
-from somart.model.rule_spec import AT_MOST_ONE, ONCE, TOGETHER, StateRule
-from somart.storage.interface import TableHandle
-from somart.storage.rows import TableEntry
-from somart.txn.transaction import CURRENT, drive
-from somart.values import text
+from somart.core.errors import FAILURES, as_soma_error
+from somart.core.model.rule_spec import AT_MOST_ONE, ONCE, TOGETHER, StateRule
+from somart.core.storage.interface import TableHandle
+from somart.core.storage.rows import TableEntry
+from somart.core.txn.transaction import CURRENT, drive
+from somart.core.values import text
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
@@ -35,8 +35,8 @@ from .rule_memo import RuleMemo
 from .slicing import STATES
 
 if TYPE_CHECKING:
-    from somart.txn.cell import Cell
-    from somart.txn.entity_state_machine import Machine
+    from somart.core.txn.cell import Cell
+    from somart.core.txn.entity_state_machine import Machine
 
     from .program_state import ModelWorld, State
 

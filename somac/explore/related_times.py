@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from random import Random
 
-from somart.errors import SomaError
-from somart.std.dates import date_, datetime_, time_between
-from somart.values.dates import parse_date, parse_datetime
+from somart.core.errors import SomaError
+from somart.core.std.dates import date_, datetime_, time_between
+from somart.core.values.dates import parse_date, parse_datetime
 
 from .input_values import ValueHints
 

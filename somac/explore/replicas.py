@@ -11,11 +11,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from somart.protocols.conflict_resolution import HlcTimestamp, tick
-from somart.protocols.replica.key_versions import ABSENT, NEVER, Version, increment, merge
-from somart.protocols.replica.key_versions import KeyState as Kept
-from somart.storage.rows import IncrementEntry, TableEntry
-from somart.txn.entity_state_machine import SINCE
+from somart.core.protocols.conflict_resolution import HlcTimestamp, tick
+from somart.core.protocols.key_versions import ABSENT, NEVER, Version, increment, merge
+from somart.core.protocols.key_versions import KeyState as Kept
+from somart.core.storage.rows import IncrementEntry, TableEntry
+from somart.core.txn.entity_state_machine import SINCE
 
 from .actions import ActionGenerator
 from .program_state import Action, ActionResult, Location, State
@@ -25,8 +25,8 @@ from .trace_runner import NodeModel, Step, Trace
 from .trace_step import Script, TraceEvent
 
 if TYPE_CHECKING:
-    from somart.txn.cell import Cell
-    from somart.txn.program import ProgramSpec
+    from somart.core.txn.cell import Cell
+    from somart.core.txn.program import ProgramSpec
 
 NODES = ("n1", "n2")
 _DELIVERIES = tuple(f"{one} receives the writes of {other}" for one, other in (NODES, NODES[::-1]))

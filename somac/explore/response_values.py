@@ -8,8 +8,8 @@ from dataclasses import replace
 from itertools import islice
 from typing import Any
 
-from somart.validation.codecs import Codecs
-from somart.validation.declared_types import MapType
+from somart.core.validation.codecs import Codecs
+from somart.core.validation.declared_types import MapType
 
 from ..frontend import nodes as n
 from ..frontend.operators import COMPARISONS

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
-from somart.errors import SomaError
+from somart.core.errors import SomaError
 
 from ..frontend.lazy_dataclass import Frozen
 from ..verify.data_rules import ClientCall

@@ -11,10 +11,10 @@ from dataclasses import replace
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any
 
-from somart.errors import FAILURES
-from somart.model.program_spec import TestBlock
-from somart.txn.transaction import drive
-from somart.validation.request_type import request_value
+from somart.core.errors import FAILURES
+from somart.core.model.program_spec import TestBlock
+from somart.core.txn.transaction import drive
+from somart.core.validation.request_type import request_value
 
 from ..frontend import nodes as n
 from ..frontend.program import Program, sections
@@ -25,7 +25,7 @@ from .trace_runner import NodeModel, Trace
 from .trace_step import TraceEvent
 
 if TYPE_CHECKING:
-    from somart.txn.cell import Cell
+    from somart.core.txn.cell import Cell
 
 STEPS_MAX = 200
 """Maximum number of steps of one test."""
@@ -66,7 +66,7 @@ class _TooLong(BaseException):
 
 
 class _Recorder:
-    """What the generated code of a test calls, in place of `somart.node.scenario.Scenario`."""
+    """What the generated code of a test calls, in place of the runtime's `Scenario`."""
 
     def __init__(self, model: NodeModel) -> None:
         self._model = model

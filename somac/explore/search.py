@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import NamedTuple
 
-from somart.errors import CONFLICT, FINAL, REQUIRE_FAILED, SomaError
+from somart.core.errors import CONFLICT, FINAL, REQUIRE_FAILED, SomaError
 
 from ..frontend.lazy_dataclass import Frozen
 from .actions import ActionGenerator

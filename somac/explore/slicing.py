@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from somart.model.retry_policy import DONE
+from somart.core.model.retry_policy import DONE
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk

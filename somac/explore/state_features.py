@@ -10,8 +10,8 @@ from collections.abc import Collection, Hashable, Iterable, Iterator
 from decimal import Decimal
 from itertools import combinations
 
-from somart.std.dates import time_between
-from somart.values import Variant
+from somart.core.std.dates import time_between
+from somart.core.values import Variant
 
 from .program_state import ModelWorld, State, TableRow, is_bookkeeping
 from .related_times import is_time

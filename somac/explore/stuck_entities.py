@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from functools import partial
 
-from somart.errors import FINAL
-from somart.txn.entity_state_machine import Machine
-from somart.values.slot_keys import escaped
+from somart.core.errors import FINAL
+from somart.core.txn.entity_state_machine import Machine
+from somart.core.values.slot_keys import escaped
 
 from ..verify.kripke import Kripke
 from .actions import ActionGenerator

@@ -11,8 +11,8 @@ from collections.abc import Collection, Sequence
 from itertools import combinations
 from typing import Any
 
-from somart.storage.rows import TableEntry
-from somart.values import Variant
+from somart.core.storage.rows import TableEntry
+from somart.core.values import Variant
 
 from ..frontend import nodes as n
 from ..frontend.program import Program

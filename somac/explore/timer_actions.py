@@ -7,23 +7,23 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from somart.base.units import TIME_UNITS, format_exactly
-from somart.context.call_context import CAUSE, JobAudience, call_scope
-from somart.context.external_effects import OUTCOME_UNKNOWN, ExternalEffects, begin_effect
-from somart.executor.job_binding import arguments_for, find_handler
-from somart.executor.workflow_jobs import RunJob, run_of
-from somart.jobs.failures import RequestFailed, check_result, error_of
-from somart.jobs.state_timeouts import StateTimeout
-from somart.model.program_spec import TimerInfo
-from somart.model.retry_policy import DONE, FAILED
-from somart.model.workflow_spec import ALL, is_generated
-from somart.storage.interface import TableHandle
-from somart.storage.rows import Key, TableEntry
-from somart.txn.arrivals import arrival_key
-from somart.txn.job_outbox import CALL, Job, decode_job, job_id_of
-from somart.txn.job_status import record_end
-from somart.txn.transaction import CURRENT
-from somart.values.each_steps import Steps
+from somart.core.base.units import TIME_UNITS, format_exactly
+from somart.core.context.call_context import CAUSE, JobAudience, call_scope
+from somart.core.context.external_effects import OUTCOME_UNKNOWN, ExternalEffects, begin_effect
+from somart.core.executor.job_binding import arguments_for, find_handler
+from somart.core.executor.workflow_jobs import RunJob, run_of
+from somart.core.jobs.failures import RequestFailed, check_result, error_of
+from somart.core.jobs.state_timeouts import StateTimeout
+from somart.core.model.program_spec import TimerInfo
+from somart.core.model.retry_policy import DONE, FAILED
+from somart.core.model.workflow_spec import ALL, is_generated
+from somart.core.storage.interface import TableHandle
+from somart.core.storage.rows import Key, TableEntry
+from somart.core.txn.arrivals import arrival_key
+from somart.core.txn.job_outbox import CALL, Job, decode_job, job_id_of
+from somart.core.txn.job_status import record_end
+from somart.core.txn.transaction import CURRENT
+from somart.core.values.each_steps import Steps
 
 from ..frontend import nodes as n
 from ..frontend.builtins import Effect, builtins_with
@@ -34,7 +34,7 @@ from .program_state import BEGINNING, Action, ActionResult, Look, ModelWorld
 from .trace_step import JOB, TraceEvent
 
 if TYPE_CHECKING:
-    from somart.txn.cell import Cell
+    from somart.core.txn.cell import Cell
 
 EVENTS_COST = 40
 """The nominal microseconds that it takes to list the events of a state."""

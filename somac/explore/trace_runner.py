@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 
-from somart.errors import SomaError
+from somart.core.errors import SomaError
 
 from .actions import ActionGenerator
 from .program_state import Action, State

@@ -9,7 +9,7 @@ from dataclasses import field
 from hashlib import sha256
 from typing import Any, NamedTuple
 
-from somart.values.byte_strings import base64_of
+from somart.core.values.byte_strings import base64_of
 
 from ..frontend.lazy_dataclass import Frozen
 

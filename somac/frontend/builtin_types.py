@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from somart.values.scalars import FORMATS
+from somart.core.values.scalars import FORMATS
 
 from . import nodes as n
 from .program import Program, slots_of
 
 FORMATTED = tuple(FORMATS)
-"""The types whose values are Strings in a canonical form (`somart/values/dates.py`)."""
+"""The types whose values are Strings in a canonical form (`somart/core/values/dates.py`)."""
 
 
 def formatted_types(program: Program) -> frozenset[str]:

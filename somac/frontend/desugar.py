@@ -14,7 +14,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TypeAlias
 
-from somart.values.scalars import PRIMITIVES
+from somart.core.values.scalars import PRIMITIVES
 
 from . import nodes as n
 from . import shorthands

@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from somart.base.editions import EDITIONS, LATEST, behaviours_of
+from somart.core.base.editions import EDITIONS, LATEST, behaviours_of
 
 from . import nodes as n
 from .diagnostics import Diagnostic, Severity
@@ -63,7 +63,7 @@ def manifest_in(folder: Path, key: bytes) -> Mapping[str, Any]:
             return {}
         import tomllib
 
-        from somart.base.text_decoding import decode_text
+        from somart.core.base.text_decoding import decode_text
 
         return tomllib.loads(decode_text(raw))
     except (OSError, ValueError):

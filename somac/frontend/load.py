@@ -7,8 +7,8 @@ from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from somart.base.editions import behaviours_of
-from somart.base.text_decoding import TextDecodingError, decode_text, normalize_line_ends
+from somart.core.base.editions import behaviours_of
+from somart.core.base.text_decoding import TextDecodingError, decode_text, normalize_line_ends
 
 from . import limits
 from . import nodes as n

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
-from somart.model.workflow_spec import generated_name
+from somart.core.model.workflow_spec import generated_name
 
 from . import nodes as n
 from .program import handlers_of, sections, slots_of

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import replace
 
-from somart.values.scalars import PRIMITIVES
+from somart.core.values.scalars import PRIMITIVES
 
 from . import limits
 from . import nodes as n

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from somart.model.parameter_sources import BODY, COOKIE, HEADER, QUERY
+from somart.core.model.parameter_sources import BODY, COOKIE, HEADER, QUERY
 
 from . import nodes as n
 from .ast_walk import walk

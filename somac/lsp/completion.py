@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from somart.values.scalars import SCALARS
+from somart.core.values.scalars import SCALARS
 
 from ..check.storage.slot_properties import ADDED, BUILT_IN
 from ..frontend import nodes as n

@@ -22,7 +22,7 @@ from pygls.exceptions import JsonRpcInvalidParams
 from pygls.lsp.server import LanguageServer
 from pygls.uris import from_fs_path, to_fs_path
 
-from somart.base.thread_stacks import stack_bytes
+from somart.core.base.thread_stacks import stack_bytes
 
 from .. import __version__
 from ..formatter import format_text

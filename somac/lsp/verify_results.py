@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from somart.protocols.capabilities import delivers
+from somart.core.protocols.capabilities import delivers
 
 from ..frontend.diagnostics import Severity
 from ..manifest import load_manifest

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from somart.model.index_spec import FIELD, ITEMS, OPTIONAL_FIELD, STATE, UNTYPED, Column, Step
-from somart.model.query import KEY, TUPLE_KEY, Columns
+from somart.core.model.index_spec import FIELD, ITEMS, OPTIONAL_FIELD, STATE, UNTYPED, Column, Step
+from somart.core.model.query import KEY, TUPLE_KEY, Columns
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -240,7 +240,7 @@ class ColumnFinder:
         return Path((("key", position.value),), part) if part.kind in ("Int", "String") else None
 
     def _defaulted(self, value: Path | None, default: n.Expr) -> Path | None:
-        from somart.storage.value_codec import encode  # too slow to import for every check
+        from somart.core.storage.value_codec import encode  # too slow to import for every check
 
         if value is None:
             return None

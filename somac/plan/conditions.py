@@ -1,7 +1,7 @@
 """Reduces the lambda of a filter to comparisons of columns, and splits on row-independent tests.
 
 The result is equivalent to the lambda, except where it is None: only the lambda decides that part.
-`somart/std/query_conditions.py` evaluates it.
+`somart/core/std/query_conditions.py` evaluates it.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from collections.abc import Hashable, Iterator, Mapping, Sequence
 from functools import reduce
 from typing import NamedTuple, cast
 
-from somart.model import query as q
+from somart.core.model import query as q
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk

@@ -6,9 +6,9 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property, reduce
 
-from somart.base import limits
-from somart.model import query as q
-from somart.model.query_plan import Access, Plan, Route
+from somart.core.base import limits
+from somart.core.model import query as q
+from somart.core.model.query_plan import Access, Plan, Route
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children

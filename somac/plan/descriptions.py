@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from enum import Enum, auto
 
-from somart.model import query as q
-from somart.model.index_spec import (
+from somart.core.model import query as q
+from somart.core.model.index_spec import (
     EXPRESSION,
     FIELD,
     ITEMS,
@@ -15,8 +15,8 @@ from somart.model.index_spec import (
     Column,
     parse_index,
 )
-from somart.model.query_plan import Access, Plan
-from somart.model.row_expression import GROUP_KEY, Tree, tree_of
+from somart.core.model.query_plan import Access, Plan
+from somart.core.model.row_expression import GROUP_KEY, Tree, tree_of
 
 from ..frontend import nodes as n
 from .code import text_of
@@ -80,7 +80,7 @@ def column_text(column: str) -> str:
 
 
 def _tree_text(tree: Tree) -> str:
-    from somart.storage.value_codec import decode  # too slow to import for every check
+    from somart.core.storage.value_codec import decode  # too slow to import for every check
 
     if tree[0] == "path":
         return column_text(str(Column(tuple(map(tuple, tree[3])))))

@@ -1,13 +1,13 @@
-"""Reads a pure expression of a row as a column (`somart/model/row_expression.py`)."""
+"""Reads a pure expression of a row as a column (`somart/core/model/row_expression.py`)."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import reduce
 
-from somart.model.index_spec import ITEMS, STATE
-from somart.model.query import Columns, opposite
-from somart.model.row_expression import BUILTINS, Tree, path_tree, step_of, subtrees
+from somart.core.model.index_spec import ITEMS, STATE
+from somart.core.model.query import Columns, opposite
+from somart.core.model.row_expression import BUILTINS, Tree, path_tree, step_of, subtrees
 
 from ..frontend import builtins
 from ..frontend import nodes as n
@@ -73,7 +73,7 @@ def pattern_constant(pattern: n.Pattern) -> n.Expr | None:
 
 
 def _constant(value: object) -> Tree:
-    from somart.storage.value_codec import encode  # too slow to import for every check
+    from somart.core.storage.value_codec import encode  # too slow to import for every check
 
     return ["value", *encode(value)]
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from somart.model.plan_text import shape_text
-from somart.model.query import UNEQUAL
+from somart.core.model.plan_text import shape_text
+from somart.core.model.query import UNEQUAL
 
 from ..frontend import nodes as n
 from ..frontend.program import Program
@@ -24,7 +24,7 @@ _METHODS = ("filter", "any", "count", "len", "sort_by", "take", *_SINGLE)
 
 
 class FixedPlan(NamedTuple):
-    """The arguments of `somart.std.planned_reads.planned`."""
+    """The arguments of `somart.core.std.planned_reads.planned`."""
 
     slot: FoundSlot
     part: str

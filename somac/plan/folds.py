@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from somart.model.index_spec import STATE
-from somart.model.row_expression import GROUP_KEY, Tree, packed_column, path_tree
+from somart.core.model.index_spec import STATE
+from somart.core.model.row_expression import GROUP_KEY, Tree, packed_column, path_tree
 
 from ..frontend import nodes as n
 from ..frontend.builtin_types import has_int_keys
@@ -23,7 +23,7 @@ EXACT_SUMS = ("Int", "Decimal")
 
 
 class StoredFold(NamedTuple):
-    """The arguments of `somart.std.aggregates.StoredFold`."""
+    """The arguments of `somart.core.std.aggregates.StoredFold`."""
 
     name: str
     packed: str

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from somart.model.query import EQUAL, Step, head_length, late_selection, with_step
+from somart.core.model.query import EQUAL, Step, head_length, late_selection, with_step
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk

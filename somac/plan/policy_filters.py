@@ -1,13 +1,13 @@
 """Reads each read policy as a filter, so that it selects ranges (design/storage.md).
 
-`somart/std/query_policies.py` evaluates the filters.
+`somart/core/std/query_policies.py` evaluates the filters.
 """
 
 from __future__ import annotations
 
 from typing import NamedTuple
 
-from somart.model import query as q
+from somart.core.model import query as q
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk

@@ -7,9 +7,9 @@ from functools import cached_property, reduce
 from itertools import chain, product
 from typing import NamedTuple
 
-from somart.base.limits import QUERY_PLANS
-from somart.model import query as q
-from somart.model.query_plan import Clause, Index, Layout, Plan, shape_of
+from somart.core.base.limits import QUERY_PLANS
+from somart.core.model import query as q
+from somart.core.model.query_plan import Clause, Index, Layout, Plan, shape_of
 
 from ..frontend import nodes as n
 from ..frontend.builtin_types import has_int_keys, tuple_key
@@ -168,7 +168,10 @@ class ProgramPlans:
 
     def packaged(self, slot: FoundSlot) -> dict[str, str]:
         """Return the access paths for each shape of a slot's queries, as its package holds them."""
-        from somart.model.plan_text import paths_text, shape_text  # `soma check` has no use for it
+        from somart.core.model.plan_text import (  # `soma check` has no use for it
+            paths_text,
+            shape_text,
+        )
 
         layout = self.layout(slot)
         # Of too many combinations, those with the fewest conditions are the likeliest.

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import reduce
 
-from somart.model import read_plan as r
+from somart.core.model import read_plan as r
 
 from ..frontend import nodes as n
 from .read_terms import Choice, Function, Items, Listed, Record, Symbol, TermBuilder

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from somart.model import read_plan as r
+from somart.core.model import read_plan as r
 
 from ..frontend.builtins import ROW_STREAMS, Effect
 from ..frontend.program import LIVE_KINDS, Program

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from somart.base.limits import QUERY_PROBE_KEYS
-from somart.model import query as q
-from somart.model import read_plan as r
+from somart.core.base.limits import QUERY_PROBE_KEYS
+from somart.core.model import query as q
+from somart.core.model import read_plan as r
 
 from ..frontend.program import Program
 from ..resolve.bodies import Body

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
-from somart.model import read_plan as r
-from somart.model.query import Step
-from somart.model.read_plan import Term, Terms
+from somart.core.model import read_plan as r
+from somart.core.model.query import Step
+from somart.core.model.read_plan import Term, Terms
 
 from ..frontend import nodes as n
 from .code import Source, text_of

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import product
 
-from somart.model import query as q
-from somart.model import read_plan as r
+from somart.core.model import query as q
+from somart.core.model import read_plan as r
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from somart.model.query import Columns
+from somart.core.model.query import Columns
 
 from ..frontend import nodes as n
 from ..frontend.builtin_types import formatted_types, tuple_key

@@ -1,6 +1,6 @@
 """The calls and loops that can be part of a query, and the steps that each stands for.
 
-A stage is a method of `somart.std.queries.Query`, which must add the same steps.
+A stage is a method of `somart.core.std.queries.Query`, which must add the same steps.
 """
 
 from __future__ import annotations
@@ -10,8 +10,8 @@ from enum import IntEnum
 from itertools import product
 from typing import NamedTuple
 
-from somart.model import query as q
-from somart.model.query import Step
+from somart.core.model import query as q
+from somart.core.model.query import Step
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk

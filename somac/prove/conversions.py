@@ -1,4 +1,4 @@
-"""The codecs of `somart/validation` on symbolic values. Where one is not exact, it allows more."""
+"""The codecs of `core/validation` on symbolic values. Where one is not exact, it allows more."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from dataclasses import replace
 from functools import cache, partial
 from typing import cast
 
-from somart.model.wire_form import BODY_LAYOUT
-from somart.validation.patches import Plan
+from somart.core.model.wire_form import BODY_LAYOUT
+from somart.core.validation.patches import Plan
 
 from ..frontend import nodes as n
 from ..frontend.builtin_types import formatted_types

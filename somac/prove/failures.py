@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, partial
 
-from somart.model.workflow_spec import is_generated
+from somart.core.model.workflow_spec import is_generated
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from somart.model.workflow_spec import is_generated
+from somart.core.model.workflow_spec import is_generated
 
 from ..frontend.source import Span
 from . import terms as t

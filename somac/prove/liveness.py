@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import NamedTuple
 
-from somart.context.external_effects import OUTCOME_UNKNOWN
+from somart.core.context.external_effects import OUTCOME_UNKNOWN
 
 from ..frontend import nodes as n
 from ..frontend.builtins import Effect

@@ -1,11 +1,11 @@
-"""Operations on slots, state machines and jobs. They follow `somart/txn`."""
+"""Operations on slots, state machines and jobs. They follow `somart/core/txn`."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from functools import partial
 
-from somart.model.stored_types import parse_type
+from somart.core.model.stored_types import parse_type
 
 from ..frontend import nodes as n
 from ..frontend.foreign_keys import KEY, SET_NULL, ForeignKey, cascades_from, foreign_keys

@@ -1,4 +1,4 @@
-"""Slots and state machines under row policies. They follow `somart/policies/slot_policy.py`.
+"""Slots and state machines under row policies. They follow `somart/core/policies/slot_policy.py`.
 
 A read policy filters each read, and a write policy is a requirement of each write.
 """

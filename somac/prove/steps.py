@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
-from somart.model.workflow_spec import is_generated
+from somart.core.model.workflow_spec import is_generated
 
 from ..frontend import nodes as n
 from ..frontend.builtin_types import formatted_types

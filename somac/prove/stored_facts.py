@@ -1,4 +1,4 @@
-"""Describes what a proof assumes about stored data, for `somart/rules/assumptions.py`."""
+"""Describes what a proof assumes about stored data, for `somart/core/rules/assumptions.py`."""
 
 from __future__ import annotations
 

@@ -12,8 +12,8 @@ from datetime import UTC, datetime, timedelta
 from fractions import Fraction
 from typing import NamedTuple
 
-from somart.model.time_zones import EPOCH
-from somart.values.dates import datetime_text, parse_date, parse_datetime
+from somart.core.model.time_zones import EPOCH
+from somart.core.values.dates import datetime_text, parse_date, parse_datetime
 
 from . import assumptions
 from . import terms as t

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterator
 from dataclasses import replace
 from functools import cached_property
 
-from somart.model.step_labels import labelled
+from somart.core.model.step_labels import labelled
 
 from ..frontend import nodes as n
 from ..frontend.program import Program, sections

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from multiprocessing.connection import Connection, wait
 from typing import Any, TypeVar
 
-from somart.base.system import IS_LINUX
+from somart.core.base.system import IS_LINUX
 
 from .limits import WORKERS
 

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, islice, permutations
 
-from somart.model.workflow_spec import POSITION, WorkflowSpec, is_generated
+from somart.core.model.workflow_spec import POSITION, WorkflowSpec, is_generated
 
 from ..frontend import nodes as n
 from ..frontend.program import sections

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import cached_property, partial
 
-from somart.model.workflow_spec import ALL, NEW, UNTIL, StepSpec
+from somart.core.model.workflow_spec import ALL, NEW, UNTIL, StepSpec
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk

@@ -163,7 +163,7 @@ class _Judge:
     def _violated(
         self, verdict: PropertyVerdict, example: Counterexample, reason: Reason | None
     ) -> PropertyVerdict:
-        from somart.model.program_spec import SourceMap
+        from somart.core.model.program_spec import SourceMap
 
         from ..explore.counterexample_report import FindingFormatter
         from ..explore.trace_step import HTTP

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from somart.model.program_spec import SourceMap
+from somart.core.model.program_spec import SourceMap
 
 from ..explore import SearchBudget
 from ..explore.access_faults import HIDDEN_ROW, LEAK, SCOPED_QUERY, SELF_GRANT

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from somart.model import query as q
-from somart.model.query_plan import Index, Plan
+from somart.core.model import query as q
+from somart.core.model.query_plan import Index, Plan
 
 from ..check.storage.query_costs import cost_verdicts, costs_of
 from ..check.storage.shard_routing import routings

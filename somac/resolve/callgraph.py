@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property
 
-from somart.base.graphs import strongly_connected_components
+from somart.core.base.graphs import strongly_connected_components
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from decimal import Decimal
 
-from somart.values import Value, Variant
-from somart.values.decimals import parse_decimal
-from somart.values.scalars import FORMATS
+from somart.core.values import Value, Variant
+from somart.core.values.decimals import parse_decimal
+from somart.core.values.scalars import FORMATS
 
 from ..frontend import nodes as n
 from ..frontend.builtin_types import formatted_types

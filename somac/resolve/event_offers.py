@@ -21,7 +21,7 @@ _UNKNOWN: Parts = ("", "")
 
 
 class EventOffer(NamedTuple):
-    """The fields of `somart.http.event_access.EventOffer`."""
+    """The fields of `somart.core.http.event_access.EventOffer`."""
 
     cell: str
     handler: str

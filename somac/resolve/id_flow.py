@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from somart.model.program_spec import IN_VALUES
+from somart.core.model.program_spec import IN_VALUES
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import bound_names, walk

@@ -15,7 +15,7 @@ from .routes import is_published, unrouted_handlers
 
 DONE, FAILED = "_done", "_failed"
 """The name suffixes of the callbacks that receive a job's result and its final error. They are
-duplicated from `somart/model/retry_policy.py`, which `check` does not load.
+duplicated from `somart/core/model/retry_policy.py`, which `check` does not load.
 """
 
 DEFAULT_TIMEOUT_MS = 30_000

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from somart.base.editions import behaviours_of
+from somart.core.base.editions import behaviours_of
 
 from ..frontend.editions import MANIFEST, edition_of
 

@@ -82,7 +82,7 @@ def is_published(handler: n.Handler) -> bool:
 
 
 def served_cell(program: Program) -> n.Cell | None:
-    """Return the cell that a node serves, as `somart.txn.program.served_cell` chooses it."""
+    """Return the cell that a node serves, as `somart.core.txn.program.served_cell` chooses it."""
     cells = [cell for cell in program.live if handlers_of(cell)]
     with_request = (
         cell

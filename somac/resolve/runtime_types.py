@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from somart.model.stored_types import TypeName
+from somart.core.model.stored_types import TypeName
 
 from ..frontend import nodes as n
 

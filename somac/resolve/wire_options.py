@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from somart.model import parameter_sources as sources
-from somart.model.path_template import VARIABLE
-from somart.model.stored_types import NO_OPTIONS, WireOptions
+from somart.core.model import parameter_sources as sources
+from somart.core.model.path_template import VARIABLE
+from somart.core.model.stored_types import NO_OPTIONS, WireOptions
 
 from ..frontend import nodes as n
 from ..frontend import wire_notes as notes

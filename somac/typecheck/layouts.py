@@ -1,9 +1,9 @@
-"""Finds the records with wire names in a type. `somart/model/wire_form.py` describes layouts."""
+"""Finds the records with wire names in a type. `core/model/wire_form.py` describes layouts."""
 
 from __future__ import annotations
 
-from somart.model.stored_types import NO_OPTIONS
-from somart.model.wire_form import EITHER, FIELDS, ITEMS, PARTS, Layout
+from somart.core.model.stored_types import NO_OPTIONS
+from somart.core.model.wire_form import EITHER, FIELDS, ITEMS, PARTS, Layout
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk

@@ -6,7 +6,7 @@ from collections.abc import Callable, Hashable, Iterable, Mapping
 from enum import IntEnum
 from typing import NamedTuple
 
-from somart.values import scalars
+from somart.core.values import scalars
 
 from ..frontend.limits import TYPE_SIZE, UNION_MEMBERS
 from ..frontend.nodes import TypeRef

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import pairwise
 
-from somart.values.scalars import SCALARS
+from somart.core.values.scalars import SCALARS
 
 from ..frontend import nodes as n
 from . import model as t

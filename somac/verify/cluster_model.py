@@ -3,7 +3,7 @@
 Two or three nodes start, join, crash and restart. Links are cut and heal, and nodes write and catch
 up. Under `eventual` and `causal`, a long-absent member is removed until it is seen again. A node's
 phase, and whether it acknowledges writes, are decided by the runtime's own code in
-`somart.protocols.cluster_phase`. Nodes can reach each other through other nodes. A crash cuts all
+`core.protocols.cluster_phase`. Nodes can reach each other through other nodes. A crash cuts all
 of a node's links.
 
 The model tracks the writes of one watched node at a time. Under `strong` all writes form one log,
@@ -17,7 +17,7 @@ from functools import cached_property, lru_cache
 from itertools import combinations
 from typing import NamedTuple
 
-from somart.protocols.cluster_phase import (
+from somart.core.protocols.cluster_phase import (
     DISTRIBUTED,
     PHASES,
     SINGLE,

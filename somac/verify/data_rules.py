@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from somart.model.rule_spec import AT_MOST_ONE, ONCE, TOGETHER, StateRule
+from somart.core.model.rule_spec import AT_MOST_ONE, ONCE, TOGETHER, StateRule
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk

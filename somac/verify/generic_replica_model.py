@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
-from somart.protocols.conflict_resolution import tick
+from somart.core.protocols.conflict_resolution import tick
 
 from .kripke import Kripke
 from .model_cache import ModelCache

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property
 
-from somart.base.graphs import strongly_connected_components
+from somart.core.base.graphs import strongly_connected_components
 
 States = bytearray  # One byte per state, 1 if the state is in the set.
 

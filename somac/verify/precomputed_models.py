@@ -20,9 +20,9 @@ from .replica_liveness import check_convergence
 
 FILE = Path(__file__).with_name("models.json")
 _RULES = (
-    "somart/base/graphs.py",
-    "somart/protocols/cluster_phase.py",
-    "somart/protocols/conflict_resolution.py",
+    "somart/core/base/graphs.py",
+    "somart/core/protocols/cluster_phase.py",
+    "somart/core/protocols/conflict_resolution.py",
 )
 _MODELS = (
     *("cluster_model", "ctl", "fairness", "generic_replica_model", "kripke", "model_checker"),

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any, Protocol
 
-from somart.protocols.conflict_resolution import tick
+from somart.core.protocols.conflict_resolution import tick
 
 from ..frontend.lazy_dataclass import Frozen
 from .machine_owner import MachineOwner

@@ -15,7 +15,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple, cast
 
-from somart.protocols.conflict_resolution import (
+from somart.core.protocols.conflict_resolution import (
     BEGINNING,
     HlcTimestamp,
     LwwRegister,

@@ -1,7 +1,7 @@
 """Finite transition systems that model a state machine on several replicas.
 
 Both systems start from every state in which all replicas agree, and decide with the runtime's own
-code in `somart.protocols.conflict_resolution`. Messages may be reordered, delayed or duplicated. A
+code in `core.protocols.conflict_resolution`. Messages may be reordered, delayed or duplicated. A
 cut link holds messages back until it heals. With two replicas their only link may be cut; with
 three, all links of one replica. One replica may crash once, and rejoins with the data that it has
 stored. A client may read from any replica: under `causal` with a token for what it has seen, and
@@ -19,7 +19,7 @@ from collections.abc import Hashable, Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
-from somart.protocols.conflict_resolution import (
+from somart.core.protocols.conflict_resolution import (
     BEGINNING,
     HlcTimestamp,
     LwwRegister,

@@ -2,7 +2,7 @@
 
 The systems of `replica_model` are checked with two and three replicas. A result is a proof about
 the protocol model, within its bounds. A check passes only if the runtime delivers the modeled
-consistency level (`somart.protocols.capabilities`); otherwise it is reported as not enforced.
+consistency level (`somart.core.protocols.capabilities`); otherwise it is reported as not enforced.
 """
 
 from __future__ import annotations

@@ -9,15 +9,15 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ..backends.postgres.url import VARIABLE
-from ..errors import SomaError
+from ..core.errors import SomaError
+from ..core.node.database_url import VARIABLE
 from .handover import STOPPING, is_stopping, mark, on_sigterm, unmark
 
 if TYPE_CHECKING:
+    from ..core.executor.app import App
+    from ..core.http.application import Site
+    from ..core.txn.program import ProgramSpec
     from ..embedded import EmbeddedApp
-    from ..executor.app import App
-    from ..http.application import Site
-    from ..txn.program import ProgramSpec
     from .messages import Receive, Scope, Send
 
 ONE_PROCESS = "only one process can use a data directory: start the server with one worker"
@@ -144,8 +144,8 @@ class AsgiApp:
     @asynccontextmanager
     async def _serving(self, environment: Mapping[str, str]) -> AsyncIterator[App]:
         """Open the program and its site. Runs in the program's event loop."""
-        from ..executor.app import configured
-        from ..node.lifespan import app_lifespan, storage_of
+        from ..core.executor.app import configured
+        from ..core.node.lifespan import app_lifespan, storage_of
         from .site_setup import SiteBuilder
 
         spec = configured(self._spec)

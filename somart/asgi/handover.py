@@ -10,7 +10,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from types import FrameType
 
-from ..base import limits
+from ..core.base import limits
 
 STOPPING = "soma.stopping"
 """A file that is in the data directory while the worker that has it open is stopping."""

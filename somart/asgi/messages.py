@@ -7,10 +7,10 @@ from collections.abc import Awaitable, Callable, Mapping, MutableMapping
 from typing import Any
 from urllib.parse import quote
 
-from ..errors import type_error
-from ..http.message import BadHeader, Headers, Request, Response, check_header
-from ..http.request_parser import join_header
-from ..http.response_builder import error_reply
+from ..core.errors import type_error
+from ..core.http.message import BadHeader, Headers, Request, Response, check_header
+from ..core.http.request_parser import join_header
+from ..core.http.response_builder import error_reply
 
 Scope = MutableMapping[str, Any]
 Message = MutableMapping[str, Any]

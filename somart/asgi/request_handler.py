@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Any
 
 import anyio
 
-from ..errors import ungrouped
-from ..executor.call_queue import HALF_CLOSE_SECONDS, Permit
-from ..http.message import LAST_ID, Request, RequestRejected, Response
-from ..http.response_builder import rejection_reply
-from ..http.socket_streams import Disconnected
-from ..http.sse import EventStream
-from ..http.streamed_body import StreamedResponse
+from ..core.errors import ungrouped
+from ..core.executor.call_queue import HALF_CLOSE_SECONDS, Permit
+from ..core.http.message import LAST_ID, Request, RequestRejected, Response
+from ..core.http.response_builder import rejection_reply
+from ..core.http.socket_streams import Disconnected
+from ..core.http.sse import EventStream
+from ..core.http.streamed_body import StreamedResponse
 from .messages import (
     Message,
     Receive,
@@ -29,8 +29,8 @@ from .messages import (
 from .stream_relay import StreamRelay
 
 if TYPE_CHECKING:
-    from ..http.application import Site
-    from ..node.event_loop_thread import LoopPortal
+    from ..core.http.application import Site
+    from ..core.node.event_loop_thread import LoopPortal
 
 
 class AsgiExchange:

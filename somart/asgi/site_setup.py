@@ -5,23 +5,23 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from ..backends.sqlite.engine import StandaloneEngine
-from ..cluster.single_node import NodeAddresses, StandaloneStatus
-from ..errors import SomaError
-from ..http.access_log import ServerLog
-from ..http.application import NodeStatusSource, Site, SiteOptions
-from ..http.auth.credentials import Credentials, credentials_of
-from ..http.auth.secrets import MissingSecret
-from ..http.idempotency import IdempotencyStore
-from ..http.log_format import WARNING
-from ..node.lifespan import LOG, log_line
-from ..node.options import DEFAULT_HOST, PEER_VARIABLE, limits_of, peer_address_of
-from ..txn.program import served_cell
+from ..core.backends.sqlite.engine import StandaloneEngine
+from ..core.errors import SomaError
+from ..core.http.access_log import ServerLog
+from ..core.http.application import NodeStatusSource, Site, SiteOptions
+from ..core.http.auth.credentials import Credentials, credentials_of
+from ..core.http.auth.secrets import MissingSecret
+from ..core.http.idempotency import IdempotencyStore
+from ..core.http.log_format import WARNING
+from ..core.node.lifespan import LOG, log_line
+from ..core.node.options import DEFAULT_HOST, PEER_VARIABLE, limits_of, peer_address_of
+from ..core.node.single_node import NodeAddresses, StandaloneStatus
+from ..core.txn.program import served_cell
 
 if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..node.database_node import DatabaseNode
-    from ..txn.program import ProgramSpec
+    from ..core.executor.app import App
+    from ..core.node.backend_interface import DatabaseStorage
+    from ..core.txn.program import ProgramSpec
 
 
 class _HostLog(ServerLog):
@@ -37,7 +37,7 @@ class SiteBuilder:
     def __init__(
         self,
         spec: ProgramSpec,
-        storage: StandaloneEngine | DatabaseNode,
+        storage: StandaloneEngine | DatabaseStorage,
         environment: Mapping[str, str],
     ) -> None:
         cell = served_cell(spec)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import trio
 
-from ..http.socket_streams import Disconnected
+from ..core.http.socket_streams import Disconnected
 
 
 class StreamRelay:

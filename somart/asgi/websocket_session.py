@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING, Any
 
 import anyio
 
-from ..http.message import RequestRejected
-from ..http.websocket import SocketAccess, broadcast
+from ..core.http.message import RequestRejected
+from ..core.http.websocket import SocketAccess, broadcast
 from .messages import Receive, Scope, Send, client_address, header, is_local, request_of
 from .stream_relay import StreamRelay
 
 if TYPE_CHECKING:
-    from ..http.application import Site
-    from ..node.event_loop_thread import LoopPortal
+    from ..core.http.application import Site
+    from ..core.node.event_loop_thread import LoopPortal
 
 GOING_AWAY = 1001
 UNSUPPORTED_DATA = 1003

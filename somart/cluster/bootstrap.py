@@ -11,17 +11,20 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from ..backends.cluster_engine import ClusterEngine
-from ..backends.sqlite.disk_writer import LocalDisk
-from ..base.atomic_files import make_folder, write_atomic
-from ..base.log_escaping import printable
-from ..errors import SomaError
-from ..protocols.wire.clocks import Clock, SystemClock
-from ..protocols.wire.handshake import Hello
-from ..protocols.wire.io_actions import Send
-from ..protocols.wire.messages import Command, Done
+from ..core.backends.sqlite.disk_writer import LocalDisk
+from ..core.base.atomic_files import make_folder, write_atomic
+from ..core.base.log_escaping import printable
+from ..core.bus.program_fingerprint import digests_of, is_cluster_mismatch
+from ..core.errors import SomaError
+from ..core.node.single_node import ID_FILE, NodeAddresses
+from ..core.parts import load as load_part
+from ..core.protocols.wire.clocks import Clock, SystemClock
+from ..core.protocols.wire.handshake import Hello
+from ..core.protocols.wire.io_actions import Send
+from ..core.protocols.wire.messages import Command, Done
 from .decommission import Decommission
 from .driver import NodeDriver
+from .engine import ClusterEngine, Coordinator
 from .founder_rejoin import FounderRejoin
 from .job_ownership import ClusterJobOwnership
 from .join_checks import BootError, prepare
@@ -29,24 +32,21 @@ from .log_messages import ClockSkewLogger, ClusterEventLogger, ReadinessLogger
 from .membership.cluster_id import ClusterIdentity
 from .membership.duplicate_ids import is_duplicate_id
 from .membership.member_table import JOINING, REMOVED, Change, Superseded
-from .membership.program_fingerprint import digests_of, is_cluster_mismatch
 from .node_assembly import NodeComponents, NodeSettings, voter_count
 from .replication.core import ClusterCore
 from .replication.status import raft_status
 from .replication.version_vector import member_of
-from .single_node import ID_FILE, NodeAddresses
 from .timer_leadership import TimerLeadership
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from ..backends.etcd.engine import EtcdBackend
-    from ..protocols.raft.messages import ServiceMessage
-    from ..protocols.raft.service import ConsensusService
-    from ..txn.event_hub import EventHub
-    from ..txn.program import ProgramSpec
-    from .bus.server import Bus
-    from .member_options import MemberOptions
+    from ..core.bus.server import Bus
+    from ..core.node.options import ServeOptions
+    from ..core.protocols.wire.raft_messages import ServiceMessage
+    from ..core.txn.event_hub import EventHub
+    from ..core.txn.program import ProgramSpec
+    from .raft.service import ConsensusService
 
 READY_POLL_SECONDS = 0.02
 ELECTION_SECONDS = 1.0
@@ -108,7 +108,7 @@ class ClusterNode:
     def __init__(
         self,
         spec: ProgramSpec,
-        options: MemberOptions,
+        options: ServeOptions,
         log: Callable[[str], None],
         stop: Callable[[], None],
     ) -> None:
@@ -144,15 +144,14 @@ class ClusterNode:
         self._kicked = trio.Event()
         self._running = trio.CancelScope()
 
-    def _create_coordinator(self, spec: ProgramSpec) -> EtcdBackend | None:
+    def _create_coordinator(self, spec: ProgramSpec) -> Coordinator | None:
         """Create the etcd backend if `[cluster] engine = "etcd"`. Raises BootError on failure."""
         options = self._options
         if options.etcd is None:
             return None
-        from ..backends.etcd.engine import EtcdBackend
-
+        create: Callable[..., Coordinator] = load_part("etcd").create_coordinator
         try:
-            return EtcdBackend(spec, self.id, options.etcd, self._log, clock=self.clock.wall)
+            return create(spec, self.id, options.etcd, self._log, clock=self.clock.wall)
         except OSError as error:
             raise BootError(f"[cluster] in soma.toml: invalid etcd TLS files: {error}") from error
 
@@ -163,8 +162,7 @@ class ClusterNode:
         self._parts = parts = NodeComponents(self._spec, self.engine, hub, setting, self)
         self.core, self.driver = parts.core, parts.driver
         if self._etcd is not None:
-            self._etcd.session.about = {"bus": addresses.bus, "http": addresses.http}
-            self._etcd.session.on_change = self._announcer.log_cluster_view
+            self._etcd.announce(addresses.bus, addresses.http, self._announcer.log_cluster_view)
         parts.start()
 
     @property

@@ -11,17 +11,17 @@ from typing import TYPE_CHECKING
 
 import apsw
 
-from ..backends.placement import ADDED_FIELDS, SCHEMA, placements_of, strong_tables_of
-from ..backends.sqlite.closed_directory import closed_directory, open_exclusively
-from ..backends.sqlite.member_directory import MEMBERS, RAFT_META, catalogue, other_members
-from ..base.timer_ticks import DUE, TICKS
-from ..protocols.wire.messages import MemberState
-from ..schema.model import KEY, decode_record, schema_of
-from ..schema.scale_changes import scale_changes
+from ..core.backends.placement import ADDED_FIELDS, SCHEMA, placements_of, strong_tables_of
+from ..core.backends.sqlite.closed_directory import closed_directory, open_exclusively
+from ..core.backends.sqlite.member_directory import MEMBERS, RAFT_META, catalogue, other_members
+from ..core.base.timer_ticks import DUE, TICKS
+from ..core.protocols.wire.messages import MemberState
+from ..core.schema.model import KEY, decode_record, schema_of
+from ..core.schema.scale_changes import scale_changes
 from .membership.member_table import JOINING
 
 if TYPE_CHECKING:
-    from ..txn.program import ProgramSpec
+    from ..core.txn.program import ProgramSpec
 
 DATABASE = "soma.db"
 _SYSTEM = ("#cluster.", "#raft.")

@@ -11,13 +11,23 @@ import random
 from collections.abc import Collection, Container
 from typing import get_args
 
-from ..backends.cluster_engine import ClusterEngine
-from ..backends.sqlite.disk_health import REBUILD, REMEDY, storage_error
-from ..base.timer_ticks import BACKUP_TIME, RESTORED_TICKS
-from ..errors import SomaError
-from ..protocols.raft.core import HardState, Raft, RaftConfig
-from ..protocols.raft.log import RaftLog
-from ..protocols.raft.log_storage import (
+from ..core.backends.sqlite.disk_health import REBUILD, REMEDY, storage_error
+from ..core.base.timer_ticks import BACKUP_TIME, RESTORED_TICKS
+from ..core.errors import SomaError
+from ..core.protocols.wire.clocks import Clock
+from ..core.protocols.wire.handshake import Hello
+from ..core.protocols.wire.io_actions import LogLine, Output, Send
+from ..core.protocols.wire.messages import Message, Signal, ValuesReply
+from ..core.protocols.wire.raft_messages import Configuration, Here, ServiceMessage
+from ..core.txn.progress_log import PROGRESS
+from .engine import ClusterEngine
+from .event_broadcast import ClusterEventFeed
+from .host_interface import NodeHost
+from .membership.member_table import READY
+from .quorum_phase import QuorumState
+from .raft.core import HardState, Raft, RaftConfig
+from .raft.log import RaftLog
+from .raft.log_storage import (
     Changes,
     DamagedLog,
     RecoveredState,
@@ -25,18 +35,8 @@ from ..protocols.raft.log_storage import (
     write_applied,
     write_snapshot,
 )
-from ..protocols.raft.messages import Configuration, Here, ServiceMessage
-from ..protocols.raft.replicated_state import ReplicatedState
-from ..protocols.raft.service import ConsensusService, ServiceConfig
-from ..protocols.wire.clocks import Clock
-from ..protocols.wire.handshake import Hello
-from ..protocols.wire.io_actions import LogLine, Output, Send
-from ..protocols.wire.messages import Message, Signal, ValuesReply
-from ..txn.progress_log import PROGRESS
-from .event_broadcast import ClusterEventFeed
-from .host_interface import NodeHost
-from .membership.member_table import READY
-from .quorum_phase import QuorumState
+from .raft.replicated_state import ReplicatedState
+from .raft.service import ConsensusService, ServiceConfig
 from .raft_voters import VoterManager
 from .replication.core import ClusterCore
 from .replication.version_vector import member_of

@@ -8,10 +8,10 @@ even if the node that ran the handler has died.
 
 from __future__ import annotations
 
-from ..protocols.raft.proposal import Emitted
-from ..protocols.wire.messages import Signal
-from ..txn.event_hub import Event, EventHub
-from ..values import json_codec
+from ..core.protocols.wire.messages import Signal
+from ..core.txn.event_hub import Event, EventHub
+from ..core.values import json_codec
+from .raft.proposal import Emitted
 from .replication.core import ClusterCore
 
 

@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from ..protocols.wire.clocks import Clock
-from ..protocols.wire.handshake import Hello
+from ..core.protocols.wire.clocks import Clock
+from ..core.protocols.wire.handshake import Hello
 
 if TYPE_CHECKING:
-    from ..backends.strong.tables import StrongTables
+    from .strong.tables import StrongTables
 
 MISSED_MS = 30_000
 """Members redial a missing node every few seconds. After this long, assume they have stopped."""

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from ..backends.strong.order_interface import EngineHost
-from ..protocols.wire.handshake import Hello
+from ..core.protocols.wire.handshake import Hello
 from .membership.member_table import Change
+from .strong.order_interface import EngineHost
 
 
 class CoreHost(Protocol):

@@ -13,14 +13,14 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable
 from typing import TYPE_CHECKING
 
-from ..backends.cluster_engine import ClusterEngine
-from ..backends.placement import STRONG
-from ..base import limits
+from ..core.backends.placement import STRONG
+from ..core.base import limits
+from .engine import ClusterEngine
 from .replication.core import ClusterCore
 from .replication.version_vector import member_of
 
 if TYPE_CHECKING:
-    from ..txn.cell import Cell
+    from ..core.txn.cell import Cell
 
 
 class ClusterJobOwnership:

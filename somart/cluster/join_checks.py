@@ -9,24 +9,23 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from ..backends.eventual.standalone_import import quarantine_database
-from ..errors import SomaError
+from ..core.errors import SomaError
+from ..core.node.single_node import REMOVE_SEEDS, replicas_of
 from .data_preflight import DataPreflight
-from .single_node import replicas_of
+from .eventual.standalone_import import quarantine_database
 
 if TYPE_CHECKING:
-    from ..txn.program import ProgramSpec
-    from .member_options import MemberOptions
+    from ..core.node.options import ServeOptions
+    from ..core.txn.program import ProgramSpec
 
 _CHOICES = "use --merge to add it to the cluster, or --discard-local to archive it"
-_SEEDS = "remove --join (or SOMA_SEEDS, or seeds in soma.toml)"
 
 
 class BootError(Exception):
     """The node cannot start as a cluster member. The message is for the user."""
 
 
-def prepare(spec: ProgramSpec, options: MemberOptions, log: Callable[[str], None]) -> None:
+def prepare(spec: ProgramSpec, options: ServeOptions, log: Callable[[str], None]) -> None:
     """Prepare the data directory for joining, rejoining or founding a cluster.
 
     Raises BootError, without changing anything, if the node cannot join or needs an option that
@@ -51,23 +50,17 @@ def _validate_scale(spec: ProgramSpec, data: DataPreflight, log: Callable[[str],
             log(f"warning: {message}")
 
 
-def validate_program(spec: ProgramSpec, options: MemberOptions) -> None:
-    """Reject a program whose nodes would share no memory and each serve their own data."""
-    replicas = replicas_of(spec)
-    if not replicas:
-        raise BootError(
-            "this program cannot join a cluster: no cell has a `scale` section, so nodes would "
-            "not share any memory. Add one, such as `scale { replicas: 3, consistency: strong "
-            f"}}`, or {_SEEDS}"
-        )
-    if replicas == 1 and options.etcd is None and not DataPreflight(spec, options.data).member:
+def validate_program(spec: ProgramSpec, options: ServeOptions) -> None:
+    """Reject a program that allows only one node."""
+    is_single = replicas_of(spec) == 1 and options.etcd is None
+    if is_single and not DataPreflight(spec, options.data).member:
         raise BootError(
             "this program cannot join a cluster: `scale` declares `replicas: 1`, which allows "
-            f"only one node. Declare more replicas on all nodes, or {_SEEDS}"
+            f"only one node. Declare more replicas on all nodes, or {REMOVE_SEEDS}"
         )
 
 
-def _validate_data(spec: ProgramSpec, options: MemberOptions, log: Callable[[str], None]) -> None:
+def _validate_data(spec: ProgramSpec, options: ServeOptions, log: Callable[[str], None]) -> None:
     """Merge or quarantine a joining node's data as the options say, or raise BootError."""
     folder, order = options.data, options.cluster.local_data
     brought = DataPreflight(spec, folder)

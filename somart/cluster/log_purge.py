@@ -9,18 +9,18 @@ from typing import TYPE_CHECKING
 import msgspec
 import trio
 
-from ..backends.placement import ANSWERS
-from ..base import limits
-from ..errors import UNAVAILABLE, SomaError
-from ..protocols.raft.errors import ConsensusFailure
-from ..protocols.raft.messages import Entry
-from ..protocols.raft.proposal import Proposal, RangeProposal, TransactionId, unpack
-from ..protocols.raft.replicated_state import WINDOW_KEYS, CommandOutcome
+from ..core.backends.placement import ANSWERS
+from ..core.base import limits
+from ..core.errors import UNAVAILABLE, SomaError
+from ..core.protocols.wire.raft_messages import Entry
 from .online_backup import confirm_read
+from .raft.errors import ConsensusFailure
+from .raft.proposal import Proposal, RangeProposal, TransactionId, unpack
+from .raft.replicated_state import WINDOW_KEYS, CommandOutcome
 
 if TYPE_CHECKING:
-    from ..protocols.raft.service import ConsensusService
     from .bootstrap import ClusterNode
+    from .raft.service import ConsensusService
 
 
 async def await_replication(member: ClusterNode) -> None:

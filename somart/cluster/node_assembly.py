@@ -13,27 +13,27 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from ..jobs.timers import timer_name
-from ..protocols.raft.core import RaftConfig
-from ..protocols.wire.clocks import Clock
-from ..protocols.wire.cluster_config import ClusterConfig
+from ..core.jobs.timers import timer_name
+from ..core.node.single_node import NodeAddresses
+from ..core.protocols.wire.clocks import Clock
+from ..core.protocols.wire.cluster_config import ClusterConfig
 from .driver import NodeDriver
 from .event_broadcast import ClusterEventFeed
 from .host_interface import NodeHost
 from .job_ownership import ClusterJobOwnership
 from .membership.member_table import first_record
 from .membership.swim import Membership
+from .raft.core import RaftConfig
 from .redundancy_gate import RedundancyGate
 from .replication.core import ClusterCore
 from .replication.member_records import stored_cluster, stored_members, stored_record
-from .single_node import NodeAddresses
 from .timer_leadership import TimerLeadership
 
 if TYPE_CHECKING:
-    from ..backends.cluster_engine import ClusterEngine
-    from ..protocols.raft.service import ServiceConfig
-    from ..txn.event_hub import EventHub
-    from ..txn.program import ProgramSpec
+    from ..core.txn.event_hub import EventHub
+    from ..core.txn.program import ProgramSpec
+    from .engine import ClusterEngine
+    from .raft.service import ServiceConfig
 
 
 @dataclass(frozen=True, slots=True)

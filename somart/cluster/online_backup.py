@@ -2,25 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
 import trio
 
-from ..backends.backup_tables import TableBackup
-from ..backends.cluster_engine import ClusterEngine
-from ..backends.eventual.remote_reads import await_response
-from ..errors import UNAVAILABLE, SomaError
-from .backup import BackupSnapshot
+from ..core.backends.version_rows import VersionInfo
+from ..core.errors import UNAVAILABLE, SomaError
+from ..core.protocols.wire.messages import Write
+from ..standalone.backup import BackupSnapshot
+from ..standalone.backup_tables import TableBackup
+from .engine import ClusterEngine
+from .eventual.remote_reads import await_response
+from .eventual.replica_state import entry_of_write, from_wire
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from ..protocols.raft.errors import ConsensusFailure
-    from ..protocols.replica.id_allocator import IdAllocator
-    from ..txn.program import ProgramSpec
+    from ..core.txn.program import ProgramSpec
     from .bootstrap import ClusterNode
+    from .ids.id_allocator import IdAllocator
+    from .raft.errors import ConsensusFailure
 
 ALLOCATOR_SECONDS = 3.0
 """How long to wait for the id allocator to grant a block."""
@@ -136,7 +139,7 @@ async def _fetch_shards(engine: ClusterEngine, part: TableBackup) -> None:
     remote, name = engine.elsewhere.remote, part.table.name
     if remote is not None and part.table.remote and not remote.whole(name):
         read = partial(remote.entries, name, True)
-        part.take(await await_response(read, engine.elsewhere.waiter))
+        merge_writes(part, await await_response(read, engine.elsewhere.waiter))
 
 
 async def _highest_id(ids: IdAllocator, name: str) -> int:
@@ -154,3 +157,18 @@ async def _highest_id(ids: IdAllocator, name: str) -> int:
             await trio.sleep(_POLL_SECONDS)
         return ids.blocks_end(name)
     return before + ID_GAP
+
+
+def merge_writes(part: TableBackup, writes: Iterable[Write]) -> None:
+    """Merge newer writes from other nodes. Raises SomaError if a value cannot be decoded."""
+    for write in writes:
+        version = from_wire(write.version)
+        known = part.version_info(write.key)
+        if known is not None and known.version.stamp >= version.stamp:
+            continue
+        entry = entry_of_write(write)
+        part.fetched[write.key] = VersionInfo(version, write.expires, entry is not None)
+        if entry is not None:
+            part.entries[write.key] = entry
+        else:
+            part.entries.pop(write.key, None)

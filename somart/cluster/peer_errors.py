@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..executor.admin.error_stats import TROUBLES
-from ..protocols.wire.cluster_config import ClusterConfig
-from ..protocols.wire.cluster_options import split_address
-from ..protocols.wire.handshake import Hello
-from ..protocols.wire.messages import Command, Message, Status
-from ..protocols.wire.transport_security import BusSecurity, is_loopback
-from .bus.channel import LinkError, dial
+from ..core.bus.channel import LinkError, dial
+from ..core.executor.admin.error_stats import TROUBLES
+from ..core.protocols.wire.cluster_config import ClusterConfig
+from ..core.protocols.wire.cluster_options import split_address
+from ..core.protocols.wire.handshake import Hello
+from ..core.protocols.wire.messages import Command, Message, Status
+from ..core.protocols.wire.transport_security import BusSecurity, is_loopback
 
 
 async def fetch_peer_errors(

@@ -15,11 +15,11 @@ from typing import Any
 import trio
 import trio.lowlevel
 
-from ..backends.eventual.standalone_import import quarantine_database
-from ..base.atomic_files import private_opener, sync_folder
-from ..base.system import sync_file
+from ..core.base.atomic_files import private_opener, sync_folder
+from ..core.base.system import sync_file
+from ..standalone.restore import restore
+from .eventual.standalone_import import quarantine_database
 from .membership.member_table import ALIVE
-from .restore import restore
 
 RECOVER = "recover"
 """The name of the bus command."""

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 
-from ..backends.placement import STRONG
-from ..protocols.cluster_phase import (
+from ..core.backends.placement import STRONG
+from ..core.protocols.cluster_phase import (
     PARTITIONED,
     SINGLE,
     accepts_writes,
@@ -19,7 +19,7 @@ from ..protocols.cluster_phase import (
     required_members,
     still_behind,
 )
-from ..protocols.raft.service import ConsensusFailure, ConsensusService
+from .raft.service import ConsensusFailure, ConsensusService
 
 LOOK_MS = 50
 """The interval between checks of which voters are reachable."""

@@ -1,6 +1,6 @@
 """Keeps the Raft voter set in line with the cluster membership.
 
-The leader makes one change at a time (`protocols/raft/autopilot.py`), and starts none that the new
+The leader makes one change at a time (`cluster/raft/autopilot.py`), and starts none that the new
 voters could not commit. A member must give up its vote before it leaves: if one of two voters left,
 the other would never have a quorum again (Ongaro, "Consensus: Bridging Theory and Practice", §4.2.2
 and §4.3).
@@ -10,11 +10,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container
 
-from ..protocols.raft.autopilot import DesiredConfiguration, next_change
-from ..protocols.raft.messages import Here
-from ..protocols.raft.service import ConsensusService
-from ..protocols.wire.io_actions import LogLine, Output, Send
+from ..core.protocols.wire.io_actions import LogLine, Output, Send
+from ..core.protocols.wire.raft_messages import Here
 from .membership.member_table import REMOVED
+from .raft.autopilot import DesiredConfiguration, next_change
+from .raft.service import ConsensusService
 from .replication.core import ClusterCore
 from .replication.version_vector import member_of
 

@@ -13,17 +13,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ..backends.strong.order_interface import Sequencer
-from ..jobs.leader_schedule import decide_every, recheck_delay
-from ..jobs.timers import LATER, RUN, SKIP, Tick, Timer, TimerDecision
-from ..protocols.wire.clocks import Clock
+from ..core.jobs.leader_schedule import decide_every, recheck_delay
+from ..core.jobs.timers import LATER, RUN, SKIP, Tick, Timer, TimerDecision
+from ..core.protocols.wire.clocks import Clock
 from .membership.member_table import JOINING
 from .replication.core import ClusterCore
+from .strong.order_interface import Sequencer
 
 if TYPE_CHECKING:
-    from ..model.program_spec import ScaleSpec
-    from ..storage.interface import Reader
-    from ..txn.cell import Cell
+    from ..core.model.program_spec import ScaleSpec
+    from ..core.storage.interface import Reader
+    from ..core.txn.cell import Cell
     from .job_ownership import ClusterJobOwnership
 
 

@@ -6,8 +6,8 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from ..txn.transaction import Transaction
-from ..values import Value, text
+from ..core.txn.transaction import Transaction
+from ..core.values import Value, text
 
 OK = "ok"
 ERROR = "error"

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from ..cluster.membership.member_table import REMOVED
-from ..txn.cell import Cell
-from ..txn.transaction import CURRENT
+from ..core.txn.cell import Cell
+from ..core.txn.transaction import CURRENT
 from . import cluster_invariants
 from .client_operations import RUNNING
 from .cluster_node import SimulatedMember

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Protocol
 
-from ..backends.eventual.replica_state import Replica, covers, entry_of_write, from_wire, state_of
-from ..protocols.replica.hash_ring import HashRing
-from ..protocols.replica.key_versions import ABSENT, KeyState, Version, is_same_write, merge
-from ..protocols.wire.messages import VersionWire
+from ..cluster.eventual.replica_state import Replica, covers, entry_of_write, from_wire, state_of
+from ..core.protocols.hash_ring import HashRing
+from ..core.protocols.key_versions import ABSENT, KeyState, Version, is_same_write, merge
+from ..core.protocols.wire.messages import VersionWire
 from .client_operations import ERROR, OK, ClientOperation, RecordedWrite
 
 MOST = 5
@@ -162,7 +162,7 @@ def unexpected_values(processes: Sequence[ReplicaView], ledger: WriteLedger) -> 
 
 def owners(processes: Sequence[ReplicaView], row_id: RowId) -> list[ReplicaView]:
     """Return those of `processes` that own a key."""
-    from ..protocols.wire.ring_hash import segment_of
+    from ..core.protocols.ring_hash import segment_of
 
     if not processes:
         return []

@@ -7,25 +7,25 @@ from pathlib import Path
 from typing import Any
 from zlib import crc32
 
-from ..backends.cluster_engine import ClusterEngine, NodeCommit
-from ..backends.eventual.replicated_memory import ReplicatedStore
-from ..base import limits
+from ..cluster.engine import ClusterEngine, NodeCommit
+from ..cluster.eventual.replicated_memory import ReplicatedStore
 from ..cluster.membership.member_table import Change
 from ..cluster.node_assembly import NodeComponents, NodeSettings
+from ..cluster.raft.service import ServiceConfig
 from ..cluster.replication.decommission_drain import DepartureDrain, decommission_blocker
-from ..cluster.single_node import NodeAddresses
-from ..executor.app import App
-from ..jobs.dispatcher import JobOwnership
-from ..jobs.timers import TimerGate
-from ..protocols.raft.messages import ServiceMessage
-from ..protocols.raft.service import ServiceConfig
-from ..protocols.replica.hash_ring import HashRing
-from ..protocols.replica.key_versions import ABSENT
-from ..protocols.wire.handshake import Hello
-from ..protocols.wire.io_actions import Output
-from ..protocols.wire.messages import Message
-from ..storage.interface import Conflict
-from ..txn.program import ProgramSpec
+from ..core.base import limits
+from ..core.executor.app import App
+from ..core.jobs.dispatcher import JobOwnership
+from ..core.jobs.timers import TimerGate
+from ..core.node.single_node import NodeAddresses
+from ..core.protocols.hash_ring import HashRing
+from ..core.protocols.key_versions import ABSENT
+from ..core.protocols.wire.handshake import Hello
+from ..core.protocols.wire.io_actions import Output
+from ..core.protocols.wire.messages import Message
+from ..core.protocols.wire.raft_messages import ServiceMessage
+from ..core.storage.interface import Conflict
+from ..core.txn.program import ProgramSpec
 from .client_operations import RUNNING, RecordedWrite
 from .disk_adapter import SimulatedDrive
 from .machine import Machine, ProcessContext

@@ -10,8 +10,8 @@ from importlib import import_module
 from random import Random
 from typing import Any
 
-from ..model.stored_types import TypeName
-from ..values import Value
+from ..core.model.stored_types import TypeName
+from ..core.values import Value
 
 _CLASSES = {"CATEGORY_DIGIT": string.digits, "CATEGORY_SPACE": " ", "CATEGORY_NOT_WORD": "-"}
 

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import trio
 
-from ..backends.simulated.disk import SimulatedDatabase
-from ..backends.sqlite.database import Changes
-from ..backends.sqlite.group_commit import CommitQueue, PendingCommit, merge_commit_rows
+from ..core.backends.sqlite.database import Changes
+from ..core.backends.sqlite.group_commit import CommitQueue, PendingCommit, merge_commit_rows
+from .disk import SimulatedDatabase
 from .machine import Machine
 
 

@@ -13,11 +13,11 @@ from typing import NamedTuple
 
 import trio
 
-from .. import std
-from ..executor.python import handler_call
-from ..executor.python.function_loader import call_function
-from ..std.http_streaming import STREAM_OPTIONS
-from ..values import Value, text
+from ..core import std
+from ..core.executor.python import handler_call
+from ..core.executor.python.function_loader import call_function
+from ..core.values import Value, text
+from ..http_client.streaming import STREAM_OPTIONS
 
 SILENT, REFUSING, FORGETFUL = 0.03, 0.15, 0.15
 """The fractions of requests that hang and then fail, that fail without effect, and that take effect

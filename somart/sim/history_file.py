@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from ..values import Value
-from ..values.json_codec import to_json
+from ..core.values import Value
+from ..core.values.json_codec import to_json
 from .client_operations import ERROR, ClientOperation
 from .client_operations import OK as DONE
 

@@ -11,13 +11,13 @@ from pathlib import Path
 from random import Random
 from typing import Any, Protocol
 
-from ..backends.simulated.disk import SimulatedDisk
 from ..cluster.membership.cluster_id import ClusterIdentity
-from ..errors import SomaError
-from ..protocols.wire.cluster_config import ClusterConfig
-from ..protocols.wire.handshake import Hello
-from ..protocols.wire.io_actions import Dial, DropLink, LogLine, Output, Send, Undial
-from ..protocols.wire.messages import Message
+from ..core.errors import SomaError
+from ..core.protocols.wire.cluster_config import ClusterConfig
+from ..core.protocols.wire.handshake import Hello
+from ..core.protocols.wire.io_actions import Dial, DropLink, LogLine, Output, Send, Undial
+from ..core.protocols.wire.messages import Message
+from .disk import SimulatedDisk
 from .network import SimulatedDialler, SimulatedNetwork
 from .virtual_time import EPOCH_MS, SimulatedWorld, VirtualTimer
 

@@ -15,9 +15,9 @@ from functools import partial
 from random import Random
 from typing import Protocol
 
-from ..protocols.wire.cluster_config import ClusterConfig
-from ..protocols.wire.handshake import Hello
-from ..protocols.wire.messages import Message, decode, encode
+from ..core.protocols.wire.cluster_config import ClusterConfig
+from ..core.protocols.wire.handshake import Hello
+from ..core.protocols.wire.messages import Message, decode, encode
 from .virtual_time import SimulatedWorld, VirtualTimer
 
 Pair = tuple[str, str]

@@ -11,13 +11,13 @@ from decimal import Decimal
 from random import Random
 from uuid import UUID
 
-from ..model.stored_types import StoredRecord, StoredTypes, TypeName, parse_type
-from ..validation.codecs import Codecs
-from ..validation.declared_types import WITHIN
-from ..validation.mismatch import TypeMismatch
-from ..validation.request_type import HTTP, request_value
-from ..values import Value, Variant, text
-from ..values.scalars import FORMATS, SCALARS
+from ..core.model.stored_types import StoredRecord, StoredTypes, TypeName, parse_type
+from ..core.validation.codecs import Codecs
+from ..core.validation.declared_types import WITHIN
+from ..core.validation.mismatch import TypeMismatch
+from ..core.validation.request_type import HTTP, request_value
+from ..core.values import Value, Variant, text
+from ..core.values.scalars import FORMATS, SCALARS
 from .constrained_values import constrained_scalar
 
 WORDS = ("ada", "bob", "cyd", "dov", "eva")

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from random import Random
 from typing import TYPE_CHECKING, Any, Protocol
 
-from ..executor.app import App
-from ..jobs.dispatcher import JobDispatcher
-from ..txn.program import ProgramSpec
-from ..values import Value
+from ..core.executor.app import App
+from ..core.jobs.dispatcher import JobDispatcher
+from ..core.txn.program import ProgramSpec
+from ..core.values import Value
 from .client_operations import ERROR, OK, RUNNING, UNKNOWN, ClientOperation
 from .machine import Machine
 from .random_arguments import ArgumentGenerator, IdentifierPool

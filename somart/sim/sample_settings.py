@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from random import Random
 
-from ..txn.program import ProgramSpec
-from ..validation.settings import codecs_of, default_of
+from ..core.txn.program import ProgramSpec
+from ..core.validation.settings import codecs_of, default_of
 from .random_arguments import ArgumentGenerator, IdentifierPool
 
 

@@ -6,22 +6,22 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ..backends.sqlite.engine import StandaloneEngine
 from ..cluster.membership.cluster_id import ClusterIdentity
-from ..errors import SomaError
-from ..executor.app import App
-from ..jobs.dispatcher import JobOwnership
-from ..jobs.timers import TimerGate
-from ..std.clock import ClockOverride
-from ..txn.program import ProgramSpec
-from ..values import Value
+from ..core.backends.sqlite.engine import StandaloneEngine
+from ..core.errors import SomaError
+from ..core.executor.app import App
+from ..core.jobs.dispatcher import JobOwnership
+from ..core.jobs.timers import TimerGate
+from ..core.std.clock import ClockOverride
+from ..core.txn.program import ProgramSpec
+from ..core.values import Value
 from .client_operations import ERROR, OK, RUNNING, UNKNOWN, ClientOperation
 from .disk_adapter import SimulatedDrive
 from .machine import ProcessContext
 
 if TYPE_CHECKING:
-    from ..protocols.wire.io_actions import Output
-    from ..protocols.wire.messages import Message
+    from ..core.protocols.wire.io_actions import Output
+    from ..core.protocols.wire.messages import Message
 
 FOLDER = Path("data")
 

@@ -10,8 +10,8 @@ from typing import Protocol
 
 import trio
 
-from ..http.auth.passwords import QUICK
-from ..protocols.wire.cluster_config import ClusterConfig
+from ..core.http.auth.passwords import QUICK
+from ..core.protocols.wire.cluster_config import ClusterConfig
 from . import fault_schedule
 from .client_operations import ClientOperation
 from .fake_http_service import FakeHttpService

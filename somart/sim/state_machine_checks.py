@@ -10,16 +10,16 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from ..backends.simulated.table_observer import observe_entries
-from ..errors import FAILURES
-from ..executor.app import App
-from ..model.slot_properties import PLAIN
-from ..storage.interface import TableHandle
-from ..storage.rows import Key, TableEntry
-from ..txn.cell import Cell
-from ..txn.slot import Slot
-from ..txn.transaction import CURRENT, Transaction, drive
+from ..core.errors import FAILURES
+from ..core.executor.app import App
+from ..core.model.slot_properties import PLAIN
+from ..core.storage.interface import TableHandle
+from ..core.storage.rows import Key, TableEntry
+from ..core.txn.cell import Cell
+from ..core.txn.slot import Slot
+from ..core.txn.transaction import CURRENT, Transaction, drive
 from .machine import Machine
+from .table_observer import observe_entries
 
 Report = Callable[[str, str], None]
 """A callback that takes a node name and a violation message."""

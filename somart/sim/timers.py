@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 
-from ..executor.app import App
-from ..jobs.timers import (
+from ..core.executor.app import App
+from ..core.jobs.timers import (
     BEGIN,
     Timer,
     TimerDecision,
@@ -20,7 +20,7 @@ from ..jobs.timers import (
     decide_timer,
     schedule_of,
 )
-from ..txn.replay_recording import Recording
+from ..core.txn.replay_recording import Recording
 from . import virtual_time
 from .machine import Machine
 

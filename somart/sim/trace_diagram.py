@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from ..protocols.wire.messages import (
+from ..core.protocols.wire.messages import (
     Alive,
     Gossip,
     Heartbeat,

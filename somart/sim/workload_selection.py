@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-from ..txn.program import ProgramSpec
+from ..core.txn.program import ProgramSpec
 from .cluster_clients import ClusterWorkload
 from .cluster_node import SimulatedMember
 from .machine import Factory

@@ -13,14 +13,14 @@ from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.base.editions import LATEST
-from somart.executor.app import App
-from somart.http.access_log import ServerLog
-from somart.http.application import Site, SiteOptions, served_cell
-from somart.http.auth.credentials import credentials_of
-from somart.http.idempotency import IdempotencyStore
-from somart.http.message import Request
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.base.editions import LATEST
+from somart.core.executor.app import App
+from somart.core.http.access_log import ServerLog
+from somart.core.http.application import Site, SiteOptions, served_cell
+from somart.core.http.auth.credentials import credentials_of
+from somart.core.http.idempotency import IdempotencyStore
+from somart.core.http.message import Request
 
 
 class Answer(NamedTuple):

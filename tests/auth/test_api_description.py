@@ -11,7 +11,7 @@ from served_programs import Served
 from somac.check.http.routes import route_errors
 from somac.frontend.load import load_text
 from somac.manifest import parse_manifest
-from somart.http.openapi import mounted_at
+from somart.core.http.openapi import mounted_at
 
 FORM, MULTIPART = "application/x-www-form-urlencoded", "multipart/form-data"
 LOGIN = "grant_type=password&username=ann&password=p&scope=a+b"

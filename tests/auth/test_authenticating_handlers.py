@@ -18,9 +18,9 @@ from somac.frontend.diagnostics import Severity
 from somac.frontend.load import load_text
 from somac.manifest import Manifest, parse_manifest
 from somart.asgi import AsgiApp
-from somart.http.message import Request
-from somart.http.sse import EventStream
-from somart.http.websocket import SocketAccess
+from somart.core.http.message import Request
+from somart.core.http.sse import EventStream
+from somart.core.http.websocket import SocketAccess
 
 PROGRAM = """
 cell type Claims { team: String }

@@ -14,10 +14,10 @@ from served_programs import Answer, Served
 
 from somac.manifest import AuthSection, Manifest, ServeSection, WebhookSection
 from somart.asgi.messages import client_address, request_of
-from somart.http.auth.api_keys import new_key
-from somart.http.auth.secrets import MissingSecret
-from somart.http.dashboard.page import dashboard_page
-from somart.http.message import Request
+from somart.core.http.auth.api_keys import new_key
+from somart.core.http.auth.secrets import MissingSecret
+from somart.core.http.dashboard.page import dashboard_page
+from somart.core.http.message import Request
 
 SHOP = """
 cell Shop {

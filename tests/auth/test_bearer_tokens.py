@@ -14,10 +14,10 @@ from served_programs import Served
 from trio.testing import MockClock
 
 from somac.manifest import parse_manifest
-from somart.base import limits
-from somart.http.auth.secrets import MissingSecret
-from somart.http.auth.tokens import IdentityProvider
-from somart.http.message import Request
+from somart.core.base import limits
+from somart.core.http.auth.secrets import MissingSecret
+from somart.core.http.message import Request
+from somart.tokens.bearer_tokens import IdentityProvider
 
 PROGRAM = """cell Api {
     on login(name: String) [POST "/login", public] { issue_token(name, ["clerk"]) }
@@ -152,7 +152,7 @@ def test_a_stream_ends_when_its_token_expires(monkeypatch):
     check = served.site.streams.socket_check("me", request, "")
     assert trio.run(check, None)
     later = time.time() + 7201
-    monkeypatch.setattr("somart.http.authenticator.time.time", lambda: later)
+    monkeypatch.setattr("somart.core.http.authenticator.time.time", lambda: later)
     assert not trio.run(check, None)
 
 

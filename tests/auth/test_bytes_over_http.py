@@ -5,7 +5,7 @@ from __future__ import annotations
 import trio
 from served_programs import Served
 
-from somart.http.message import Request
+from somart.core.http.message import Request
 
 PICTURE = bytes(range(240, 256)) + b"\0{"
 PROGRAM = """

@@ -7,9 +7,9 @@ import trio
 from served_programs import Served
 
 from somart import SomaError
-from somart.executor.admin.error_stats import decode_report, encode_report, report_of
-from somart.model.error_location import SHOWN_CALLERS, callers, render_error
-from somart.node.cell_test_runner import run_tests
+from somart.cell_tests.runner import run_tests
+from somart.core.executor.admin.error_stats import decode_report, encode_report, report_of
+from somart.core.model.error_location import SHOWN_CALLERS, callers, render_error
 
 PROGRAM = """cell Shop {
     on order(n: Int) {

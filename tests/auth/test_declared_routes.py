@@ -11,9 +11,9 @@ from somac.check import check
 from somac.formatter import format_text
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.base.editions import LATEST
 from somart.client import _request
-from somart.http.message import Request
+from somart.core.base.editions import LATEST
+from somart.core.http.message import Request
 
 SHOP = """
 cell type Item { name: String, cents: Int }

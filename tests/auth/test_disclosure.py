@@ -6,13 +6,13 @@ import pytest
 import trio
 from served_programs import Served
 
-from somart.base.dashboard_token import dashboard_token
-from somart.base.url_credentials import redacted, without_url_paths
-from somart.errors import UNAVAILABLE, SomaError
-from somart.http.message import Request
-from somart.http.websocket import SocketAccess
-from somart.node.options import ServeOptions
-from somart.node.startup_banner import banner
+from somart.core.base.dashboard_token import dashboard_token
+from somart.core.base.url_credentials import redacted, without_url_paths
+from somart.core.errors import UNAVAILABLE, SomaError
+from somart.core.http.message import Request
+from somart.core.http.websocket import SocketAccess
+from somart.core.node.options import ServeOptions
+from somart.core.node.startup_banner import banner
 
 PROGRAM = """cell A {
     memory {

@@ -13,15 +13,15 @@ from served_programs import Served
 
 from somac.manifest import load_manifest
 from somart.asgi.messages import request_of
-from somart.cluster.bus.program_links import Links
-from somart.context.call_context import SYSTEM
-from somart.errors import SomaError
-from somart.http.message import Request, RequestRejected
-from somart.http.websocket import SocketAccess
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.handshake import Hello
-from somart.std.connections import _listen
-from somart.validation.handler_signature import ValidationError
+from somart.core.bus.program_links import Links
+from somart.core.context.call_context import SYSTEM
+from somart.core.errors import SomaError
+from somart.core.http.message import Request, RequestRejected
+from somart.core.http.websocket import SocketAccess
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.handshake import Hello
+from somart.core.std.connections import _listen
+from somart.core.validation.handler_signature import ValidationError
 
 SECRET = "s" * 40
 MANIFEST = """[auth.jwt]

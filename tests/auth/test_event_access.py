@@ -7,10 +7,10 @@ import trio
 from served_programs import Served
 from trio.testing import wait_all_tasks_blocked
 
-from somart.http.message import Request, TokenIdentity
-from somart.http.sse import EventStream
-from somart.http.websocket import SocketAccess
-from somart.txn.event_hub import Event
+from somart.core.http.message import Request, TokenIdentity
+from somart.core.http.sse import EventStream
+from somart.core.http.websocket import SocketAccess
+from somart.core.txn.event_hub import Event
 
 STREAMS = """
     on audit() [role(admin)] { _orders() }

@@ -5,7 +5,7 @@ import hashlib
 import pytest
 from served_programs import Served
 
-from somart.storage.rows import TableEntry
+from somart.core.storage.rows import TableEntry
 
 BANK = """
 cell Bank {

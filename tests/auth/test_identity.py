@@ -11,14 +11,14 @@ from trio.testing import MemoryReceiveStream, MockClock, wait_all_tasks_blocked
 
 from somac.cli import run_command
 from somac.manifest import parse_manifest
-from somart.base.limits import STREAM_ACCESS_SECONDS
+from somart.core.base.limits import STREAM_ACCESS_SECONDS
+from somart.core.errors import SomaError
+from somart.core.http.auth.api_keys import new_key, parse_keys
+from somart.core.http.message import Request
+from somart.core.http.sse import EventStream
+from somart.core.http.websocket import SocketAccess
+from somart.core.storage.interface import NotFetched
 from somart.embedded import open_app
-from somart.errors import SomaError
-from somart.http.auth.api_keys import new_key, parse_keys
-from somart.http.message import Request
-from somart.http.sse import EventStream
-from somart.http.websocket import SocketAccess
-from somart.storage.interface import NotFetched
 
 SECRET = "s" * 32
 TOML = '[package]\nname = "app"\nedition = "2028"\n[auth.jwt]\nsecret = "env:SECRET"\n'

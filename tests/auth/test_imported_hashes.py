@@ -8,7 +8,7 @@ import argon2
 import bcrypt
 import pytest
 
-from somart.http.auth.passwords import verify_password
+from somart.password_hashes.verification import verify_password
 
 PASSWORD = "cafe\u0301 " * 12  # not normalized, and longer than bcrypt reads
 RAW = PASSWORD.encode()

@@ -14,12 +14,13 @@ from served_programs import Served
 
 from somac.cli import run_command
 from somac.manifest import AuthSection, Manifest
-from somart.http.auth.api_keys import keys_in_file, new_key, parse_keys
-from somart.http.auth.credentials import SESSION_KEY, credentials_of
-from somart.http.auth.passwords import QUICK, make_password_hash, verify_password
-from somart.http.auth.secrets import secret_of
-from somart.http.auth.sessions import SessionSigner
-from somart.txn.sessions import Session
+from somart.core.http.auth.api_keys import keys_in_file, new_key, parse_keys
+from somart.core.http.auth.credentials import SESSION_KEY, credentials_of
+from somart.core.http.auth.passwords import QUICK, make_password_hash
+from somart.core.http.auth.secrets import secret_of
+from somart.core.http.auth.sessions import SessionSigner
+from somart.core.txn.sessions import Session
+from somart.password_hashes.verification import verify_password
 
 DAY = 86_400.0
 HALL = "cell Hall { on mine(req: Request) [user] { req.user } }"

@@ -9,8 +9,8 @@ from somac.check import check
 from somac.frontend.builtins import BUILTINS
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.base.editions import LATEST
-from somart.errors import SomaError
+from somart.core.base.editions import LATEST
+from somart.core.errors import SomaError
 
 
 def result(text: str, edition: str | None = LATEST) -> object:

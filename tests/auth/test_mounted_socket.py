@@ -11,7 +11,7 @@ from served_programs import Served
 
 from somac.manifest import AuthSection, Manifest
 from somart.asgi import AsgiApp
-from somart.http.auth.api_keys import add_to_file, new_key
+from somart.core.http.auth.api_keys import add_to_file, new_key
 
 HALL = """
 cell Hall {

@@ -8,10 +8,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 from served_programs import Served
 
-from somart.http.body_parsing import decode_percent
-from somart.http.message import RequestRejected
-from somart.http.response_builder import reply
-from somart.std import response
+from somart.core.http.body_parsing import decode_percent
+from somart.core.http.message import RequestRejected
+from somart.core.http.response_builder import reply
+from somart.core.std import response
 
 PROGRAM = """
 cell type Member { name: String, age: Int?, news: Bool, tags: List<String> }

@@ -12,8 +12,8 @@ from somac.check import check
 from somac.cli import run_command
 from somac.frontend.load import load_text
 from somac.manifest import Manifest, ServeSection
-from somart.base.editions import LATEST
-from somart.http.access_log import ServerLog
+from somart.core.base.editions import LATEST
+from somart.core.http.access_log import ServerLog
 
 SHOP = """
 cell Shop {

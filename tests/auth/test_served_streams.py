@@ -25,7 +25,7 @@ from wsproto.events import (
     TextMessage,
 )
 
-from somart.http.auth.api_keys import add_to_file, new_key
+from somart.core.http.auth.api_keys import add_to_file, new_key
 
 HALL = """
 cell Hall {

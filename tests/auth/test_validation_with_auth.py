@@ -10,7 +10,7 @@ from served_programs import Served
 
 from somac.cli import run_command
 from somac.manifest import AuthSection, Manifest, WebhookSection
-from somart.http.auth.api_keys import new_key
+from somart.core.http.auth.api_keys import new_key
 
 SHOP = """
 cell type Order { id: String  amount: Int  note: String? }

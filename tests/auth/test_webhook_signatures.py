@@ -8,7 +8,7 @@ from base64 import b64encode
 
 import pytest
 
-from somart.http.auth.webhook_signatures import WebhookVerifier
+from somart.core.http.auth.webhook_signatures import WebhookVerifier
 
 
 def at(now: float, scheme: str, secret: str, header: str = "") -> WebhookVerifier:

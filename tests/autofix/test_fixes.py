@@ -14,7 +14,7 @@ from somac.check import check
 from somac.cli.commands import invoke
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 
 def fixed(text: str) -> str:

@@ -12,14 +12,14 @@ import trio
 from etcd_apps import until
 
 from somart import App, ProgramSpec
-from somart.backends.placement import strong_tables_of
 from somart.cluster.bootstrap import ClusterNode
-from somart.cluster.bus.server import Bus
-from somart.cluster.single_node import NodeAddresses
-from somart.node.options import ServeOptions
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.cluster_options import ClusterOptions
-from somart.protocols.wire.transport_security import BusSecurity
+from somart.core.backends.placement import strong_tables_of
+from somart.core.bus.server import Bus
+from somart.core.node.options import ServeOptions
+from somart.core.node.single_node import NodeAddresses
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.cluster_options import ClusterOptions
+from somart.core.protocols.wire.transport_security import BusSecurity
 
 CONFIG = ClusterConfig(election_ms=300, dial_first_ms=5, dial_most_ms=50)
 AUTOPILOT_MS = 20

@@ -17,15 +17,15 @@ from remote_store import Network, RemoteStore
 from shells import Bystander
 
 from somart import App, ProgramSpec, SomaError
-from somart.backends.cluster_engine import ClusterEngine
-from somart.backends.postgres.url import DatabaseUrl
-from somart.backends.sqlite.engine import StandaloneEngine, wall_clock
+from somart.cluster.engine import ClusterEngine
 from somart.cluster.node_assembly import NodeComponents, NodeSettings
-from somart.cluster.single_node import NodeAddresses
-from somart.errors import NO_QUORUM
-from somart.node.database_node import DatabaseSettings, store_of
-from somart.protocols.wire.clocks import SystemClock
-from somart.txn.event_hub import Event
+from somart.core.backends.sqlite.engine import StandaloneEngine, wall_clock
+from somart.core.errors import NO_QUORUM
+from somart.core.node.database_url import DatabaseUrl
+from somart.core.node.single_node import NodeAddresses
+from somart.core.protocols.wire.clocks import SystemClock
+from somart.core.txn.event_hub import Event
+from somart.postgres.database_node import DatabaseSettings, store_of
 
 Host = Callable[[ProgramSpec], AbstractAsyncContextManager[Sequence[App]]]
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from somart.backends.backup_tables import TableBackup
-from somart.backends.tables.table import Table
-from somart.model.slot_properties import SlotRules
-from somart.storage.rows import TableEntry
+from somart.core.backends.tables.table import Table
+from somart.core.model.slot_properties import SlotRules
+from somart.core.storage.rows import TableEntry
+from somart.standalone.backup_tables import TableBackup
 
 
 def listed(is_log, in_memory, on_disk=""):

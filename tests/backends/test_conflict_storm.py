@@ -10,7 +10,7 @@ import trio
 from engine_hosts import Calls, Heard, Host, of_three, on_etcd, run
 
 from somart import ProgramSpec, SomaError
-from somart.errors import CONFLICT
+from somart.core.errors import CONFLICT
 
 pytestmark = pytest.mark.slow
 

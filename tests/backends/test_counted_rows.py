@@ -11,12 +11,12 @@ import apsw
 import pytest
 
 from somart import App, Cell, ProgramSpec, Prop, SlotDecl, StandaloneEngine, Value, handler
-from somart.backends.sqlite.database import Database
-from somart.backends.sqlite.table_rows import SqlRows
-from somart.backends.tables.durable_table import StoredTable
-from somart.backends.tables.table import Table
-from somart.base import limits
-from somart.model.slot_properties import SlotRules
+from somart.core.backends.sqlite.database import Database
+from somart.core.backends.sqlite.table_rows import SqlRows
+from somart.core.backends.tables.durable_table import StoredTable
+from somart.core.backends.tables.table import Table
+from somart.core.base import limits
+from somart.core.model.slot_properties import SlotRules
 
 
 @pytest.mark.parametrize("before", [[], ["a"], ["a", "__x", "__y"]])

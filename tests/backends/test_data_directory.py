@@ -12,8 +12,8 @@ import pytest
 import trio
 
 from somart import App, Cell, ProgramSpec, Prop, SlotDecl, SomaError, StandaloneEngine, handler
-from somart.backends.sqlite.database import Database
-from somart.values import Value
+from somart.core.backends.sqlite.database import Database
+from somart.core.values import Value
 
 ROWS = 3_000
 
@@ -93,7 +93,7 @@ def test_a_world_readable_key_gets_restricted_permissions(folder: Path) -> None:
 
 
 def test_loading_does_not_block_other_tasks(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("somart.base.limits.ROWS_PER_TURN", 100)
+    monkeypatch.setattr("somart.core.base.limits.ROWS_PER_TURN", 100)
     turns = 0
 
     async def others() -> None:

@@ -10,7 +10,7 @@ import trio
 from engine_hosts import Calls, Heard, Host, remote, run
 
 from somart import ProgramSpec, SomaError
-from somart.errors import REQUIRE_FAILED
+from somart.core.errors import REQUIRE_FAILED
 
 pytestmark = pytest.mark.slow
 

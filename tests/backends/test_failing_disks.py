@@ -22,7 +22,7 @@ from somart import (
     StandaloneEngine,
     handler,
 )
-from somart.values import Value
+from somart.core.values import Value
 
 
 class Book(Cell):
@@ -119,7 +119,7 @@ def test_an_unknown_outcome_is_reported_as_such(tmp_path: Path, disk: FailingDis
 def test_writes_queued_behind_a_failed_one_are_not_on_disk(
     tmp_path: Path, disk: FailingDisk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("somart.base.limits.BATCH_TRANSACTIONS", 1)
+    monkeypatch.setattr("somart.core.base.limits.BATCH_TRANSACTIONS", 1)
     found: dict[str, bool | None] = {}
 
     async def put(app: App, key: str) -> None:

@@ -10,19 +10,19 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from somart import StandaloneEngine
-from somart.backends.sqlite.engine import LocalCommit
-from somart.base import limits
-from somart.model.index_spec import parse_index
-from somart.model.slot_properties import SlotRules
-from somart.storage.cursor import Cursor, count, groups
-from somart.storage.index_keys import encode_value
-from somart.storage.index_ranges import IndexUnusable, select
-from somart.storage.indexes import index_of
-from somart.storage.interface import RunPlan
-from somart.storage.overlay import Overlay
-from somart.storage.rows import TableEntry
-from somart.values import Variant
-from somart.values.tuple_keys import encode_key
+from somart.core.backends.sqlite.engine import LocalCommit
+from somart.core.base import limits
+from somart.core.model.index_spec import parse_index
+from somart.core.model.slot_properties import SlotRules
+from somart.core.storage.cursor import Cursor, count, groups
+from somart.core.storage.index_keys import encode_value
+from somart.core.storage.index_ranges import IndexUnusable, select
+from somart.core.storage.indexes import index_of
+from somart.core.storage.interface import RunPlan
+from somart.core.storage.overlay import Overlay
+from somart.core.storage.rows import TableEntry
+from somart.core.values import Variant
+from somart.core.values.tuple_keys import encode_key
 
 ints = st.integers() | st.builds(lambda a, b: a * 10**b, st.integers(-11, 11), st.integers(0, 120))
 FAMILIES = [

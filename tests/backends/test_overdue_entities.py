@@ -6,8 +6,8 @@ import pytest
 from engine_hosts import Calls, Host, run
 
 from somart import App, ProgramSpec
-from somart.executor.admin.node_overview import state_of
-from somart.executor.operator_actions import manual_transition
+from somart.core.executor.admin.node_overview import state_of
+from somart.core.executor.operator_actions import manual_transition
 
 QUICK, HELPED = "abcde", "fghij"
 

@@ -16,12 +16,12 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somac.reports.query_plans import plans
 from somac.typecheck import infer
-from somart.base import limits
-from somart.model.plan_text import shape_text
-from somart.model.query_plan import Plan
-from somart.storage.index_ranges import IndexUnusable
-from somart.txn.slot_queries import SlotQueries
-from somart.txn.transaction import CURRENT, Transaction
+from somart.core.base import limits
+from somart.core.model.plan_text import shape_text
+from somart.core.model.query_plan import Plan
+from somart.core.storage.index_ranges import IndexUnusable
+from somart.core.txn.slot_queries import SlotQueries
+from somart.core.txn.transaction import CURRENT, Transaction
 
 pytestmark = pytest.mark.slow
 

@@ -12,11 +12,11 @@ from engine_hosts import run, standalone
 from etcd_apps import program
 
 from somart import App, SomaError, StandaloneEngine
-from somart.base import limits
-from somart.context.job_context import ATTEMPT, Attempt
-from somart.errors import UNKNOWN
-from somart.http.progress_follower import ProgressFollower
-from somart.txn.progress_log import Source, stream_id
+from somart.core.base import limits
+from somart.core.context.job_context import ATTEMPT, Attempt
+from somart.core.errors import UNKNOWN
+from somart.core.http.progress_follower import ProgressFollower
+from somart.core.txn.progress_log import Source, stream_id
 
 
 @pytest.fixture(scope="module")

@@ -8,8 +8,8 @@ from engine_hosts import on_postgres, run
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.backends.postgres.reader import PostgresReader
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
+from somart.postgres.store.reader import PostgresReader
 
 SOURCE = """cell Shop {
     memory { rows: Map<String, Int> [persistent] }

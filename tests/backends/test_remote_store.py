@@ -16,11 +16,11 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError
-from somart.base.editions import LATEST
-from somart.executor.admin.entity_view import describe_entity
-from somart.executor.admin.node_overview import state_of
+from somart.core.base.editions import LATEST
+from somart.core.executor.admin.entity_view import describe_entity
+from somart.core.executor.admin.node_overview import state_of
+from somart.core.txn.transaction import fetched
 from somart.sim.trio_scheduler import deterministic_scheduling
-from somart.txn.transaction import fetched
 
 SOURCE = """cell Bank {
     memory {

@@ -9,12 +9,12 @@ import apsw
 import pytest
 
 from somart import App, Cell, ProgramSpec, Prop, SlotDecl, SomaError, handler
-from somart.backends.sqlite.database import Database
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.backends.sqlite.staging_tables import NEXT, STEPS, staging_step
-from somart.backends.tables.table import Table
-from somart.base import limits
-from somart.model.slot_properties import SlotRules
+from somart.core.backends.sqlite.database import Database
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.backends.sqlite.staging_tables import NEXT, STEPS, staging_step
+from somart.core.backends.tables.table import Table
+from somart.core.base import limits
+from somart.core.model.slot_properties import SlotRules
 
 ROWS = 40
 IN_MEMORY, ON_DISK = limits.CACHE_BYTES, 1

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from somart.backends.sqlite.database import Database
-from somart.backends.strong.tables import StrongTables
-from somart.backends.tables.durable_table import StoredTable
-from somart.backends.tables.row_cache import RowCache
-from somart.base import limits
-from somart.model.slot_properties import SlotRules
+from somart.cluster.strong.tables import StrongTables
+from somart.core.backends.sqlite.database import Database
+from somart.core.backends.tables.durable_table import StoredTable
+from somart.core.backends.tables.row_cache import RowCache
+from somart.core.base import limits
+from somart.core.model.slot_properties import SlotRules
 
 RULES = SlotRules(persistent=True)
 NEW = [("C.data", f"n{number:04}", (str(number), "int", 5, 0)) for number in range(2_500)]

@@ -17,16 +17,16 @@ from etcd_apps import until
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.base import limits
-from somart.base.editions import LATEST
-from somart.errors import NO_QUORUM, SomaError
-from somart.storage.cursor import Cursor, count, exists, groups
-from somart.storage.index_ranges import select
-from somart.storage.indexes import index_of
-from somart.storage.interface import ALL, Conflict, KeyRange, RunPlan
-from somart.storage.rows import TableEntry
-from somart.txn.slot import Slot
-from somart.txn.transaction import CURRENT, Transaction, fetched
+from somart.core.base import limits
+from somart.core.base.editions import LATEST
+from somart.core.errors import NO_QUORUM, SomaError
+from somart.core.storage.cursor import Cursor, count, exists, groups
+from somart.core.storage.index_ranges import select
+from somart.core.storage.indexes import index_of
+from somart.core.storage.interface import ALL, Conflict, KeyRange, RunPlan
+from somart.core.storage.rows import TableEntry
+from somart.core.txn.slot import Slot
+from somart.core.txn.transaction import CURRENT, Transaction, fetched
 
 pytestmark = pytest.mark.slow
 

@@ -5,11 +5,11 @@ from inspect import getmembers, isfunction
 import pytest
 from remote_store import RemoteStore
 
-from somart.backends.cluster_engine import ClusterEngine
-from somart.backends.postgres.store import PostgresStore
-from somart.backends.sharded.store import ShardedStore
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.storage.interface import StoreOf
+from somart.cluster.engine import ClusterEngine
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.storage.interface import StoreOf
+from somart.postgres.sharded.store import ShardedStore
+from somart.postgres.store.store import PostgresStore
 
 
 @pytest.mark.parametrize(

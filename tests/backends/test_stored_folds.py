@@ -12,10 +12,10 @@ from test_store_conformance import BACKENDS, host_of
 from somac.codegen import generate, load_in_memory
 from somac.manifest import Manifest
 from somart import App, StandaloneEngine
-from somart.storage import index_expressions
-from somart.storage.indexes import Index, index_of
-from somart.storage.rows import TableEntry
-from somart.txn.transaction import CURRENT
+from somart.core.storage import index_expressions
+from somart.core.storage.indexes import Index, index_of
+from somart.core.storage.rows import TableEntry
+from somart.core.txn.transaction import CURRENT
 
 pytestmark = pytest.mark.slow
 
@@ -142,7 +142,7 @@ def test_stored_indexes_are_rebuilt_when_the_builtins_change(tmp_path, monkeypat
             app.call("Shop", "fill")
             app.call("Shop", "put", (number, "b"))
             trio.run(compare, app, 12)
-        monkeypatch.setattr("somart.backends.sqlite.index_tables.index_of", uncached_index)
+        monkeypatch.setattr("somart.core.backends.sqlite.index_tables.index_of", uncached_index)
 
 
 def uncached_index(text):

@@ -16,8 +16,8 @@ from somac.frontend.foreign_syntax import hints
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import SomaError
-from somart.base.editions import LATEST
-from somart.values.json_codec import to_json
+from somart.core.base.editions import LATEST
+from somart.core.values.json_codec import to_json
 
 ARGUMENTS = {"a": 2, "b": 3, "xs": [1, 2, 3], "m": {"k": 7}}
 AROUND = (

@@ -12,8 +12,8 @@ from somac.codegen.lowering import std_name
 from somac.frontend.builtins import BUILTINS, Effect
 from somac.frontend.slot_operations import OPERATIONS
 from somart import std
-from somart.errors import SomaError
-from somart.ops import method
+from somart.core.errors import SomaError
+from somart.core.ops import method
 
 ROWS = [{"a": 2, "b": 1}, {"a": 1, "b": 2}]
 
@@ -152,8 +152,8 @@ def test_declared_arity_matches_the_runtime(name, tmp_path, monkeypatch):
         ]
         assert len(named) == builtin.max_args
         return
-    monkeypatch.setattr("somart.std.row_streams.CURRENT", Mock())  # a stream needs an app
-    monkeypatch.setattr("somart.std.row_streams.current_caller", Mock())
+    monkeypatch.setattr("somart.core.std.row_streams.CURRENT", Mock())  # a stream needs an app
+    monkeypatch.setattr("somart.core.std.row_streams.current_caller", Mock())
     args = FULL[name]
     assert len(args) == builtin.max_args - (name == "from_csv")  # the compiler takes its row type
     whole = outcome(name, args)

@@ -10,7 +10,7 @@ from somac.check import check
 from somac.frontend import limits
 from somac.frontend.load import load, load_text
 from somac.manifest import Manifest
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 ROOT = Path(__file__).resolve().parents[2]
 BUDGET_CALLS = 72_000

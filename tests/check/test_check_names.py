@@ -10,7 +10,7 @@ from somac.check import check
 from somac.frontend.builtins import BUILTINS
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 
 def codes(text: str, edition: str | None = LATEST) -> list[str]:

@@ -18,7 +18,7 @@ from somac.check.storage.slot_properties import (
 from somac.frontend.diagnostics import Severity
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 TABLE = PropertyTable({info.name: info for info in BUILT_IN})
 NAMES = [info.name for info in BUILT_IN]

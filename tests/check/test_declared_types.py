@@ -5,8 +5,8 @@ from checked_programs import app_of, errors, findings
 
 from somac.frontend.load import load_text
 from somac.reports.describe import describe
-from somart.base.editions import LATEST
-from somart.errors import SomaError
+from somart.core.base.editions import LATEST
+from somart.core.errors import SomaError
 
 ORDER = "cell type Order { id: String amount: Int note: String? price: Money } "
 

@@ -6,7 +6,7 @@ import json
 
 from somac.frontend.load import load_text
 from somac.reports.describe import describe, props_text
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 TEXT = """\
 cell agent Shop {

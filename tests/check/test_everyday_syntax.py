@@ -9,7 +9,7 @@ from somac.frontend.load import load_text
 from somac.frontend.parser import parse
 from somac.frontend.source import Source
 from somart import SomaError
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 PROGRAM = """const MAX = 3
 const LABEL = "max {MAX} {name}"

@@ -21,7 +21,7 @@ from foreign_programs import (
 
 from somac.frontend.foreign_syntax import Hint, code_only, hints
 from somac.frontend.load import load_text
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 HABITS = Path(__file__).parent / "habits.txt"
 CASES = read_cases(HABITS)

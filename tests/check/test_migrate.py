@@ -10,8 +10,8 @@ import pytest
 from somac.cli import run_command
 from somac.cli.compile_pipeline import compile_in_memory, read_runnable
 from somac.data.migration_check import MigrationFinding, compare
-from somart.cluster.membership.program_fingerprint import difference, digests_of
-from somart.txn.program import ProgramSpec
+from somart.core.bus.program_fingerprint import difference, digests_of
+from somart.core.txn.program import ProgramSpec
 
 OLD = """
 cell type Level { variants { Low High(Int) } }

@@ -6,7 +6,7 @@ from somac.check import check
 from somac.frontend.load import load_text
 from somac.frontend.printer import params_text
 from somac.manifest import Manifest
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 ENUMS = "cell type A { variants { On, Off } } cell type B { variants { On, Lit } }"
 

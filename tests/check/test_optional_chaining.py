@@ -3,8 +3,8 @@
 import pytest
 from checked_programs import app_of, findings
 
-from somart.base.editions import LATEST
-from somart.errors import SomaError
+from somart.core.base.editions import LATEST
+from somart.core.errors import SomaError
 
 CELL = """
 cell A {{

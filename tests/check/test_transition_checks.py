@@ -3,7 +3,7 @@
 import pytest
 from checked_programs import app_of, errors, findings
 
-from somart.errors import SomaError
+from somart.core.errors import SomaError
 
 TWO = (
     "state payment { initial: open open -> paid open -> cancelled }"

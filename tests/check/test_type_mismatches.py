@@ -7,7 +7,7 @@ import pytest
 from somac.check import check
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 
 def advised(body: str, edition: str | None = LATEST) -> list[tuple[str, str | None]]:

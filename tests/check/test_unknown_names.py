@@ -5,8 +5,8 @@ from io import StringIO
 import pytest
 from checked_programs import app_of, compiled, errors
 
-from somart.errors import SomaError
-from somart.node.cell_test_runner import run_tests
+from somart.cell_tests.runner import run_tests
+from somart.core.errors import SomaError
 
 IN_A_HANDLER = {
     "require": "require adminn else forbidden",

@@ -12,7 +12,7 @@ import forked
 import pytest
 from manifests import with_edition
 
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 ROOT = Path(__file__).resolve().parents[2]
 Soma = Callable[..., "Done"]

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from somac.cli.compile_pipeline import compile_in_memory, read_runnable
 from somart import App, StandaloneEngine
-from somart.http.auth.api_keys import new_key
+from somart.core.http.auth.api_keys import new_key
 
 QUEUE = """
 cell Queue {

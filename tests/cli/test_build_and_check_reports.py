@@ -7,7 +7,7 @@ import pytest
 
 from somac.cli import run_command
 from somac.cli.http_commands import page_url
-from somart.protocols.wire.cluster_options import address_of
+from somart.core.protocols.wire.cluster_options import address_of
 
 TOML = '[package]\nname = "app"\nedition = "2028"\n'
 RULES = """cell A {

@@ -22,8 +22,8 @@ COUNTER = """cell Counter {
     }
 }
 """
-CLUSTER = {"protocols/raft", "cluster/replication", "backends/strong"}
-POSTGRES = {"backends/postgres", "backends/sharded"}
+CLUSTER = {"cluster/raft", "cluster/replication", "cluster/strong"}
+POSTGRES = {"postgres/store", "postgres/sharded"}
 UNUSED_URL = "postgresql://127.0.0.1:1/unused"
 
 
@@ -99,7 +99,7 @@ def test_cluster_replicates_but_rejects_postgres(build, tmp_path):
         for node in nodes:
             node.kill()
     error = failure(tmp_path, "-m", "app", "-p", "0", "--database", UNUSED_URL)
-    assert "error: this package was built with `--backend cluster`" in error
+    assert "error: this package cannot use PostgreSQL" in error
 
 
 @pytest.mark.parametrize(("edition", "replicas"), [("2027", 2), ("2028", 0)])

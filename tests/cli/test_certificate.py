@@ -13,7 +13,7 @@ import pytest
 from servers import Server, python_module
 
 from somac.cli import run_command
-from somart.base.build_certificate import digest, mismatch, seal, seal_certificate
+from somart.core.base.build_certificate import digest, mismatch, seal, seal_certificate
 
 WAY_OUT = "run `soma build` again, or start with --unverified"
 SOURCE = 'cell A { memory { kept: Map [persistent] } on f() { "fine" } }'

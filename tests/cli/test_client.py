@@ -15,7 +15,7 @@ import trio
 from servers import Server, python_module
 
 from somac.cli import run_command
-from somart.http.auth.api_keys import add_to_file, new_key
+from somart.core.http.auth.api_keys import add_to_file, new_key
 
 SHOP = """
 cell type Line { sku: String  count: Int }

@@ -16,8 +16,8 @@ import pytest
 from somac.cli import bus_client, run_command
 from somac.cli.cluster import health_summary
 from somac.cli.process_setup import BROKEN_PIPE
-from somart.protocols.wire.handshake import Hello
-from somart.protocols.wire.messages import Traffic
+from somart.core.protocols.wire.handshake import Hello
+from somart.core.protocols.wire.messages import Traffic
 
 PROGRAM = "cell Hello { on greet() { 1 } }"
 

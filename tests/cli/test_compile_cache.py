@@ -20,9 +20,9 @@ cell Shop {
 """
 LIBRARY = "cell Rates { on rate() { 21 } }\n"
 STARTING = """
-import sys, somart.node.process
+import sys, somart.core.node.process
 from somac.cli import run_command
-from somart.http.application import Site
+from somart.core.http.application import Site
 
 def opened(site):
     print(*sys.modules, flush=True)
@@ -130,11 +130,11 @@ def test_standalone_restart_imports_neither_compiler_nor_cluster() -> None:
     served()
     command = [sys.executable, "-c", STARTING]
     loaded = subprocess.run(command, capture_output=True, text=True, timeout=60).stdout.split()
-    assert "somart.http.application" in loaded
+    assert "somart.core.http.application" in loaded
     heavy = {
         "somac.frontend",
         "somac.codegen",
-        "somart.backends.eventual.replicated_memory",
-        "somart.protocols.raft.core",
+        "somart.cluster.eventual.replicated_memory",
+        "somart.cluster.raft.core",
     }
     assert not heavy & {*loaded}

@@ -9,7 +9,7 @@ import pytest
 from somac.cli.commands import invoke
 from somac.cli.trace_replay import walk
 from somac.frontend.builtins import Effect, builtins_with
-from somart.node.doubles import CONNECTIONS
+from somart.core.node.doubles import CONNECTIONS
 
 pytestmark = pytest.mark.slow
 

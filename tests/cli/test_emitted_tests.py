@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from somac.cli.trace_replay import built, journey, walk
-from somart.errors import SomaError
+from somart.core.errors import SomaError
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
 QUEUE = """\

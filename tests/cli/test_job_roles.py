@@ -10,7 +10,7 @@ import pytest
 from servers import Server, python_module
 
 from somac.cli import run_command
-from somart.node.options import make_parser, options_of
+from somart.core.node.options import make_parser, options_of
 
 PROGRAM = """
 cell Desk {

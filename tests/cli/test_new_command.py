@@ -16,8 +16,8 @@ from somac.cli.compile_pipeline import compile_in_memory, read_runnable
 from somac.cli.new import init_project, new_project, starters
 from somac.deploy import deployment_spec
 from somac.verify import verify
-from somart.node.cell_test_runner import run_tests
-from somart.protocols.capabilities import delivers
+from somart.cell_tests.runner import run_tests
+from somart.core.protocols.capabilities import delivers
 
 
 @pytest.fixture(autouse=True)

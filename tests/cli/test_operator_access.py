@@ -18,7 +18,7 @@ from servers import Server, python_module
 
 from somac.cli import run_command
 from somac.eval_compiler import Rejected, compile_code
-from somart.base import limits
+from somart.core.base import limits
 
 pytestmark = pytest.mark.slow
 

@@ -164,4 +164,4 @@ def test_the_runtime_is_vendored_unless_shared() -> None:
     assert not [path for path in shared if "_somart" in path]
     build = tomllib.loads(str(vendored["pyproject.toml"]))["tool"]["hatch"]["build"]
     assert {"app/__init__.py", "app/_somart/"} <= set(build["only-include"])
-    assert "from somart.node import" in str(shared["app/__main__.py"])
+    assert "from somart.core.node import" in str(shared["app/__main__.py"])

@@ -10,7 +10,6 @@ import tomllib
 import urllib.request
 from contextlib import ExitStack
 from functools import cache
-from importlib import import_module
 from importlib.util import resolve_name
 from pathlib import PurePosixPath
 
@@ -19,8 +18,8 @@ import pytest
 from postgres_server import wait_until
 from servers import RUNTIME, Server, python_module, share_bytecode
 
-from somac.codegen.runtime_vendoring import BACKENDS, OPTIONAL_PARTS, REQUIREMENTS, vendor_runtime
-from somart import std
+from somac.codegen.runtime_vendoring import BACKENDS, PARTS, REQUIREMENTS, vendor_runtime
+from somart.core import parts
 
 pytestmark = pytest.mark.slow
 
@@ -34,14 +33,12 @@ COUNTER = """cell Counter {
     }
 }
 """
-ALL_BUILTINS = "\n".join(f"std.{name}" for name in vars(std) if name[0] != "_")
-ALL_MARKERS = "\n".join(marker for part in OPTIONAL_PARTS for marker in part.markers)
-EVAL_ONLY = {f"_somart.executor.{name}" for name in ("evaluation", "row_import", "bulk_import")}
+TOOLS = {"cell_tests", "sim"}
+ALL_MARKERS = [marker for part in PARTS.values() for marker in part.markers or ()]
 VARIANTS = {
     "nothing": "",
-    **{marker: marker for marker in ALL_MARKERS.split()},
-    "builtins": ALL_BUILTINS,
-    "everything": f"{ALL_MARKERS}\n{ALL_BUILTINS}",
+    **{marker: marker for marker in ALL_MARKERS},
+    "everything": "\n".join(ALL_MARKERS),
 }
 
 
@@ -49,8 +46,8 @@ def module_name(path):
     return ".".join(PurePosixPath(path).with_suffix("").parts).removesuffix(".__init__")
 
 
-def placeholders(files):
-    return {module_name(path) for path, text in files.items() if text.startswith('"""Placeholder')}
+def folders_of(files):
+    return {path.split("/")[1] for path in files if path.count("/") > 1}
 
 
 @cache
@@ -58,80 +55,64 @@ def imports_in(text):
     return [n for n in ast.walk(ast.parse(text)) if isinstance(n, ast.Import | ast.ImportFrom)]
 
 
-@cache
-def names_in(text):
-    return {node.id for node in ast.walk(ast.parse(text)) if isinstance(node, ast.Name)}
-
-
-@cache
-def callables_of(placeholder):
-    """The names that a placeholder may stand in for: the real module's functions and classes."""
-    real = import_module(placeholder.removeprefix("_"))
-    return {name for name, value in vars(real).items() if callable(value)}
-
-
-@pytest.mark.parametrize("variant", VARIANTS)
-def test_every_import_of_a_vendored_runtime_resolves(variant):
-    """Checked with `ast`, independently of the scanner that chose the files."""
-    runtime = vendor_runtime([VARIANTS[variant]])
+@pytest.mark.parametrize(
+    ("variant", "backend"),
+    [*((variant, None) for variant in VARIANTS), *(("everything", name) for name in BACKENDS)],
+)
+def test_every_import_of_a_vendored_runtime_resolves(variant, backend):
+    """The table of parts names exactly the other parts and libraries that their code imports."""
+    runtime = vendor_runtime([VARIANTS[variant]], backend=backend)
     sources = {path: text for path, text in runtime.files.items() if path.endswith(".py")}
-    modules = {module_name(path): text for path, text in sources.items()}
-    omitted = placeholders(runtime.files)
+    modules = set(map(module_name, sources))
     libraries = set()
     for path, text in sources.items():
         for node in imports_in(text):
             if isinstance(node, ast.Import):
                 libraries |= {alias.name.partition(".")[0] for alias in node.names}
-            elif isinstance(node, ast.ImportFrom) and not node.level:
+            elif not node.level:
                 libraries.add(node.module.partition(".")[0])
-            elif isinstance(node, ast.ImportFrom):
+            else:
                 package = ".".join(PurePosixPath(path).parent.parts)
                 target = resolve_name("." * node.level + (node.module or ""), package)
                 assert target in modules, f"{path} imports {target}"
-                if target in omitted:
-                    offered = names_in(modules[target]) | callables_of(target)
-                    assert {alias.name for alias in node.names} <= offered, path
     external = libraries - (sys.stdlib_module_names - {"zoneinfo"}) - {"opentelemetry", "psycopg"}
     assert {REQUIREMENTS[library] for library in external} == set(runtime.requirements)
     is_shared = any(marker in VARIANTS[variant] for marker in ("ScaleSpec", "soma_shareable"))
-    assert runtime.has_postgres == ("psycopg" in libraries) == is_shared
+    has_postgres = is_shared and backend in (None, "postgres")
+    assert runtime.has_postgres == ("psycopg" in libraries) == has_postgres
 
 
-def test_every_declared_boundary_holds():
-    """A module falls back to being vendored when the runtime imports a new name from it."""
-    declared = {f"_somart.{module}" for part in OPTIONAL_PARTS for module in part.boundary}
-    assert declared == placeholders(vendor_runtime([""]).files)
+def test_each_part_has_an_entry_point_and_an_error_for_its_absence():
+    assert (
+        PARTS.keys()
+        == parts.MISSING.keys()
+        == {p.parent.name for p in RUNTIME.glob("*/entry.py")} - TOOLS
+    )
+    assert all(parts.load(name).__name__ == f"somart.{name}.entry" for name in PARTS)
 
 
 def test_a_program_that_uses_everything_lacks_only_the_toolchain():
-    files = vendor_runtime([VARIANTS["everything"]]).files
-    assert placeholders(files) == EVAL_ONLY
-    assert not placeholders(vendor_runtime([""], whole=True).files)
-    assert {"_somart/protocols/raft/core.py", "_somart/backends/etcd/client.py"} <= files.keys()
-    assert not [path for path in files if "/sim/" in path or "cell_test_runner" in path]
+    whole = folders_of(vendor_runtime([""], whole=True).files)
+    assert whole == {path.parent.name for path in RUNTIME.glob("*/__init__.py")} - TOOLS
+    assert folders_of(vendor_runtime([VARIANTS["everything"]]).files) == whole - {"data_commands"}
+    assert folders_of(vendor_runtime([""]).files) == {"asgi", "core", "standalone"}
 
 
 @pytest.mark.parametrize("backend", [None, *BACKENDS])
-def test_no_language_feature_is_omitted(backend):
+def test_directories_are_copied_whole_and_unchanged(backend):
+    """So no language feature is omitted, as all are in the core."""
     files = vendor_runtime(["ScaleSpec"], backend=backend).files
-    packages = (
-        "executor",
-        "jobs",
-        "migrations",
-        "model",
-        "policies",
-        "rules",
-        "schema",
-        "txn",
-        "validation",
-    )
-    assert {name for name in placeholders(files) if name.split(".")[1] in packages} == EVAL_ONLY
-    for module in ("validation/patterns.py", "validation/sum_types.py", "std/numeric.py"):
-        assert files[f"_somart/{module}"] == (RUNTIME / module).read_text("utf-8")
+    originals = {
+        f"_somart/{path.relative_to(RUNTIME).as_posix()}": path.read_text("utf-8")
+        for folder in {"core", *folders_of(files)}
+        for path in (*RUNTIME.glob("*.py"), *(RUNTIME / folder).rglob("*"))
+        if path.is_file() and path.suffix != ".pyc"
+    }
+    assert files == originals
 
 
 @pytest.mark.parametrize(
-    "part", [part for part in OPTIONAL_PARTS if part.markers and part.backends == BACKENDS]
+    "part", [part for part in PARTS.values() if part.markers and part.backends == BACKENDS]
 )
 def test_a_builtin_is_optional_only_if_that_saves_a_dependency(part):
     assert set(vendor_runtime(part.markers).requirements) > set(vendor_runtime([""]).requirements)
@@ -242,7 +223,9 @@ def test_the_smallest_runtime_explains_why_it_cannot_open_cluster_data(dist, tmp
     (tmp_path / "data" / "node.id").write_text("a\n")
     done = run_package(dist, "--data", str(tmp_path / "data"))
     assert done.returncode == 1
-    assert "error: the data directory belongs to a cluster node" in done.stderr
+    assert (
+        "error: this package cannot run in a cluster or open a cluster node's data" in done.stderr
+    )
     assert [path.name for path in (tmp_path / "data").iterdir()] == ["node.id"]
 
 

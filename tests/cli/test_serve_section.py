@@ -13,8 +13,8 @@ from somac.cli import run_command
 from somac.cli.compile_pipeline import compile_in_memory, read_runnable
 from somac.manifest import INTERVALS, parse_manifest
 from somart.cluster.node_assembly import raft_config
-from somart.model.program_spec import ManifestSpec, ServeSpec
-from somart.node.options import make_parser, options_of
+from somart.core.model.program_spec import ManifestSpec, ServeSpec
+from somart.core.node.options import make_parser, options_of
 
 CELL = "cell S { on echo(v: Map) { v } }\n"
 MANIFEST = """[package]

@@ -17,7 +17,7 @@ from schemathesis.cli import schemathesis
 from servers import Server
 from soak_cases import ci_keeps
 
-from somart.http.auth.api_keys import new_key
+from somart.core.http.auth.api_keys import new_key
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = sorted(path.parent.name for path in (ROOT / "examples").glob("*/app.cell"))

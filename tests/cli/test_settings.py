@@ -15,9 +15,9 @@ from somac.eval_compiler import Rejected, compile_code
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.asgi import AsgiApp
-from somart.base.log_escaping import SECRETS
+from somart.core.base.log_escaping import SECRETS
+from somart.core.errors import SomaError
 from somart.embedded import open_app
-from somart.errors import SomaError
 from somart.testing import TestApp
 
 KEY = "sk_live/" + "0123456789" * 9

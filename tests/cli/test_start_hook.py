@@ -9,11 +9,11 @@ from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.backends.sqlite.engine import StandaloneEngine
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.errors import NO_QUORUM, SomaError
+from somart.core.executor.app import App
+from somart.core.node.lifespan import app_lifespan
 from somart.embedded import open_app
-from somart.errors import NO_QUORUM, SomaError
-from somart.executor.app import App
-from somart.node.lifespan import app_lifespan
 
 PROGRAM = """
 cell Shop {

@@ -25,8 +25,8 @@ from manifests import with_edition
 from ports import free_port
 
 from somac.cli import run_command
-from somart.base.dashboard_token import TOKEN_HEADER, TOKEN_VARIABLE, dashboard_token
-from somart.base.editions import LATEST
+from somart.core.base.dashboard_token import TOKEN_HEADER, TOKEN_VARIABLE, dashboard_token
+from somart.core.base.editions import LATEST
 
 WAIT_SECONDS = 60.0
 """Bounds what never comes: on a busy machine all takes its time."""

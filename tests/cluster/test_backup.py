@@ -17,10 +17,10 @@ from processes import Cluster, Node, build, until
 
 from somac.cli import run_command
 from somart import App, Cell, ManifestSpec, ProgramSpec, Prop, SlotDecl, Value, handler
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.cluster.backup import BackupError, BackupSnapshot
-from somart.cluster.restore import restore, verify
-from somart.errors import SomaError
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.errors import SomaError
+from somart.standalone.backup import BackupError, BackupSnapshot
+from somart.standalone.restore import restore, verify
 
 ACCOUNTS = 20
 OPENING = 100
@@ -283,7 +283,7 @@ def test_a_restore_without_space_leaves_nothing(
     def refuse(*_: object) -> None:
         raise OSError(errno.ENOSPC, "No space left on device")
 
-    monkeypatch.setattr("somart.cluster.restore._RestoreWriter.end", refuse)
+    monkeypatch.setattr("somart.standalone.restore._RestoreWriter.end", refuse)
     (tmp_path / "there").mkdir()
     for name in ("there", "new"):
         with pytest.raises(OSError, match="No space left"):

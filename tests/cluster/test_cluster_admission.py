@@ -13,7 +13,7 @@ import pytest
 from authority import Authority
 from processes import Cluster, until
 
-from somart.protocols.wire.cluster_options import TlsFiles
+from somart.core.protocols.wire.cluster_options import TlsFiles
 
 pytestmark = pytest.mark.slow
 

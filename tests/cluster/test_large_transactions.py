@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from processes import Cluster, Node, build, until
 
-from somart.base.limits import SMALLER_STEPS, STRONG_ROWS
+from somart.core.base.limits import SMALLER_STEPS, STRONG_ROWS
 
 pytestmark = pytest.mark.slow
 

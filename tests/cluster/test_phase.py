@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.protocols import cluster_phase as rules
+from somart.core.protocols import cluster_phase as rules
 
 LEVELS = ("strong", "causal", "eventual")
 

@@ -10,11 +10,11 @@ import pytest
 from shells import Bystander
 
 from somart import App, Cell, ManifestSpec, ProgramSpec, Prop, ScaleSpec, SlotDecl
-from somart.backends.cluster_engine import ClusterEngine
-from somart.backends.strong.tables import StrongTables
-from somart.cluster.membership.program_fingerprint import difference, digests_of
-from somart.protocols.raft.proposal import Key, Row
-from somart.protocols.raft.service import ConsensusService
+from somart.cluster.engine import ClusterEngine
+from somart.cluster.raft.proposal import Key, Row
+from somart.cluster.raft.service import ConsensusService
+from somart.cluster.strong.tables import StrongTables
+from somart.core.bus.program_fingerprint import difference, digests_of
 
 
 class Old(Cell):

@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from somart.protocols.wire.cluster_options import TlsFiles
+from somart.core.protocols.wire.cluster_options import TlsFiles
 
 
 class Authority:

@@ -9,15 +9,15 @@ from typing import Any
 
 import trio
 
-from somart.cluster.bus.channel import Channel, dial
-from somart.cluster.bus.program_links import Links
-from somart.cluster.bus.server import Bus
-from somart.protocols.wire.clocks import SystemClock
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.handshake import Hello
-from somart.protocols.wire.io_actions import Dial, Output
-from somart.protocols.wire.messages import Message
-from somart.protocols.wire.transport_security import BusSecurity
+from somart.core.bus.channel import Channel, dial
+from somart.core.bus.program_links import Links
+from somart.core.bus.server import Bus
+from somart.core.protocols.wire.clocks import SystemClock
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.handshake import Hello
+from somart.core.protocols.wire.io_actions import Dial, Output
+from somart.core.protocols.wire.messages import Message
+from somart.core.protocols.wire.transport_security import BusSecurity
 
 CONFIG = ClusterConfig(dial_first_ms=5, dial_most_ms=20, handshake_ms=2_000)
 SECRET = b"the secret of these tests"

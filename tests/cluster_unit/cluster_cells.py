@@ -9,13 +9,13 @@ from typing import Any
 from shells import Bystander
 
 from somart import App, Cell, MachineDecl, ProgramSpec, SlotDecl, handler
-from somart.backends.cluster_engine import ClusterEngine
-from somart.backends.eventual.replica_state import SystemRows
-from somart.backends.sqlite.disk_writer import Disk
-from somart.base import limits
-from somart.model.program_spec import Arrow, Prop, ScaleSpec
-from somart.protocols.wire.messages import Write
-from somart.values import Value
+from somart.cluster.engine import ClusterEngine
+from somart.cluster.eventual.replica_state import SystemRows
+from somart.core.backends.sqlite.disk_writer import Disk
+from somart.core.base import limits
+from somart.core.model.program_spec import Arrow, Prop, ScaleSpec
+from somart.core.protocols.wire.messages import Write
+from somart.core.values import Value
 
 
 class ManualClock:

@@ -19,17 +19,17 @@ from msgspec import msgpack
 from shells import Bystander
 
 from somart import App, SomaError
-from somart.backends.cluster_engine import ClusterEngine
-from somart.backends.simulated.disk import SimulatedDisk
-from somart.backends.sqlite.disk_writer import LocalDisk
+from somart.cluster.engine import ClusterEngine
 from somart.cluster.membership.member_table import first_record
 from somart.cluster.membership.swim import Membership
 from somart.cluster.replication.core import ClusterCore
 from somart.cluster.replication.member_records import stored_cluster, stored_members, stored_record
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.io_actions import Dial, DropLink, LogLine, Send, Undial
-from somart.protocols.wire.messages import Message
-from somart.txn.program import ProgramSpec
+from somart.core.backends.sqlite.disk_writer import LocalDisk
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.io_actions import Dial, DropLink, LogLine, Send, Undial
+from somart.core.protocols.wire.messages import Message
+from somart.core.txn.program import ProgramSpec
+from somart.sim.disk import SimulatedDisk
 
 START = 1_700_000_000_000
 _encode = msgpack.Encoder().encode

@@ -8,9 +8,9 @@ import pytest
 from core_network import cluster
 
 from somart import Cell, ProgramSpec, SlotDecl, handler
-from somart.errors import SomaError
-from somart.model.program_spec import Prop, ScaleSpec
-from somart.values import Value
+from somart.core.errors import SomaError
+from somart.core.model.program_spec import Prop, ScaleSpec
+from somart.core.values import Value
 
 THREE = Prop("capacity", 3)
 

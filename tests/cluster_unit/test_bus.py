@@ -10,11 +10,11 @@ import trio.testing
 from bus_parts import SECRET, Memo, connect, hello, ignore, run, running_bus, stranger, until
 from ports import free_port
 
-from somart.cluster.bus.channel import LinkError
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.io_actions import Dial, DropLink, LogLine, Send, Undial
-from somart.protocols.wire.messages import Alive, Batch, Heartbeat, Status
-from somart.protocols.wire.transport_security import check_bus_security, is_loopback
+from somart.core.bus.channel import LinkError
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.io_actions import Dial, DropLink, LogLine, Send, Undial
+from somart.core.protocols.wire.messages import Alive, Batch, Heartbeat, Status
+from somart.core.protocols.wire.transport_security import check_bus_security, is_loopback
 
 pytestmark = pytest.mark.slow
 

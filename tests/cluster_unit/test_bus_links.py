@@ -13,12 +13,12 @@ import trio
 from bus_parts import CONFIG, SECRET, Running, connect, hello, run, running_bus, until
 
 from somart import App, Cell, ProgramSpec, Prop, SlotDecl, StandaloneEngine, Value, handler
-from somart.cluster.bus.channel import LinkError
-from somart.cluster.bus.program_links import Links, SignalDeduplicator
-from somart.errors import SomaError, type_error
-from somart.protocols.wire.handshake import Hello
-from somart.protocols.wire.messages import Handled, Message, Signal
-from somart.protocols.wire.transport_security import BusSecurity
+from somart.core.bus.channel import LinkError
+from somart.core.bus.program_links import Links, SignalDeduplicator
+from somart.core.errors import SomaError, type_error
+from somart.core.protocols.wire.handshake import Hello
+from somart.core.protocols.wire.messages import Handled, Message, Signal
+from somart.core.protocols.wire.transport_security import BusSecurity
 
 pytestmark = pytest.mark.slow
 
@@ -448,7 +448,7 @@ def counts(done: list[Message]) -> tuple[int, int]:
 
 
 def test_an_unexpected_message_closes_the_link() -> None:
-    from somart.protocols.wire.messages import Heartbeat
+    from somart.core.protocols.wire.messages import Heartbeat
 
     async def test() -> None:
         async with program("b") as b:

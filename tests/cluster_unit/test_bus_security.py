@@ -27,14 +27,14 @@ from bus_parts import (
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.cluster.bus.channel import LinkError
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.cluster_options import TlsFiles
-from somart.protocols.wire.frames import HEADER, FrameWriter
-from somart.protocols.wire.io_actions import Send
-from somart.protocols.wire.log_throttle import INTERVAL_MS, LINES, RateLimitedLog
-from somart.protocols.wire.messages import Handled, Heartbeat
-from somart.protocols.wire.transport_security import (
+from somart.core.bus.channel import LinkError
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.cluster_options import TlsFiles
+from somart.core.protocols.wire.frames import HEADER, FrameWriter
+from somart.core.protocols.wire.io_actions import Send
+from somart.core.protocols.wire.log_throttle import INTERVAL_MS, LINES, RateLimitedLog
+from somart.core.protocols.wire.messages import Handled, Heartbeat
+from somart.core.protocols.wire.transport_security import (
     BusSecurity,
     BusSecurityError,
     MutualTls,

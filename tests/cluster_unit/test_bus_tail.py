@@ -8,10 +8,9 @@ import pytest
 import trio
 from bus_parts import SECRET, Memo, connect, hello, run, running_bus, until
 
-from somart.protocols.raft.messages import Append, Entry
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.io_actions import Send
-from somart.protocols.wire.messages import (
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.io_actions import Send
+from somart.core.protocols.wire.messages import (
     Batch,
     Handled,
     Heartbeat,
@@ -22,7 +21,8 @@ from somart.protocols.wire.messages import (
     Write,
     encode,
 )
-from somart.protocols.wire.traffic_tap import CONCEALED, TrafficWatchers, summarise
+from somart.core.protocols.wire.raft_messages import Append, Entry
+from somart.core.protocols.wire.traffic_tap import CONCEALED, TrafficWatchers, summarise
 
 VERSION = VersionWire((1, 0, "a"))
 

@@ -8,9 +8,9 @@ import pytest
 from cluster_cells import CAUSAL_SHOP, SHOP
 from core_network import CoreNetwork, Host, cluster
 
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.ring_hash import segment_of
-from somart.txn.program import ProgramSpec
+from somart.core.protocols.ring_hash import segment_of
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.txn.program import ProgramSpec
 
 STOCK = "Shop.stock"
 QUICK = replace(ClusterConfig(), tombstone_ms=5_000, forget_ms=60_000)

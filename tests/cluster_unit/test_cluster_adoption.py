@@ -11,11 +11,11 @@ from cluster_cells import SHOP, ManualClock, Node
 from shells import Bystander
 
 from somart import App, Cell, ProgramSpec, SlotDecl, SomaError, StandaloneEngine, handler
-from somart.backends.cluster_engine import ClusterEngine
-from somart.backends.eventual.replicated_memory import ReplicatedStore
-from somart.backends.eventual.standalone_import import quarantine_database
-from somart.model.program_spec import Prop, ScaleSpec
-from somart.values import Value
+from somart.cluster.engine import ClusterEngine
+from somart.cluster.eventual.replicated_memory import ReplicatedStore
+from somart.cluster.eventual.standalone_import import quarantine_database
+from somart.core.model.program_spec import Prop, ScaleSpec
+from somart.core.values import Value
 
 pytestmark = pytest.mark.slow
 KEYS = ("a", "b", "c")
@@ -202,7 +202,7 @@ def test_a_full_disk_during_import_leaves_the_directory_unchanged(
         raise SomaError("disk is full")
 
     with monkeypatch.context() as patch:
-        patch.setattr("somart.backends.sqlite.database.Database.write", full)
+        patch.setattr("somart.core.backends.sqlite.database.Database.write", full)
         with pytest.raises(SomaError, match="disk is full"):
             Node("a", tmp_path)
     with alone(tmp_path) as app:

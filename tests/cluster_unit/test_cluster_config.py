@@ -6,8 +6,8 @@ import pytest
 from tiny_network import cluster
 
 from somart.cluster.membership.member_table import MemberDied
-from somart.node.options import make_parser
-from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.core.node.options import make_parser
+from somart.core.protocols.wire.cluster_config import ClusterConfig
 
 
 def test_scaling_keeps_counts_and_at_least_a_millisecond() -> None:

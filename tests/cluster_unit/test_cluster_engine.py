@@ -9,8 +9,8 @@ import trio
 from cluster_cells import ManualClock, Node
 
 from somart import SomaError
-from somart.backends.eventual.replica_state import SystemRows
-from somart.protocols.wire.messages import Write
+from somart.cluster.eventual.replica_state import SystemRows
+from somart.core.protocols.wire.messages import Write
 
 
 def test_a_commit_creates_one_batch_with_one_timestamp_and_a_system_row(tmp_path: Path) -> None:

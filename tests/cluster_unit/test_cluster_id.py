@@ -10,9 +10,9 @@ from tiny_network import TinyNetwork, cluster
 
 from somart.cluster.membership.member_table import first_record
 from somart.cluster.membership.swim import Membership
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.handshake import Hello
-from somart.protocols.wire.messages import Join, MemberState
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.handshake import Hello
+from somart.core.protocols.wire.messages import Join, MemberState
 
 
 class _Still:

@@ -17,24 +17,24 @@ from cluster_cells import ManualClock, Shop
 from shells import Bystander, InGoodStanding
 
 from somart import App, Cell, ProgramSpec, SomaError, handler
-from somart.backends.cluster_engine import ClusterEngine
-from somart.backends.sqlite.database import Changes, Database, storage_error
-from somart.backends.strong.raft_driver import RETRY_STORE_MS
-from somart.base import limits
+from somart.cluster.engine import ClusterEngine
 from somart.cluster.node_assembly import NodeComponents, NodeSettings
-from somart.cluster.single_node import NodeAddresses
-from somart.errors import NO_QUORUM
-from somart.jobs.timers import TICK, Tick
-from somart.model.program_spec import ScaleSpec
-from somart.protocols.raft.core import HardState, Raft, RaftConfig
-from somart.protocols.raft.log import RaftLog
-from somart.protocols.raft.log_storage import load
-from somart.protocols.raft.messages import Configuration
-from somart.protocols.raft.replicated_state import ReplicatedState
-from somart.protocols.raft.service import ConsensusService
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.txn.event_hub import Event
-from somart.values import Value
+from somart.cluster.raft.core import HardState, Raft, RaftConfig
+from somart.cluster.raft.log import RaftLog
+from somart.cluster.raft.log_storage import load
+from somart.cluster.raft.replicated_state import ReplicatedState
+from somart.cluster.raft.service import ConsensusService
+from somart.cluster.strong.raft_driver import RETRY_STORE_MS
+from somart.core.backends.sqlite.database import Changes, Database, storage_error
+from somart.core.base import limits
+from somart.core.errors import NO_QUORUM
+from somart.core.jobs.timers import TICK, Tick
+from somart.core.model.program_spec import ScaleSpec
+from somart.core.node.single_node import NodeAddresses
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.raft_messages import Configuration
+from somart.core.txn.event_hub import Event
+from somart.core.values import Value
 
 
 @handler("both", "key")

@@ -10,8 +10,8 @@ from cluster_cells import CAUSAL_SHOP
 from core_network import CoreNetwork, Host, cluster
 
 from somart import SomaError
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.messages import Message
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.messages import Message
 
 
 def causal(size: int, seed: int = 1, config: ClusterConfig | None = None) -> CoreNetwork:
@@ -237,6 +237,6 @@ def test_a_remote_read_waits_for_its_causal_dependencies() -> None:
 
 
 def segment(key: str) -> int:
-    from somart.protocols.wire.ring_hash import segment_of
+    from somart.core.protocols.ring_hash import segment_of
 
     return segment_of(key)

@@ -6,8 +6,8 @@ import pytest
 from core_network import CoreNetwork, Host, cluster
 
 from somart import SomaError
-from somart.protocols.wire.messages import GetReply, Message, Values, VersionWire, Write
-from somart.protocols.wire.ring_hash import segment_of
+from somart.core.protocols.ring_hash import segment_of
+from somart.core.protocols.wire.messages import GetReply, Message, Values, VersionWire, Write
 
 STOCK = "Shop.stock"
 

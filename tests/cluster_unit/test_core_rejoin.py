@@ -8,13 +8,13 @@ import pytest
 from cluster_cells import BOARD, CAUSAL_SHOP, SHOP
 from core_network import CoreNetwork, Host, cluster
 
-from somart.backends.eventual.replica_state import SystemRows
+from somart.cluster.eventual.replica_state import SystemRows
 from somart.cluster.replication.batch_log import STATE
 from somart.cluster.replication.core import JOINED
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.messages import VersionWire, Write
-from somart.protocols.wire.ring_hash import segment_of
-from somart.txn.program import ProgramSpec
+from somart.core.protocols.ring_hash import segment_of
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.messages import VersionWire, Write
+from somart.core.txn.program import ProgramSpec
 
 QUICK = replace(ClusterConfig(), tombstone_ms=5_000, forget_ms=60_000)
 NOTES, STOCK = "Shop.notes", "Shop.stock"

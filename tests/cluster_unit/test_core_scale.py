@@ -8,7 +8,7 @@ import pytest
 from cluster_cells import BOARD
 from core_network import cluster
 
-from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.cluster_config import ClusterConfig
 
 
 def rate_at_rest(size: int) -> tuple[float, float]:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from core_network import cluster
 
-from somart.protocols.wire.messages import TimerRan
-from somart.protocols.wire.timer_owner import TimerOwnership
+from somart.cluster.replication.timer_owner import TimerOwnership
+from somart.core.protocols.wire.messages import TimerRan
 
 
 @pytest.mark.slow

@@ -11,15 +11,15 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import SomaError
-from somart.backends.eventual.shard_search import ShardQuery
-from somart.base.editions import LATEST
+from somart.cluster.eventual.shard_search import ShardQuery
 from somart.cluster.replication import remote_reads
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.messages import Search, Values, ValuesReply
-from somart.protocols.wire.ring_hash import segment_of
-from somart.storage.index_ranges import IndexUnusable, is_sortable, select
-from somart.storage.indexes import index_of
-from somart.storage.value_codec import decode
+from somart.core.base.editions import LATEST
+from somart.core.protocols.ring_hash import segment_of
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.messages import Search, Values, ValuesReply
+from somart.core.storage.index_ranges import IndexUnusable, is_sortable, select
+from somart.core.storage.indexes import index_of
+from somart.core.storage.value_codec import decode
 
 ORDERS = "Shop.orders"
 TEXT = """

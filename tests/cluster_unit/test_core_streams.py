@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 from core_network import CoreNetwork, cluster
 
-from somart.protocols.wire.messages import Batch, Message
-from somart.storage.interface import RunPlan
-from somart.storage.rows import TableEntry
-from somart.txn.transaction import Transaction
+from somart.core.protocols.wire.messages import Batch, Message
+from somart.core.storage.interface import RunPlan
+from somart.core.storage.rows import TableEntry
+from somart.core.txn.transaction import Transaction
 
 
 def converge(net: CoreNetwork) -> None:

@@ -8,11 +8,11 @@ import pytest
 from core_network import CoreNetwork, Host, cluster
 
 from somart.cluster.replication.segment_digests import lacks
-from somart.protocols.conflict_resolution import HlcTimestamp
-from somart.protocols.replica.key_versions import Version
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.messages import Message, VersionWire, Write
-from somart.storage.rows import TableEntry
+from somart.core.protocols.conflict_resolution import HlcTimestamp
+from somart.core.protocols.key_versions import Version
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.messages import Message, VersionWire, Write
+from somart.core.storage.rows import TableEntry
 
 NOTES = "Shop.notes"
 

@@ -8,8 +8,8 @@ from typing import Any
 import trio
 
 from somart.cluster.event_broadcast import ClusterEventFeed
-from somart.protocols.wire.messages import Signal
-from somart.txn.event_hub import Event, EventHub
+from somart.core.protocols.wire.messages import Signal
+from somart.core.txn.event_hub import Event, EventHub
 
 
 class Node:

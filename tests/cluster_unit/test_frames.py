@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.protocols.wire.frames import HEADER, FrameError, FrameReader, FrameWriter, frame
-from somart.protocols.wire.messages import (
+from somart.core.protocols.wire.frames import HEADER, FrameError, FrameReader, FrameWriter, frame
+from somart.core.protocols.wire.messages import (
     Batch,
     Handled,
     Message,

@@ -10,9 +10,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec import msgpack
 
-from somart.cluster.membership.program_fingerprint import ITSELF, difference, peer_rejection_reason
-from somart.protocols.wire.frames import FrameReader, FrameWriter
-from somart.protocols.wire.handshake import (
+from somart.core.bus.program_fingerprint import ITSELF, difference, peer_rejection_reason
+from somart.core.protocols.wire.frames import FrameReader, FrameWriter
+from somart.core.protocols.wire.handshake import (
     NONCE_BYTES,
     Handshake,
     HandshakeError,
@@ -20,7 +20,7 @@ from somart.protocols.wire.handshake import (
     Judge,
     Opening,
 )
-from somart.protocols.wire.messages import Handled
+from somart.core.protocols.wire.messages import Handled
 
 SECRET = b"a secret of the cluster"
 ALICE = Hello(

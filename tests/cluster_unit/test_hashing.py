@@ -7,7 +7,7 @@ import time
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.protocols.wire.ring_hash import SEGMENTS, fmix64, fnv1a, hash64, segment_of
+from somart.core.protocols.ring_hash import SEGMENTS, fmix64, fnv1a, hash64, segment_of
 
 SIMILAR = [f"T{number:03d}" for number in range(1_000)]
 

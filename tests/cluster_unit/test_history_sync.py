@@ -10,9 +10,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart import SomaError
-from somart.backends.history.history_rows import KEEP
-from somart.protocols.wire.messages import VersionWire, Write, _Message
-from somart.storage.entities import HistoryRecord
+from somart.core.backends.history.history_rows import KEEP
+from somart.core.protocols.wire.messages import VersionWire, Write, _Message
+from somart.core.storage.entities import HistoryRecord
 
 NAMES = "abc"
 DEEDS = st.one_of(

@@ -13,19 +13,20 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from somart import SomaError
-from somart.backends.eventual.replica_state import SystemRows
-from somart.protocols.replica.id_allocator import REGION, TABLE, IdAllocator
-from somart.protocols.replica.id_blocks import (
+from somart.cluster.eventual.replica_state import SystemRows
+from somart.cluster.ids.id_allocator import REGION, IdAllocator
+from somart.cluster.timer_queue import WakeupFlag
+from somart.core.protocols.id_ranges import (
     LAST_ID,
     REGION_FIRST,
     RESTORED_LAST,
+    TABLE,
     first_id_after_restore,
     region_after_restore,
 )
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.io_actions import Send
-from somart.protocols.wire.messages import IdBlock, IdRequest, Message
-from somart.protocols.wire.timer_queue import WakeupFlag
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.io_actions import Send
+from somart.core.protocols.wire.messages import IdBlock, IdRequest, Message
 
 COUNTER = "Shop.#next_id"
 

@@ -14,8 +14,8 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
-from somart.backends.cluster_engine import ClusterEngine
-from somart.model.slot_properties import PLAIN
+from somart.cluster.engine import ClusterEngine
+from somart.core.model.slot_properties import PLAIN
 
 SOURCE = Path(__file__).parents[1] / "codegen" / "golden" / "tally.cell"
 CALLS: tuple[tuple[str, tuple[Any, ...]], ...] = (

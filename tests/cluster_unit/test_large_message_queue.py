@@ -9,15 +9,19 @@ import pytest
 import trio
 from trio.testing import memory_stream_pair
 
-from somart.cluster.bus.channel import Channel
-from somart.protocols.raft.messages import Append, Entry, Heartbeat
-from somart.protocols.wire import handshake
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.frames import FrameReader, FrameWriter
-from somart.protocols.wire.handshake import NONCE_BYTES, Handshake, Hello
-from somart.protocols.wire.large_message_queue import CHUNK_BYTES, WHOLE_BYTES, LargeMessageQueue
-from somart.protocols.wire.messages import Alive, Message, Signal
-from somart.protocols.wire.transport_security import BusSecurity
+from somart.core.bus.channel import Channel
+from somart.core.protocols.wire import handshake
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.frames import FrameReader, FrameWriter
+from somart.core.protocols.wire.handshake import NONCE_BYTES, Handshake, Hello
+from somart.core.protocols.wire.large_message_queue import (
+    CHUNK_BYTES,
+    WHOLE_BYTES,
+    LargeMessageQueue,
+)
+from somart.core.protocols.wire.messages import Alive, Message, Signal
+from somart.core.protocols.wire.raft_messages import Append, Entry, Heartbeat
+from somart.core.protocols.wire.transport_security import BusSecurity
 
 KEY = b"k" * 32
 LARGE = Append(3, "a~1", 7, 2, 6, 0, (Entry(8, 3, "data", bytes(range(256)) * 12_288),))

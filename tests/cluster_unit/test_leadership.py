@@ -8,14 +8,14 @@ from typing import Any
 
 import pytest
 
-from somart.backends.strong.order_interface import ScheduleFence
 from somart.cluster.membership.member_table import READY
+from somart.cluster.replication.timer_owner import TimerOwnership
+from somart.cluster.strong.order_interface import ScheduleFence
 from somart.cluster.timer_leadership import TimerLeadership
-from somart.jobs.leader_schedule import CATCH_UP_MS, next_due
-from somart.jobs.timers import LATER, RUN, SKIP, Timer
-from somart.model.calendar_schedule import Calendar
-from somart.model.program_spec import ScaleSpec, TimerInfo
-from somart.protocols.wire.timer_owner import TimerOwnership
+from somart.core.jobs.leader_schedule import CATCH_UP_MS, next_due
+from somart.core.jobs.timers import LATER, RUN, SKIP, Timer
+from somart.core.model.calendar_schedule import Calendar
+from somart.core.model.program_spec import ScaleSpec, TimerInfo
 
 
 class Wall:

@@ -7,12 +7,12 @@ from contextlib import closing
 import pytest
 
 from somac.cli import run_command
-from somart.backends.sqlite.database import Database
-from somart.backends.sqlite.member_directory import MEMBERS, RAFT_META
-from somart.backends.tables.table import Table
+from somart.cluster.raft import log_storage
 from somart.cluster.replication import member_records
-from somart.model.slot_properties import SlotRules
-from somart.protocols.raft import log_storage
+from somart.core.backends.sqlite.database import Database
+from somart.core.backends.sqlite.member_directory import MEMBERS, RAFT_META
+from somart.core.backends.tables.table import Table
+from somart.core.model.slot_properties import SlotRules
 
 PROGRAM = """
 cell A {

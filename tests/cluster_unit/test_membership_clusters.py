@@ -16,7 +16,7 @@ from somart.cluster.membership.member_table import (
     RingChanged,
     SuspicionRefuted,
 )
-from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.cluster_config import ClusterConfig
 
 SHORT = ClusterConfig(forget_ms=60_000)
 

@@ -11,7 +11,7 @@ from somart.cluster.membership.member_table import (
     OwnRecordChanged,
     Superseded,
 )
-from somart.protocols.wire.messages import Gossip
+from somart.core.protocols.wire.messages import Gossip
 
 
 @pytest.mark.parametrize("after", [10, 5_000, 40_000])

@@ -6,7 +6,7 @@ import pytest
 from tiny_network import Place, TinyNetwork
 
 from somart.cluster.membership.member_table import RingChanged
-from somart.protocols.replica.hash_ring import HashRing
+from somart.core.protocols.hash_ring import HashRing
 
 
 def _fault(net: TinyNetwork, places: list[Place]) -> None:

@@ -19,9 +19,9 @@ from somart.cluster.membership.member_table import (
     state_digest,
 )
 from somart.cluster.membership.swim import Membership
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.io_actions import Send
-from somart.protocols.wire.messages import Gossip, Join, Members, MemberState
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.io_actions import Send
+from somart.core.protocols.wire.messages import Gossip, Join, Members, MemberState
 
 STATES = st.builds(
     MemberState,

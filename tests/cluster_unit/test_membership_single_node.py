@@ -11,9 +11,9 @@ from somart.cluster.membership.member_table import (
     first_record,
 )
 from somart.cluster.membership.swim import Membership
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.io_actions import Dial, DropLink, Send, Undial
-from somart.protocols.wire.messages import (
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.io_actions import Dial, DropLink, Send, Undial
+from somart.core.protocols.wire.messages import (
     Alive,
     Gossip,
     Heartbeat,

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from somart.cluster.bootstrap import BootError, ClusterNode, node_id
-from somart.cluster.single_node import ID_FILE, in_cluster
-from somart.node.options import ServeOptions
-from somart.txn.program import ProgramSpec
+from somart.core.node.options import ServeOptions
+from somart.core.node.single_node import ID_FILE, in_cluster
+from somart.core.txn.program import ProgramSpec
 
 
 class At:

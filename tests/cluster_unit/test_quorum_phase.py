@@ -7,8 +7,8 @@ from types import SimpleNamespace
 from typing import Any
 
 from somart.cluster.quorum_phase import LOOK_MS, QuorumState
-from somart.protocols.raft.messages import Configuration
-from somart.protocols.raft.service import ConsensusFailure
+from somart.cluster.raft.service import ConsensusFailure
+from somart.core.protocols.wire.raft_messages import Configuration
 
 
 class Group:

@@ -13,12 +13,12 @@ from cluster_cells import ManualClock, Node
 from shells import Bystander
 
 from somart import App, Cell, ProgramSpec, SlotDecl, SomaError, handler, invariant, std
-from somart.backends.cluster_engine import ClusterEngine
-from somart.backends.eventual.remote_reads import GotCount, GotMany, GotOne
-from somart.base import limits
-from somart.model.program_spec import ScaleSpec
-from somart.protocols.wire.messages import Write
-from somart.values import Value
+from somart.cluster.engine import ClusterEngine
+from somart.cluster.eventual.remote_reads import GotCount, GotMany, GotOne
+from somart.core.base import limits
+from somart.core.model.program_spec import ScaleSpec
+from somart.core.protocols.wire.messages import Write
+from somart.core.values import Value
 
 STOCK = "Shop.stock"
 

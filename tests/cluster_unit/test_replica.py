@@ -11,11 +11,11 @@ from cluster_cells import ManualClock, Node
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.backends.eventual.replica_state import DRIFT_MS, EXPIRED_MS, MergeResult
-from somart.backends.eventual.version_table import fingerprint
-from somart.protocols.conflict_resolution import HlcTimestamp
-from somart.protocols.wire.messages import VersionWire, Write
-from somart.protocols.wire.ring_hash import segment_of
+from somart.cluster.eventual.replica_state import DRIFT_MS, EXPIRED_MS, MergeResult
+from somart.cluster.eventual.version_table import fingerprint
+from somart.core.protocols.conflict_resolution import HlcTimestamp
+from somart.core.protocols.ring_hash import segment_of
+from somart.core.protocols.wire.messages import VersionWire, Write
 
 NOTES, STOCK, BRIEF, TRAIL = "Shop.notes", "Shop.stock", "Shop.brief", "Shop.trail#log"
 

@@ -11,8 +11,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.protocols.replica.hash_ring import HashRing
-from somart.protocols.wire.ring_hash import SEGMENTS, fnv1a, segment_of
+from somart.core.protocols.hash_ring import HashRing
+from somart.core.protocols.ring_hash import SEGMENTS, fnv1a, segment_of
 
 IDS = st.lists(
     st.text(alphabet="abcdefgh0123456789.:-", min_size=1, max_size=12),

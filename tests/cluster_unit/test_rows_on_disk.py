@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from cluster_cells import ManualClock, Node
 
-from somart.backends.tables.durable_table import StoredTable
-from somart.base import limits
+from somart.core.backends.tables.durable_table import StoredTable
+from somart.core.base import limits
 
 NO_CACHE = 1
 KEYS = ("a", "b", "c", "d")

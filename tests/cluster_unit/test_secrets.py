@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from somart.protocols.wire.handshake import Handshake, HandshakeError, Hello
-from somart.protocols.wire.transport_security import SecretFile, parse_secrets
+from somart.core.protocols.wire.handshake import Handshake, HandshakeError, Hello
+from somart.core.protocols.wire.transport_security import SecretFile, parse_secrets
 
 OLD, NEW, BOTH_OLD, BOTH_NEW = (
     b"the old secret of all\n",
@@ -84,7 +84,7 @@ def test_a_replaced_secret_file_is_reloaded(tmp_path: Path) -> None:
 def test_the_first_seed_bootstraps_the_cluster(
     seeds: str, own: str, joined: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    from somart.node.options import make_parser, options_of
+    from somart.core.node.options import make_parser, options_of
 
     monkeypatch.setenv("SOMA_SEEDS", seeds)
     parser = make_parser()

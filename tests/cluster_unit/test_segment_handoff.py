@@ -10,9 +10,9 @@ import pytest
 from core_network import CoreNetwork, cluster
 
 from somart.cluster.replication import segment_handoff, status
-from somart.protocols.conflict_resolution import BEGINNING
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.ring_hash import segment_of
+from somart.core.protocols.conflict_resolution import BEGINNING
+from somart.core.protocols.ring_hash import segment_of
+from somart.core.protocols.wire.cluster_config import ClusterConfig
 
 STOCK = "Shop.stock"
 Forget = Callable[[str, list[str]], int]

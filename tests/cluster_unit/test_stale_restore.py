@@ -12,7 +12,7 @@ import pytest
 from cluster_cells import CAUSAL_SHOP, LEDGER
 from core_network import CoreNetwork, Host, cluster
 
-from somart.protocols.replica.id_blocks import REGION_FIRST
+from somart.core.protocols.id_ranges import REGION_FIRST
 
 Copy = dict[str, dict[Any, Any]]
 

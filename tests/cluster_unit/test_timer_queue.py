@@ -13,7 +13,7 @@ from core_network import cluster
 from hypothesis import given
 from hypothesis import strategies as st
 
-from somart.protocols.wire.timer_queue import NEVER, TimerQueue
+from somart.cluster.timer_queue import NEVER, TimerQueue
 
 
 @pytest.mark.slow

@@ -9,12 +9,12 @@ from cluster_cells import Node
 from test_consensus_engine import Bank, Solo, solo
 
 from somart import SomaError, handler
-from somart.base import limits
-from somart.errors import TOO_LARGE
-from somart.http.response_builder import error_reply
-from somart.protocols.raft.keepalive import PART
-from somart.protocols.raft.messages import Heartbeat
-from somart.values import Value
+from somart.cluster.raft.keepalive import PART
+from somart.core.base import limits
+from somart.core.errors import TOO_LARGE
+from somart.core.http.response_builder import error_reply
+from somart.core.protocols.wire.raft_messages import Heartbeat
+from somart.core.values import Value
 
 
 @handler("fill", "count")

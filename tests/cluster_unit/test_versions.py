@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.protocols.conflict_resolution import HlcTimestamp
-from somart.protocols.replica.key_versions import (
+from somart.core.protocols.conflict_resolution import HlcTimestamp
+from somart.core.protocols.key_versions import (
     ABSENT,
     NEVER,
     KeyState,
@@ -21,7 +21,7 @@ from somart.protocols.replica.key_versions import (
     merge,
     merge_increments,
 )
-from somart.protocols.replica.record_keys import (
+from somart.core.protocols.record_keys import (
     carry_counter_overflow,
     later_record_key,
     record_key,

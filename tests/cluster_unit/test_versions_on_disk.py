@@ -15,20 +15,21 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 from somart import App
-from somart.backends.eventual import disk_versions
-from somart.backends.eventual.disk_versions import VersionsOnDisk
-from somart.backends.eventual.version_storage import VERSION_BYTES
-from somart.backends.eventual.version_table import VersionSnapshot, VersionTable
-from somart.backends.simulated.disk import SimulatedDisk
-from somart.backends.sqlite.database import Database
-from somart.backends.sqlite.disk_writer import LocalDisk
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.base import limits
-from somart.cluster.backup import BackupSnapshot
-from somart.cluster.restore import restore
-from somart.errors import SomaError
-from somart.protocols.conflict_resolution import HlcTimestamp
-from somart.protocols.wire.messages import VersionWire, Write
+from somart.cluster.eventual import disk_versions
+from somart.cluster.eventual.disk_versions import VersionsOnDisk
+from somart.cluster.eventual.version_storage import VERSION_BYTES
+from somart.cluster.eventual.version_table import VersionTable
+from somart.core.backends.sqlite.database import Database
+from somart.core.backends.sqlite.disk_writer import LocalDisk
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.backends.version_rows import VersionSnapshot
+from somart.core.base import limits
+from somart.core.errors import SomaError
+from somart.core.protocols.conflict_resolution import HlcTimestamp
+from somart.core.protocols.wire.messages import VersionWire, Write
+from somart.sim.disk import SimulatedDisk
+from somart.standalone.backup import BackupSnapshot
+from somart.standalone.restore import restore
 
 NOTES, BRIEF, STOCK, TRAIL = "Shop.notes", "Shop.brief", "Shop.stock", "Shop.trail#log"
 KEYS = ["", ":", "!", "a\0b", "é", "😀", "__x", "key7834", "key8413", *"abcdefgh"]

@@ -19,10 +19,10 @@ from somart.cluster.membership.member_table import (
     first_record,
 )
 from somart.cluster.membership.swim import Membership
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.handshake import Hello
-from somart.protocols.wire.io_actions import Dial, DropLink, LogLine, Send, Undial
-from somart.protocols.wire.messages import MemberState, Message
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.handshake import Hello
+from somart.core.protocols.wire.io_actions import Dial, DropLink, LogLine, Send, Undial
+from somart.core.protocols.wire.messages import MemberState, Message
 
 BREAK_MS = 4_000
 """After so long without a path, a link goes down."""

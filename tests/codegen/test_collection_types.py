@@ -10,7 +10,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load
 from somac.manifest import Manifest
 from somart import App, StandaloneEngine
-from somart.values import text
+from somart.core.values import text
 
 
 def run(body: str, tmp_path: Path) -> tuple[str, str]:

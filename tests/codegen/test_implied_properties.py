@@ -10,7 +10,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
-from somart.jobs.timers import schedule_of
+from somart.core.jobs.timers import schedule_of
 
 SOURCE = """
 cell property audited { rules { implies [kept] } }

@@ -8,7 +8,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import ProgramSpec
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 HEAD = "cell Store { memory { items: Map<String, Int> [persistent] } scale { replicas: 3 }\n"
 BODIES = {

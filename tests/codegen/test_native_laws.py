@@ -13,8 +13,8 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.base.editions import LATEST
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.base.editions import LATEST
 
 
 def quotient(a: int, b: int) -> int:

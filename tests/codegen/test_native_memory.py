@@ -11,8 +11,8 @@ from somac.codegen import generate, load_in_memory, native_handlers
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App
-from somart.base.editions import LATEST
-from somart.std.native import forget_half, no_results
+from somart.core.base.editions import LATEST
+from somart.core.std.native import forget_half, no_results
 
 SOURCE = """
 cell C {

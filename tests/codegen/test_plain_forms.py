@@ -7,7 +7,7 @@ import pytest
 from somac.codegen import generate
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 SLOT = "memory { s: Map<String, Int> [ephemeral] }"
 

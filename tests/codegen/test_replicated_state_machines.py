@@ -7,9 +7,9 @@ import pytest
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.backends.placement import placements_of, strong_tables_of
-from somart.base.editions import LATEST
-from somart.txn.program import ProgramSpec
+from somart.core.backends.placement import placements_of, strong_tables_of
+from somart.core.base.editions import LATEST
+from somart.core.txn.program import ProgramSpec
 
 TEXT = """
 cell Desk {

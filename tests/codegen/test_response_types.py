@@ -5,7 +5,7 @@ import pytest
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 
 def told(source, name="f", edition=LATEST):

@@ -9,7 +9,7 @@ import pytest
 from somac.codegen import generate
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 
 def signature(source: str, name: str, edition: str | None = LATEST) -> str:

@@ -9,12 +9,12 @@ from typing import Any
 import trio
 
 from somac.cli.compile_pipeline import compile_in_memory, read_runnable
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.executor.app import App
-from somart.http.access_log import ServerLog
-from somart.http.application import Site, SiteOptions, served_cell
-from somart.http.asgi_adapter import Application, HostedResponse
-from somart.http.message import Request, Response
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.executor.app import App
+from somart.core.http.access_log import ServerLog
+from somart.core.http.application import Site, SiteOptions, served_cell
+from somart.core.http.asgi_adapter import Application, HostedResponse
+from somart.core.http.message import Request, Response
 
 
 def check_served(argv: list[str], requests: list[dict[str, Any]], folder: Path) -> None:

@@ -24,14 +24,14 @@ import pytest
 
 from somac.autofix.edition_upgrade import with_edition
 from somac.cli.commands import invoke
-from somart.base.editions import LATEST, behaviours_of
+from somart.core.base.editions import LATEST, behaviours_of
 
 CASES = Path(__file__).parent / "cases"
 DIFFERENCES = tomllib.loads(CASES.with_name("differences.toml").read_text(encoding="utf-8"))
 PROCESS_SECONDS = 30
 MAIN = """
 import runpy
-from somart.base.editions import LATEST, behaviours_of
+from somart.core.base.editions import LATEST, behaviours_of
 vars(behaviours_of(LATEST)).update({})
 runpy.run_module("somac", run_name="__main__")
 """

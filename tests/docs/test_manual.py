@@ -18,9 +18,9 @@ from somac.frontend.diagnostics import Severity
 from somac.frontend.load import load_text
 from somac.manifest import parse_manifest
 from somac.reference.entries import entries
-from somart.base import limits as runtime
-from somart.http.limits import DEFAULT_LIMITS as SERVER
-from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.core.base import limits as runtime
+from somart.core.http.limits import DEFAULT_LIMITS as SERVER
+from somart.core.protocols.wire.cluster_config import ClusterConfig
 
 DOCS = ROOT / "docs"
 USER_PAGES = [

@@ -21,7 +21,7 @@ from browsers import opened_browser  # noqa: E402
 from playwright.sync_api import Browser  # noqa: E402
 from test_docs import ROOT, SHELLS, Shell, fences, pattern, steps  # noqa: E402
 
-from somart.base.dashboard_token import dashboard_token  # noqa: E402
+from somart.core.base.dashboard_token import dashboard_token  # noqa: E402
 
 PAGE = ROOT / "docs" / "tutorial" / "getting-started.md"
 PICTURE = re.compile(r"^\[!\[([^\]]*)\]\((pictures/[\w.-]+)\)\]\((http[^)]+)\)$", re.MULTILINE)

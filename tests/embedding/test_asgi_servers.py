@@ -17,8 +17,8 @@ from websockets.exceptions import InvalidStatus
 from websockets.sync.client import connect
 
 from somac.cli import run_command
-from somart.backends.sqlite.database import Database
-from somart.base.limits import LOCK_WAIT_MS
+from somart.core.backends.sqlite.database import Database
+from somart.core.base.limits import LOCK_WAIT_MS
 
 pytestmark = pytest.mark.slow
 

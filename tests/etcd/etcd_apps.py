@@ -19,12 +19,12 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, Cell, ProgramSpec
-from somart.backends.cluster_engine import ClusterEngine
-from somart.backends.etcd.engine import EtcdBackend
-from somart.backends.etcd.settings import EtcdOptions, parse_endpoint
-from somart.backends.etcd.transaction_order import EtcdTimeouts
-from somart.base.editions import LATEST
-from somart.node.cell_test_runner import _TestRunner
+from somart.cell_tests.runner import _TestRunner
+from somart.cluster.engine import ClusterEngine
+from somart.core.base.editions import LATEST
+from somart.core.node.etcd_options import EtcdOptions, parse_endpoint
+from somart.etcd.engine import EtcdBackend
+from somart.etcd.transaction_order import EtcdTimeouts
 
 ROOT = Path(__file__).resolve().parents[2]
 _prefixes = itertools.count(1)

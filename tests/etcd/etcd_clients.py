@@ -13,8 +13,8 @@ from etcd_apps import Node
 from history_checker import find_history_violations
 
 from somart import SomaError
-from somart.errors import CONFLICT, NO_QUORUM
-from somart.errors import UNKNOWN as NOBODY_KNOWS
+from somart.core.errors import CONFLICT, NO_QUORUM
+from somart.core.errors import UNKNOWN as NOBODY_KNOWS
 from somart.sim.history_file import FAIL, OK, UNKNOWN, CallHistory, HistoryCall, freeze
 
 REGISTERS, STORE, LISTS, LIVES = "registers", "store", "list transactions", "lifecycles"

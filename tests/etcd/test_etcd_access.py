@@ -13,11 +13,11 @@ from etcd_apps import nodes, run, until
 from etcd_members import Members, needs_etcd
 
 from somart import ProgramSpec, SomaError
-from somart.backends.etcd.client import EtcdClient, EtcdError, to_wire
-from somart.backends.etcd.settings import EtcdOptions, parse_endpoint
 from somart.cluster.bootstrap import BootError, ClusterNode
-from somart.errors import NO_QUORUM
-from somart.node.options import ServeOptions
+from somart.core.errors import NO_QUORUM
+from somart.core.node.etcd_options import EtcdOptions, parse_endpoint
+from somart.core.node.options import ServeOptions
+from somart.etcd.client import EtcdClient, EtcdError, to_wire
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 

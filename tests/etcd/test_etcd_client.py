@@ -10,11 +10,11 @@ import pytest
 import trio
 import trio.testing
 
-from somart.backends.etcd.client import EtcdClient, EtcdError, from_wire, key_after, to_wire
-from somart.backends.etcd.connection import EtcdConnection, TransportError
-from somart.backends.etcd.settings import EtcdOptions, etcd_options_of, parse_endpoint
-from somart.model.program_spec import EtcdSpec
-from somart.node.options import make_parser, options_of
+from somart.core.model.program_spec import EtcdSpec
+from somart.core.node.etcd_options import EtcdOptions, etcd_options_of, parse_endpoint
+from somart.core.node.options import make_parser, options_of
+from somart.etcd.client import EtcdClient, EtcdError, from_wire, key_after, to_wire
+from somart.etcd.connection import EtcdConnection, TransportError
 
 HEAD = b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n"
 

@@ -20,7 +20,7 @@ from etcd_apps import ROOT, Node, nodes, run, until
 from etcd_members import Members, needs_etcd
 
 from somart import ProgramSpec, SomaError
-from somart.errors import UNKNOWN
+from somart.core.errors import UNKNOWN
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 _PAUSE = threading.Event()  # never set

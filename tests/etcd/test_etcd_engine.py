@@ -15,11 +15,11 @@ from etcd_members import Members, needs_etcd
 from on_call_program import ON_CALL, reject_one_of_each_pair
 
 from somart import ProgramSpec, SomaError
-from somart.backends.etcd.client import EtcdClient, from_wire, to_wire
-from somart.backends.etcd.settings import EtcdOptions, parse_endpoint
-from somart.backends.etcd.transaction_order import EtcdTimeouts
-from somart.errors import DEPOSED, NO_QUORUM, TYPE, UNKNOWN
-from somart.jobs.timers import TICK, Tick
+from somart.core.errors import DEPOSED, NO_QUORUM, TYPE, UNKNOWN
+from somart.core.jobs.timers import TICK, Tick
+from somart.core.node.etcd_options import EtcdOptions, parse_endpoint
+from somart.etcd.client import EtcdClient, from_wire, to_wire
+from somart.etcd.transaction_order import EtcdTimeouts
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 

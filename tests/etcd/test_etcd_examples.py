@@ -13,8 +13,8 @@ from etcd_apps import ROOT, NodesRunner, nodes, program, run
 from etcd_members import Members, needs_etcd
 
 from somart import App, ProgramSpec, SomaError
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.errors import NO_QUORUM
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.errors import NO_QUORUM
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 

@@ -11,7 +11,7 @@ from etcd_apps import fresh_prefix, nodes, program, run, until
 from etcd_clients import Clients
 from etcd_members import Members, needs_etcd
 
-from somart.backends.etcd.transaction_order import EtcdTimeouts
+from somart.etcd.transaction_order import EtcdTimeouts
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 

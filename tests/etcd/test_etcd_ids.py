@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart import SomaError
-from somart.backends.etcd.id_blocks import BLOCK, MOST, IdBlocks
+from somart.etcd.id_blocks import BLOCK, MOST, IdBlocks
 
 
 @pytest.mark.slow

@@ -13,9 +13,9 @@ from etcd_apps import Node, nodes, run
 from etcd_members import Members, needs_etcd
 
 from somart import ProgramSpec, SomaError
-from somart.backends.etcd.client import EtcdClient, to_wire
-from somart.backends.etcd.settings import EtcdOptions, parse_endpoint
-from somart.errors import NO_QUORUM, UNKNOWN
+from somart.core.errors import NO_QUORUM, UNKNOWN
+from somart.core.node.etcd_options import EtcdOptions, parse_endpoint
+from somart.etcd.client import EtcdClient, to_wire
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 

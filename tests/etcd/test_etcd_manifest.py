@@ -9,8 +9,8 @@ import pytest
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import parse_manifest
-from somart.model.program_spec import EtcdSpec, ManifestSpec
-from somart.node.options import make_parser, options_of
+from somart.core.model.program_spec import EtcdSpec, ManifestSpec
+from somart.core.node.options import make_parser, options_of
 
 WHOLE = """
 [cluster]

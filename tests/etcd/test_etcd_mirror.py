@@ -10,18 +10,18 @@ from fake_etcd import FakeEtcd, wire
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.backends.etcd.mirror import (
+from somart.cluster.raft.proposal import APPENDED, Key, Proposal, Row, TransactionId
+from somart.cluster.raft.replicated_state import DEPOSED
+from somart.cluster.strong.tables import StrongTables
+from somart.core.backends.tables.table import Table
+from somart.core.jobs.timers import Tick
+from somart.etcd.mirror import (
     EtcdMirror,
     TxnChannel,
     TxnPlan,
     TxnResult,
     size_limit_violation,
 )
-from somart.backends.strong.tables import StrongTables
-from somart.backends.tables.table import Table
-from somart.jobs.timers import Tick
-from somart.protocols.raft.proposal import APPENDED, Key, Proposal, Row, TransactionId
-from somart.protocols.raft.replicated_state import DEPOSED
 
 PREFIX = "/soma/made/"
 FEW = settings(max_examples=60, deadline=None)

@@ -16,10 +16,10 @@ from etcd_apps import Node, fresh_prefix, nodes, run
 from etcd_members import ETCD, Members
 
 from somart import ProgramSpec, SomaError
-from somart.backends.etcd import connection
-from somart.backends.etcd.client import EtcdClient, EtcdError, to_wire
-from somart.backends.etcd.settings import EtcdOptions, parse_endpoint
-from somart.errors import NO_QUORUM
+from somart.core.errors import NO_QUORUM
+from somart.core.node.etcd_options import EtcdOptions, parse_endpoint
+from somart.etcd import connection
+from somart.etcd.client import EtcdClient, EtcdError, to_wire
 
 BUILT = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "soma-tests"
 FOUND = [program for program in (ETCD, *map(str, sorted(BUILT.glob("etcd-*/etcd")))) if program]

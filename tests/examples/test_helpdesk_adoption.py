@@ -14,8 +14,8 @@ from helpdesk_service import MAIN, Service
 from node_processes import NodeProcess
 
 from somart import SomaError
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.model.slot_properties import SlotRules
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.model.slot_properties import SlotRules
 
 pytestmark = pytest.mark.slow
 

@@ -9,7 +9,7 @@ from somac.frontend import limits
 from somac.frontend.diagnostic_renderer import render, to_json
 from somac.frontend.lexer import scan
 from somac.frontend.load import LoadResult, load_text
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 ROOT = Path(__file__).parents[2]
 ALPHABET = '{}()[]<>"\\/*+-=!|&.,:;%?_ \n\t\0\ufeff09azAZé漢\u2028'

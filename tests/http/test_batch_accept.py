@@ -9,11 +9,11 @@ import pytest
 import trio
 from serve_cells import run, serving
 
-from somart.http.batch_listener import BATCH
-from somart.http.limits import ServeLimits
-from somart.http.server import HttpServer
-from somart.node.workers.channel import HTTP, send_socket, socket_pair
-from somart.node.workers.worker import Worker
+from somart.core.http.batch_listener import BATCH
+from somart.core.http.limits import ServeLimits
+from somart.core.http.server import HttpServer
+from somart.postgres.workers.channel import HTTP, send_socket, socket_pair
+from somart.postgres.workers.worker import Worker
 
 CLIENTS = 4 * BATCH + 1
 

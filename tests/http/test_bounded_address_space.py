@@ -10,8 +10,8 @@ import pytest
 
 RECURSING = """
 import sys
-from somart.base.thread_stacks import recursion_limit
-from somart.node.shutdown_signals import run_on_deep_stack
+from somart.core.base.thread_stacks import recursion_limit
+from somart.core.node.shutdown_signals import run_on_deep_stack
 
 def down(depth):
     reached.append(depth)
@@ -38,7 +38,7 @@ PROGRAM = """cell Deep {
 """
 EMBEDDING = """
 from contextlib import asynccontextmanager
-from somart.node.event_loop_thread import LoopPortal
+from somart.core.node.event_loop_thread import LoopPortal
 
 @asynccontextmanager
 async def life():

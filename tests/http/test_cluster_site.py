@@ -24,11 +24,11 @@ from somart.cluster.membership.member_table import (
     SuspicionRefuted,
     first_record,
 )
-from somart.errors import CONFLICT, NO_QUORUM, REQUIRE_FAILED, TYPE, UNAVAILABLE, UNKNOWN
-from somart.http.access_log import ServerLog
-from somart.http.application import Site, SiteOptions
-from somart.http.message import Request, Response
-from somart.http.response_builder import error_reply
+from somart.core.errors import CONFLICT, NO_QUORUM, REQUIRE_FAILED, TYPE, UNAVAILABLE, UNKNOWN
+from somart.core.http.access_log import ServerLog
+from somart.core.http.application import Site, SiteOptions
+from somart.core.http.message import Request, Response
+from somart.core.http.response_builder import error_reply
 
 
 @pytest.mark.parametrize(

@@ -12,10 +12,10 @@ import trio
 import trio.testing
 from serve_cells import Client, Harness, opening_of_a_bus, run, serving
 
-from somart.http import socket_streams
-from somart.http.access_log import ServerLog
-from somart.http.application import SiteOptions
-from somart.http.limits import ServeLimits
+from somart.core.http import socket_streams
+from somart.core.http.access_log import ServerLog
+from somart.core.http.application import SiteOptions
+from somart.core.http.limits import ServeLimits
 
 GET = b"GET /add/1/2 HTTP/1.1\r\nHost: here\r\n\r\n"
 THREE = b'{"result": 3}'
@@ -313,7 +313,7 @@ def test_health_ready_and_status_page() -> None:
 
 def test_the_dashboard_is_local_only() -> None:
     async def test() -> None:
-        from somart.http.message import Request
+        from somart.core.http.message import Request
 
         async with serving() as server:
             assert (

@@ -9,8 +9,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from serve_cells import opening_of_a_bus
 
-from somart.http.limits import ServeLimits
-from somart.http.request_parser import RequestParser
+from somart.core.http.limits import ServeLimits
+from somart.core.http.request_parser import RequestParser
 
 HOST = b"Host: here\r\n"
 POST = b"POST /x HTTP/1.1\r\n" + HOST

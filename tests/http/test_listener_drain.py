@@ -12,9 +12,9 @@ import trio
 from serve_cells import run, serving
 from trio.testing import MockClock
 
-from somart.http.limits import ServeLimits
-from somart.http.listener_drain import block_new_connections
-from somart.http.server import HttpServer
+from somart.core.http.limits import ServeLimits
+from somart.core.http.listener_drain import block_new_connections
+from somart.core.http.server import HttpServer
 
 SYN_SENT = b"\x02"  # of TCP_INFO's first field
 SECONDS = 10
@@ -47,7 +47,7 @@ def test_new_connections_are_refused_and_existing_ones_stay() -> None:
 
 
 def test_draining_works_without_socket_filters(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("somart.http.listener_drain.IS_LINUX", False)
+    monkeypatch.setattr("somart.core.http.listener_drain.IS_LINUX", False)
     with socket.socket() as listener:
         assert not block_new_connections(listener)
     monkeypatch.undo()

@@ -13,9 +13,9 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import SomaError, StandaloneEngine
-from somart.base.editions import LATEST
-from somart.executor import call_queue
-from somart.http.limits import ServeLimits
+from somart.core.base.editions import LATEST
+from somart.core.executor import call_queue
+from somart.core.http.limits import ServeLimits
 
 SOURCE = """cell App {
     memory { n: Map<String, Int> [persistent] }
@@ -46,7 +46,7 @@ class SlowDisk(StandaloneEngine):
 def sockets(monkeypatch, request):
     monkeypatch.setattr(Harness, "transport", "sockets")
     if not request.param:
-        monkeypatch.setattr("somart.http.server.make_poller", lambda _: None)
+        monkeypatch.setattr("somart.core.http.server.make_poller", lambda _: None)
 
 
 async def crowd(server, handler):

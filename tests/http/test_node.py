@@ -17,13 +17,13 @@ import forked
 import pytest
 
 from somart import ProgramSpec
-from somart.base.version import VERSION
-from somart.http.application import served_cell
-from somart.node.options import make_parser, options_of
-from somart.node.process import main
+from somart.core.base.version import VERSION
+from somart.core.http.application import served_cell
+from somart.core.node.options import make_parser, options_of
+from somart.core.node.process import main
 
 HERE = Path(__file__).parent
-RUN = "import sys; from serve_cells import PROGRAM; from somart.node.process import main; "
+RUN = "import sys; from serve_cells import PROGRAM; from somart.core.node.process import main; "
 RUN += "sys.exit(main(PROGRAM, sys.argv[1:]))"
 
 
@@ -178,7 +178,7 @@ def test_sighup_and_logrotate(tmp_path: Path) -> None:
 
 ELSEWHERE = """
 import signal, threading
-from somart.node.shutdown_signals import run_on_deep_stack
+from somart.core.node.shutdown_signals import run_on_deep_stack
 
 heard = threading.Event()
 signal.signal(signal.SIGTERM, lambda *_: heard.set())

@@ -14,7 +14,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest, ServeSection
 from somart import ProgramSpec
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 SHOP = """
 cell Shop {

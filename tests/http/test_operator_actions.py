@@ -14,10 +14,10 @@ from serve_cells import Client, Harness, run, serving
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.http.application import SiteOptions
-from somart.http.auth.api_keys import new_key
-from somart.http.auth.credentials import credentials_of
-from somart.jobs.dispatcher import JobDispatcher
+from somart.core.http.application import SiteOptions
+from somart.core.http.auth.api_keys import new_key
+from somart.core.http.auth.credentials import credentials_of
+from somart.core.jobs.dispatcher import JobDispatcher
 
 SOURCE = """
 cell Till {

@@ -13,10 +13,10 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest, ServeSection
 from somart import App, SomaError
-from somart.base.editions import LATEST
-from somart.errors import READ_LIMIT
-from somart.http.access_log import ServerLog
-from somart.http.application import SiteOptions
+from somart.core.base.editions import LATEST
+from somart.core.errors import READ_LIMIT
+from somart.core.http.access_log import ServerLog
+from somart.core.http.application import SiteOptions
 
 SOURCE = """
 cell Shop {

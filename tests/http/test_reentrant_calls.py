@@ -21,10 +21,10 @@ from somart import (
     ops,
     std,
 )
-from somart.http.access_log import ServerLog
-from somart.http.application import Site, SiteOptions
-from somart.http.limits import ServeLimits
-from somart.http.server import HttpServer
+from somart.core.http.access_log import ServerLog
+from somart.core.http.application import Site, SiteOptions
+from somart.core.http.limits import ServeLimits
+from somart.core.http.server import HttpServer
 
 pytestmark = pytest.mark.slow
 

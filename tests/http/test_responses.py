@@ -9,11 +9,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.errors import SomaError
-from somart.http.message import DateHeader, Request, Response, encode
-from somart.http.response_builder import error_reply, reply
-from somart.std import html, redirect, response, sse
-from somart.values import Variant
+from somart.core.errors import SomaError
+from somart.core.http.message import DateHeader, Request, Response, encode
+from somart.core.http.response_builder import error_reply, reply
+from somart.core.std import html, redirect, response, sse
+from somart.core.values import Variant
 
 
 @pytest.mark.parametrize(

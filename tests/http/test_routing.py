@@ -12,14 +12,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.errors import SomaError
-from somart.http.body_parsing import parse_json_body
-from somart.http.message import Request, RequestRejected, Response
-from somart.http.routing import HandlerCall, Router, StaticFile, SystemPage
-from somart.model.program_spec import HandlerInfo
-from somart.validation.dispatcher import visible_handlers
-from somart.validation.handler_signature import ValidationError
-from somart.values.json_codec import InvalidJSON, parse_json
+from somart.core.errors import SomaError
+from somart.core.http.body_parsing import parse_json_body
+from somart.core.http.message import Request, RequestRejected, Response
+from somart.core.http.routing import HandlerCall, Router, StaticFile, SystemPage
+from somart.core.model.program_spec import HandlerInfo
+from somart.core.validation.dispatcher import visible_handlers
+from somart.core.validation.handler_signature import ValidationError
+from somart.core.values.json_codec import InvalidJSON, parse_json
 
 
 @dataclass(frozen=True)

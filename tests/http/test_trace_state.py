@@ -2,7 +2,7 @@
 
 import pytest
 
-from somart.context.trace_context import parse_stored, stored_trace, trace_of, use_trace
+from somart.core.context.trace_context import parse_stored, stored_trace, trace_of, use_trace
 
 PARENT = b"00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 MANY = [f"k{number}=v" for number in range(40)]

@@ -25,10 +25,10 @@ from wsproto.events import (
 )
 
 from somart import Cell, ProgramSpec, Value, handler
-from somart.context import trace_context
-from somart.http.application import SiteOptions
-from somart.http.limits import ServeLimits
-from somart.http.websocket import SocketServer
+from somart.core.context import trace_context
+from somart.core.http.application import SiteOptions
+from somart.core.http.limits import ServeLimits
+from somart.core.http.websocket import SocketServer
 
 
 class SocketClient:

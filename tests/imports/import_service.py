@@ -10,10 +10,10 @@ from somac.cli.import_data import _send
 from somac.data.import_options import ImportOptions
 from somac.data.importer import Importer
 from somart import App
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.cluster.backup import standalone_backup
-from somart.executor.row_import import import_rows
-from somart.schema.start import check_schema_once
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.schema.start import check_schema_once
+from somart.data_commands.row_import import import_rows
+from somart.standalone.backup import standalone_backup
 
 
 class Service:

@@ -11,7 +11,7 @@ from node_processes import NodeProcess
 from somac.cli import run_command
 from somac.cli.export import compiled_program
 from somart import SomaError
-from somart.base import limits
+from somart.core.base import limits
 from somart.embedded import open_app
 
 pytestmark = pytest.mark.slow

@@ -17,7 +17,7 @@ cell Shop {
     }
 }"""
 WITH_SMALL_STEPS = """
-from somart.base import limits
+from somart.core.base import limits
 limits.BULK_STEP_SECONDS, limits.BULK_PAGE_ROWS, limits.IMPORT_BATCH_BYTES = 0, 400, 20_000
 from somac.cli import main
 main()

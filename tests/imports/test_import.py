@@ -9,8 +9,8 @@ import pytest
 from import_service import Service
 
 from somart import SomaError
-from somart.base import limits
-from somart.schema.start import check_schema_blocking
+from somart.core.base import limits
+from somart.core.schema.start import check_schema_blocking
 
 SOURCE = """
 cell type User {

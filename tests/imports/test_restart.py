@@ -5,7 +5,7 @@ from import_service import Service
 
 from somart import App
 from somart.cluster.bootstrap import ClusterNode
-from somart.node.options import ServeOptions
+from somart.core.node.options import ServeOptions
 
 SOURCE = """cell Shop {
     memory { notes: Map<Int, String> [persistent] }

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from import_service import Service
 
 from somac.data.table_cells import identity
-from somart.values import Variant
+from somart.core.values import Variant
 
 pytestmark = pytest.mark.slow
 

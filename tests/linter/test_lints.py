@@ -12,7 +12,7 @@ from somac.cli.commands import invoke
 from somac.frontend.load import load_text
 from somac.linter import json_report, lint
 from somac.manifest import Manifest
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 ROOT = Path(__file__).resolve().parents[2]
 

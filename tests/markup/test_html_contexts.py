@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from marked_programs import app_of, codes, page
 
-from somart.errors import SomaError
+from somart.core.errors import SomaError
 
 VALUE = """<b a="1">&'/?"""
 TEXT = "&lt;b a=&quot;1&quot;&gt;&amp;&#39;/?"

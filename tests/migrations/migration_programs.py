@@ -13,7 +13,7 @@ from somac.cli.compile_pipeline import read
 from somac.codegen import generate
 from somac.codegen.in_memory import load_in_memory
 from somac.frontend.diagnostics import Severity
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 HANDLERS = """
     on put(id: String, user: Map) { users.set(id, user) }

@@ -13,14 +13,14 @@ from test_side_by_side import ANN, FIELDS, converting, shop
 
 from somac.cli import run_command
 from somart import SomaError
-from somart.backends.sqlite.engine import wall_clock
-from somart.cluster.membership.program_fingerprint import difference, digests_of
-from somart.errors import UNAVAILABLE
-from somart.executor.admin.node_overview import deploy_status, state_of
-from somart.executor.deploy_link import Peer
-from somart.schema.deploy import Deploy
-from somart.schema.grace_period import GracePeriod
-from somart.schema.validation import Validation
+from somart.core.backends.sqlite.engine import wall_clock
+from somart.core.bus.program_fingerprint import difference, digests_of
+from somart.core.errors import UNAVAILABLE
+from somart.core.executor.admin.node_overview import deploy_status, state_of
+from somart.core.executor.deploy_link import Peer
+from somart.core.schema.deploy import Deploy
+from somart.core.schema.grace_period import GracePeriod
+from somart.core.schema.validation import Validation
 
 GRACE = 20
 PLAIN = shop(FIELDS)

@@ -6,7 +6,7 @@ from migration_programs import one_quick
 from test_deploy_sequence import Cluster
 from test_migration_upgrades import call, in_virtual_time
 
-from somart.jobs.dispatcher import JobDispatcher
+from somart.core.jobs.dispatcher import JobDispatcher
 
 pytestmark = pytest.mark.slow
 

@@ -13,7 +13,7 @@ from test_migration_runs import TIMES, counters, finish, opened, started, stored
 from somac.cli import run_command
 from somac.formatter import format_text
 from somart import SomaError
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 TAXED = """
 cell type Price { net: Int, tax: Int }

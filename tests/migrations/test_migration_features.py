@@ -12,12 +12,12 @@ from test_migration_runs import call, finish, opened, step, stored
 
 from somac.cli import run_command
 from somart import App, SomaError
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.jobs.transactions import commit
-from somart.migrations.runner import run_pending
-from somart.schema.start import check_schema_blocking
-from somart.storage.rows import TableEntry
-from somart.txn.transaction import CURRENT, drive
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.jobs.transactions import commit
+from somart.core.migrations.runner import run_pending
+from somart.core.schema.start import check_schema_blocking
+from somart.core.storage.rows import TableEntry
+from somart.core.txn.transaction import CURRENT, drive
 
 
 def shop(slot, more=""):

@@ -13,10 +13,10 @@ from test_migration_runs import call, finish, opened, started, step, stored
 
 from somac.data.migration_check import compare
 from somart import SomaError
-from somart.executor.job_binding import arguments_for
-from somart.schema.start import check_schema, check_schema_blocking
-from somart.storage.hints import pages
-from somart.txn.job_outbox import decode_job
+from somart.core.executor.job_binding import arguments_for
+from somart.core.schema.start import check_schema, check_schema_blocking
+from somart.core.storage.hints import pages
+from somart.core.txn.job_outbox import decode_job
 
 OLD = """
 cell type Note { cents: Int }

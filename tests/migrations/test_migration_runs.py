@@ -11,12 +11,12 @@ import trio
 from migration_programs import NEW, OLD, corrected, new_user, old_user, one_quick, spec_of
 
 from somart import App, SomaError
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.base.editions import LATEST
-from somart.migrations.runner import CellRunner, run_migrations, run_pending
-from somart.schema.start import check_schema_blocking
-from somart.txn.transaction import drive
-from somart.values.slot_keys import escaped
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.base.editions import LATEST
+from somart.core.migrations.runner import CellRunner, run_migrations, run_pending
+from somart.core.schema.start import check_schema_blocking
+from somart.core.txn.transaction import drive
+from somart.core.values.slot_keys import escaped
 
 ROWS = 30
 HELD = NEW.replace("migrate 1", "migrate 1 [hold]")

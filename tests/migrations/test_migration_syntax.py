@@ -12,8 +12,8 @@ from somac.frontend.load import load_text
 from somac.frontend.parser import parse
 from somac.frontend.source import Source
 from somac.lsp.outline import outline
-from somart.base.editions import LATEST
-from somart.cluster.membership.program_fingerprint import difference, digests_of
+from somart.core.base.editions import LATEST
+from somart.core.bus.program_fingerprint import difference, digests_of
 
 
 def converting(body):

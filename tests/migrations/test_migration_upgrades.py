@@ -16,12 +16,12 @@ from remote_database import RemoteDatabase
 from remote_store import Network, RemoteStore
 
 from somart import App, SomaError
-from somart.backends.sqlite.engine import wall_clock
-from somart.jobs.transactions import commit
-from somart.migrations.runner import CellRunner, run_migrations, run_pending
+from somart.core.backends.sqlite.engine import wall_clock
+from somart.core.jobs.transactions import commit
+from somart.core.migrations.runner import CellRunner, run_migrations, run_pending
+from somart.core.storage.rows import TableEntry
+from somart.core.txn.transaction import CURRENT
 from somart.sim.trio_scheduler import deterministic_scheduling
-from somart.storage.rows import TableEntry
-from somart.txn.transaction import CURRENT
 
 ROWS = 20
 

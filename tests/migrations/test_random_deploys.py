@@ -18,10 +18,10 @@ from soak_cases import soak_count
 from test_migration_upgrades import Node, call, in_virtual_time
 
 from somac.data.migration_check import compare
-from somart.backends.sqlite.engine import wall_clock
-from somart.migrations.runner import CellRunner
-from somart.model.migration_spec import WrongVersion
-from somart.schema.deploy import Deploy
+from somart.core.backends.sqlite.engine import wall_clock
+from somart.core.migrations.runner import CellRunner
+from somart.core.model.migration_spec import WrongVersion
+from somart.core.schema.deploy import Deploy
 
 
 class Field(NamedTuple):

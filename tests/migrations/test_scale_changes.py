@@ -13,10 +13,10 @@ from test_migration_upgrades import until
 
 from somac.cli import run_command
 from somart import App
-from somart.backends.sqlite.engine import StandaloneEngine
 from somart.cluster.join_checks import BootError, prepare
-from somart.node.options import ServeOptions
-from somart.schema.deploy import Deploy
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.node.options import ServeOptions
+from somart.core.schema.deploy import Deploy
 
 pytestmark = pytest.mark.slow
 

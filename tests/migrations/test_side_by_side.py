@@ -15,12 +15,12 @@ from test_migration_upgrades import Node, in_virtual_time, until
 from somac.cli import run_command
 from somac.data.migration_check import compare
 from somart import SomaError
-from somart.backends.sqlite.engine import wall_clock
-from somart.migrations.runner import CellRunner
-from somart.schema.check import SchemaMismatch
-from somart.schema.deploy import Deploy
-from somart.schema.start import check_schema_blocking
-from somart.schema.survey import Survey
+from somart.core.backends.sqlite.engine import wall_clock
+from somart.core.migrations.runner import CellRunner
+from somart.core.schema.check import SchemaMismatch
+from somart.core.schema.deploy import Deploy
+from somart.core.schema.start import check_schema_blocking
+from somart.core.schema.survey import Survey
 
 
 def shop(fields, more=""):

@@ -13,9 +13,9 @@ import trio
 from history_recorder import ABORTED, CONFLICTED, ERROR, INDEFINITE, OK, UNAVAILABLE
 from postgres_cluster import PostgresCluster, record_on_postgres
 
-from somart.http.access_log import ServerLog
-from somart.http.application import Site, SiteOptions
-from somart.http.message import Request
+from somart.core.http.access_log import ServerLog
+from somart.core.http.application import Site, SiteOptions
+from somart.core.http.message import Request
 
 STATUSES = {200: OK, 422: ABORTED, 409: CONFLICTED, 503: UNAVAILABLE, 504: INDEFINITE}
 

@@ -12,8 +12,8 @@ import trio
 from program_generator import CELL
 from scenario_generator import Request
 
-from somart.errors import CONFLICT, SomaError
-from somart.txn.transaction import CURRENT
+from somart.core.errors import CONFLICT, SomaError
+from somart.core.txn.transaction import CURRENT
 
 CLIENT_TIMEOUT_SECONDS = 8
 

@@ -18,8 +18,8 @@ from remote_nodes import record_on_remote_store
 from simulated_cluster import SimulatedCluster
 
 from somart import App
-from somart.backends.sqlite.disk_writer import LocalDisk
-from somart.backends.sqlite.engine import StandaloneEngine
+from somart.core.backends.sqlite.disk_writer import LocalDisk
+from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.sim.simulated_app import StandaloneProcess
 
 NODE_FAULTS = ("crash", "upgrade")

@@ -22,7 +22,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.diagnostics import Severity
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.base import limits
+from somart.core.base import limits
 from somart.sim.failure_minimizer import ddmin
 
 BURSTS = 10

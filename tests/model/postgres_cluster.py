@@ -23,14 +23,14 @@ from trio.testing import MockClock
 
 from somac.cli import run_command
 from somart import App
-from somart.backends.postgres.feed import DatabaseClock
-from somart.backends.postgres.url import DatabaseUrl
-from somart.base import limits
-from somart.executor.transaction_loop import TransactionLoop
-from somart.jobs.dispatcher import JobDispatcher
-from somart.jobs.timers import run_timers
-from somart.node.database_node import DatabaseNode, DatabaseSettings
-from somart.std import clock
+from somart.core.base import limits
+from somart.core.executor.transaction_loop import TransactionLoop
+from somart.core.jobs.dispatcher import JobDispatcher
+from somart.core.jobs.timers import run_timers
+from somart.core.node.database_url import DatabaseUrl
+from somart.core.std import clock
+from somart.postgres.database_node import DatabaseNode, DatabaseSettings
+from somart.postgres.store.feed import DatabaseClock
 
 CUT_RATE = 0.2
 """The share of a node's commits that are cut during a `cut` fault."""

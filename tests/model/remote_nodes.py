@@ -10,11 +10,11 @@ from remote_store import Network, RemoteStore
 from simulated_cluster import SimulatedCluster
 
 from somart import App
-from somart.jobs.dispatcher import JobDispatcher
-from somart.jobs.timers import run_timers
+from somart.core.jobs.dispatcher import JobDispatcher
+from somart.core.jobs.timers import run_timers
+from somart.core.storage.table_writes import TableWrites
 from somart.sim.simulated_app import StandaloneProcess
 from somart.sim.virtual_time import EPOCH_MS
-from somart.storage.table_writes import TableWrites
 
 LATENCY_SECONDS = 0.002
 FAILURE_RATE = 0.1

@@ -12,11 +12,11 @@ from history_recorder import OK, final_state
 from index_audit import finish_indexes, index_mismatches
 
 from somart import App
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.cluster.backup import standalone_backup
 from somart.cluster.online_backup import member_backup
-from somart.cluster.restore import BackupReader, restore
-from somart.std.clock import ClockOverride
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.std.clock import ClockOverride
+from somart.standalone.backup import standalone_backup
+from somart.standalone.restore import BackupReader, restore
 
 
 async def take_backup(spec, name, wake, app):

@@ -11,21 +11,21 @@ from model_backends import BACKENDS
 from model_trial import Trial
 
 from somac.resolve import routes
-from somart.backends.eventual.replicated_memory import ReplicatedStore
-from somart.backends.sqlite.index_tables import IndexTables
-from somart.backends.strong import transactions
-from somart.backends.strong.local_half import LocalHalves
-from somart.backends.strong.pending_writes import PendingWrites
-from somart.backends.tables import log_tables
-from somart.jobs.resumable_runs import ResumableRuns
-from somart.jobs.served_ticks import ServedTicks
-from somart.jobs.state_timeouts import StateTimeout
-from somart.storage.interface import KeyRange
-from somart.txn import job_outbox
-from somart.txn.arrivals import arrival_key
-from somart.txn.slot import Slot
-from somart.txn.slot_rows import SlotRows
-from somart.txn.transaction import CURRENT
+from somart.cluster.eventual.replicated_memory import ReplicatedStore
+from somart.cluster.strong import transactions
+from somart.cluster.strong.local_half import LocalHalves
+from somart.cluster.strong.pending_writes import PendingWrites
+from somart.core.backends.sqlite.index_tables import IndexTables
+from somart.core.backends.tables import log_tables
+from somart.core.jobs.resumable_runs import ResumableRuns
+from somart.core.jobs.served_ticks import ServedTicks
+from somart.core.jobs.state_timeouts import StateTimeout
+from somart.core.storage.interface import KeyRange
+from somart.core.txn import job_outbox
+from somart.core.txn.arrivals import arrival_key
+from somart.core.txn.slot import Slot
+from somart.core.txn.slot_rows import SlotRows
+from somart.core.txn.transaction import CURRENT
 
 
 class Bug(NamedTuple):

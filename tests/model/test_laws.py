@@ -14,7 +14,7 @@ from laws.trial import LawTrial
 from laws.value_types import TYPES
 from postgres_server import needs_postgres
 
-from somart.values.scalars import SCALARS
+from somart.core.values.scalars import SCALARS
 
 pytestmark = pytest.mark.slow
 

@@ -13,7 +13,7 @@ from model_trial import Trial
 from postgres_server import needs_postgres
 from program_generator import Program
 
-from somart.cluster.restore import _RestoreWriter
+from somart.standalone.restore import _RestoreWriter
 
 pytestmark = pytest.mark.slow
 

@@ -8,7 +8,7 @@ from somac.check.traps.missing_arguments import REQUIRED_ARGUMENTS
 from somac.cli import run_command
 from somac.frontend.builtins import BUILTINS
 from somart import std
-from somart.errors import SomaError
+from somart.core.errors import SomaError
 
 pytestmark = pytest.mark.slow
 

@@ -17,8 +17,8 @@ from somac.typecheck import infer
 from somac.verify import verify
 from somac.verify.text_report import cost_lines
 from somart import App, SomaError, StandaloneEngine, std
-from somart.base import limits
-from somart.base.editions import LATEST
+from somart.core.base import limits
+from somart.core.base.editions import LATEST
 
 
 def program(handlers, edition=LATEST, properties=""):

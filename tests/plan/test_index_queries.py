@@ -10,7 +10,7 @@ from somac.frontend.program import Program
 from somac.manifest import Manifest
 from somac.plan.program_plans import plans_of
 from somac.reports.query_plans import plans, plans_text
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 
 def program(handler: str, edition: str | None = LATEST) -> Program:

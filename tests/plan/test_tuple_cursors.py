@@ -9,8 +9,8 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, StandaloneEngine
-from somart.values import Variant
-from somart.values.scalars import SCALARS
+from somart.core.values import Variant
+from somart.core.values.scalars import SCALARS
 
 OPERATORS = {"<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge}
 ASCENDING = {

@@ -13,11 +13,17 @@ from rule_backends import BACKENDS
 from soak_cases import soak_count
 
 from somart import SomaError
-from somart.context.call_context import SYSTEM, Identity
-from somart.http.progress_follower import ProgressFollower
-from somart.jobs.dispatcher import JobDispatcher
-from somart.policies import event_audiences, hidden_targets, job_owners, owned_keys, row_lifetime
-from somart.txn.cell import Cell
+from somart.core.context.call_context import SYSTEM, Identity
+from somart.core.http.progress_follower import ProgressFollower
+from somart.core.jobs.dispatcher import JobDispatcher
+from somart.core.policies import (
+    event_audiences,
+    hidden_targets,
+    job_owners,
+    owned_keys,
+    row_lifetime,
+)
+from somart.core.txn.cell import Cell
 
 pytestmark = pytest.mark.slow
 

@@ -12,11 +12,11 @@ from schema_programs import compiled
 from somac.check.storage.query_costs import cost_verdicts
 from somac.frontend.load import load_text
 from somart import App, SomaError
-from somart.backends.postgres.statements.reader import StatementReader
-from somart.context.call_context import PYTHON, SYSTEM, Identity, call_scope
-from somart.storage.rows import TableEntry
-from somart.txn.transaction import CURRENT
-from somart.values import Variant
+from somart.core.context.call_context import PYTHON, SYSTEM, Identity, call_scope
+from somart.core.storage.rows import TableEntry
+from somart.core.txn.transaction import CURRENT
+from somart.core.values import Variant
+from somart.postgres.store.statements.reader import StatementReader
 
 pytestmark = pytest.mark.slow
 
@@ -102,7 +102,7 @@ def confirmed(monkeypatch):
     runs, confirm = [], StatementReader.confirm
     monkeypatch.setattr(StatementReader, "confirm", lambda *args: runs.append(confirm(*args)))
     monkeypatch.setattr(  # it would delete the expired rows
-        "somart.backends.postgres.maintenance.Maintenance.run", idle
+        "somart.postgres.store.maintenance.Maintenance.run", idle
     )
     return runs
 

@@ -11,8 +11,8 @@ from somac.frontend.absent_callers import has_policy_copy
 from somac.frontend.load import load
 from somac.lsp.documents import analyze_document
 from somac.manifest import Manifest
-from somart.context.call_context import SYSTEM, Identity
-from somart.node.cell_test_runner import run_tests
+from somart.cell_tests.runner import run_tests
+from somart.core.context.call_context import SYSTEM, Identity
 
 MATCHES = """
 p.reviewer == WHO

@@ -7,16 +7,16 @@ import trio
 from policy_programs import Service
 
 from somart import SomaError
-from somart.context.call_context import SYSTEM, Identity
-from somart.executor.app import App
-from somart.executor.row_import import import_rows
-from somart.http.message import Request
-from somart.http.websocket import SocketAccess
-from somart.policies.slot_policy import Denial, Forbidden
-from somart.storage.value_codec import encode
+from somart.core.context.call_context import SYSTEM, Identity
+from somart.core.executor.app import App
+from somart.core.http.message import Request
+from somart.core.http.websocket import SocketAccess
+from somart.core.policies.slot_policy import Denial, Forbidden
+from somart.core.storage.value_codec import encode
+from somart.core.txn.event_hub import Event
+from somart.core.values.json_codec import from_json, to_json
+from somart.data_commands.row_import import import_rows
 from somart.testing import TestApp
-from somart.txn.event_hub import Event
-from somart.values.json_codec import from_json, to_json
 
 PROGRAM = """
 cell type Doc { team: String, title: String, size: Int }

@@ -9,12 +9,12 @@ from policy_programs import Service
 from rule_backends import BACKENDS
 from test_audience_law import running
 
-from somart.context.call_context import SYSTEM, Identity, fields_of
-from somart.executor.app import App
-from somart.policies.registry import Policies
-from somart.policies.rights import current_caller
+from somart.core.context.call_context import SYSTEM, Identity, fields_of
+from somart.core.executor.app import App
+from somart.core.policies.registry import Policies
+from somart.core.policies.rights import current_caller
+from somart.core.txn import job_status
 from somart.testing import TestApp
-from somart.txn import job_status
 
 PROGRAM = """
 cell type Order { team: String, receipt: Int = 0, locked: Bool = false }

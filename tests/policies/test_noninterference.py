@@ -8,7 +8,7 @@ from rule_backends import BACKENDS
 from soak_cases import soak_count
 
 from somart import SomaError
-from somart.context.call_context import SYSTEM, Identity, call_scope
+from somart.core.context.call_context import SYSTEM, Identity, call_scope
 
 pytestmark = pytest.mark.slow
 

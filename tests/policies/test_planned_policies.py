@@ -10,7 +10,7 @@ from somac.check.storage.query_costs import cost_verdicts
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somac.reports.query_plans import plans_text
-from somart.context.call_context import SYSTEM, Identity, call_scope
+from somart.core.context.call_context import SYSTEM, Identity, call_scope
 
 PROGRAM = """
 cell type Doc { id: Int, owner: String, org: Int, size: Int, open: Bool, readers: List<String> }

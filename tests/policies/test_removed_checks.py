@@ -5,7 +5,7 @@ import json
 import pytest
 from policy_programs import CONDUIT, ROOMS, Service
 
-from somart.context.call_context import SYSTEM
+from somart.core.context.call_context import SYSTEM
 
 pytestmark = pytest.mark.slow
 
@@ -46,7 +46,7 @@ def assert_only_policies_stop(service, monkeypatch, *request):
     assert response.status in (200, 403, 404)
     assert "secret" not in response.body
     assert service.data() == before
-    monkeypatch.setattr("somart.policies.slot_policy.current_caller", lambda: SYSTEM)
+    monkeypatch.setattr("somart.core.policies.slot_policy.current_caller", lambda: SYSTEM)
     assert "secret" in service.send(*request).body or service.data() != before
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from somart.base import limits
+from somart.core.base import limits
 
 TESTS = Path(__file__).resolve().parents[1]
 sys.path += [str(TESTS / name) for name in ("check", "cluster", "cluster_unit", "docs", "etcd")]
@@ -16,7 +16,7 @@ sys.path += [str(TESTS / name) for name in ("check", "cluster", "cluster_unit", 
 @pytest.fixture
 def statements(monkeypatch):
     """Counts by database the statements that are not a node's periodic work."""
-    from somart.backends.postgres.connection import Connection
+    from somart.postgres.store.connection import Connection
 
     async def idle(*_):
         await trio.sleep_forever()
@@ -26,7 +26,7 @@ def statements(monkeypatch):
         "postgres.maintenance.Maintenance.run",
         "sharded.databases.Databases._recover_forever",
     ):
-        monkeypatch.setattr(f"somart.backends.{work}", idle)
+        monkeypatch.setattr(f"somart.core.backends.{work}", idle)
     counts, send = Counter(), Connection._send
 
     async def counting(self, sent):
@@ -40,4 +40,4 @@ def statements(monkeypatch):
 @pytest.fixture
 def stepwise(monkeypatch):
     """Has all handlers read as those without a read plan do."""
-    monkeypatch.setattr("somart.backends.postgres.admission.Admission.attach", lambda *_: None)
+    monkeypatch.setattr("somart.postgres.store.admission.Admission.attach", lambda *_: None)

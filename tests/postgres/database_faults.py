@@ -24,7 +24,7 @@ from processes import PACKAGE, Cluster, Node, build
 from strong_faults import PROGRAM, killed, others, stopped
 
 from somac.cli import run_command
-from somart.backends.postgres.url import VARIABLE
+from somart.core.node.database_url import VARIABLE
 
 CALLS = 40
 """The successful calls that a fault lasts."""

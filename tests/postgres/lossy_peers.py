@@ -2,11 +2,11 @@
 
 from random import Random
 
-from somart.peers import network, outgoing
-from somart.peers.contention import Contention
-from somart.peers.link import Link
-from somart.peers.messages import Call, Hint, Reply
-from somart.protocols.wire.ring_hash import hash64
+from somart.core.protocols.ring_hash import hash64
+from somart.postgres.peers import network, outgoing
+from somart.postgres.peers.contention import Contention
+from somart.postgres.peers.link import Link
+from somart.postgres.peers.messages import Call, Hint, Reply
 
 LOST = {Hint: 0.3, Reply: 0.05, Call: 0.05}
 

@@ -23,7 +23,7 @@ from postgres_server import PostgresServer, database_name, url_of, wait_until
 from processes import Cluster, Node
 from strong_faults import killed, others
 
-from somart.backends.postgres.url import VARIABLE
+from somart.core.node.database_url import VARIABLE
 
 STEPS = {
     "lock": rb"soma\.lock_batch",

@@ -13,10 +13,10 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError
-from somart.backends.postgres.url import DatabaseUrl
-from somart.backends.sharded.resharding import Resharding
-from somart.base.editions import LATEST
-from somart.node.database_node import DatabaseSettings, store_of
+from somart.core.base.editions import LATEST
+from somart.core.node.database_url import DatabaseUrl
+from somart.postgres.database_node import DatabaseSettings, store_of
+from somart.postgres.sharded.resharding import Resharding
 
 BANK = """
 cell type User { email: String }

@@ -8,8 +8,8 @@ import pytest
 from sharded_nodes import compiled, node, run, sql
 
 from somart import App, SomaError
-from somart.backends.postgres.fetcher import Fetcher
-from somart.base import limits
+from somart.core.base import limits
+from somart.postgres.store.fetcher import Fetcher
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("stepwise")]
 

@@ -9,10 +9,10 @@ import trio
 from sharded_nodes import node, resharding, run
 
 from somart import SomaError
-from somart.backends.postgres import connection
-from somart.backends.postgres.connection import Pool, Statement
-from somart.backends.postgres.url import DatabaseUrl
-from somart.backends.sharded import databases
+from somart.core.node.database_url import DatabaseUrl
+from somart.postgres.sharded import databases
+from somart.postgres.store import connection
+from somart.postgres.store.connection import Pool, Statement
 
 pytestmark = pytest.mark.slow
 

@@ -6,10 +6,10 @@ import trio
 from node_processes import NodeProcess
 from postgres_server import PostgresServer, wait_until
 
-from somart.backends.postgres.catalog import install_schema
-from somart.backends.postgres.connection import DatabaseError, Pool, Statement, connect
-from somart.backends.postgres.leadership import Leadership
-from somart.backends.postgres.url import DatabaseUrl
+from somart.core.node.database_url import DatabaseUrl
+from somart.postgres.store.catalog import install_schema
+from somart.postgres.store.connection import DatabaseError, Pool, Statement, connect
+from somart.postgres.store.leadership import Leadership
 
 pytestmark = pytest.mark.slow
 SLEEPING = (

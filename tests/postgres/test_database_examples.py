@@ -12,8 +12,8 @@ from etcd_apps import ROOT, NodesRunner, program
 from test_docs import Shell, type_pages
 
 from somart import App
-from somart.backends.postgres.store import PostgresStore
-from somart.backends.postgres.url import DatabaseUrl
+from somart.core.node.database_url import DatabaseUrl
+from somart.postgres.store.store import PostgresStore
 
 pytestmark = pytest.mark.slow
 

@@ -11,11 +11,11 @@ from sharded_nodes import BANK, compiled, eventually, keys_of, node, resharding,
 
 from somac.cli import run_command
 from somart import SomaError
-from somart.backends.postgres.connection import connect
-from somart.backends.postgres.url import DatabaseUrl
-from somart.backends.sharded.backup import database_snapshot
-from somart.base import limits
-from somart.node.lifespan import storage_of
+from somart.core.base import limits
+from somart.core.node.database_url import DatabaseUrl
+from somart.core.node.lifespan import storage_of
+from somart.postgres.sharded.backup import database_snapshot
+from somart.postgres.store.connection import connect
 
 pytestmark = pytest.mark.slow
 

@@ -21,8 +21,8 @@ from postgres_server import (
 from processes import Cluster, Node, build
 
 from somart import SomaError
-from somart.backends.postgres.connection import connect
-from somart.backends.postgres.url import VARIABLE, DatabaseUrl
+from somart.core.node.database_url import VARIABLE, DatabaseUrl
+from somart.postgres.store.connection import connect
 
 pytestmark = pytest.mark.slow
 

@@ -13,10 +13,10 @@ from postgres_server import PASSWORD, url_of, wait_until
 from somac.cli.compile_cache import load_compiled
 from somart import SomaError
 from somart.asgi import AsgiApp
-from somart.base import limits
+from somart.core.base import limits
+from somart.core.executor.admin.node_overview import machine_summaries
+from somart.core.txn.transaction import fetched
 from somart.embedded import open_app
-from somart.executor.admin.node_overview import machine_summaries
-from somart.txn.transaction import fetched
 
 pytestmark = pytest.mark.slow
 

@@ -6,8 +6,8 @@ import trio
 from postgres_server import PostgresServer
 from sharded_nodes import eventually, node, run, until
 
-from somart.base import limits
-from somart.txn.event_hub import GAP, Event, EventHub
+from somart.core.base import limits
+from somart.core.txn.event_hub import GAP, Event, EventHub
 
 BIDS = """cell Bank {
     scale { replicas: 2, shard: bids }

@@ -20,23 +20,23 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError
-from somart.backends.postgres.receipts import Receipts
-from somart.backends.postgres.url import DatabaseUrl
-from somart.base.editions import LATEST
-from somart.cluster.bus.channel import Channel, LinkError, dial
-from somart.executor.call_queue import Permit
-from somart.http.access_log import ServerLog
-from somart.http.application import Site, SiteOptions
-from somart.http.message import Request
-from somart.node.database_node import DatabaseNode, DatabaseSettings
-from somart.node.options import peer_address_of
-from somart.peers import network, outgoing
-from somart.peers.contention import HOT_SECONDS, Affinity, Contention
-from somart.peers.incoming import ForwardedRequest
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.handshake import Hello
-from somart.protocols.wire.ring_hash import hash64
-from somart.protocols.wire.transport_security import BusSecurity
+from somart.core.base.editions import LATEST
+from somart.core.bus.channel import Channel, LinkError, dial
+from somart.core.executor.call_queue import Permit
+from somart.core.http.access_log import ServerLog
+from somart.core.http.application import Site, SiteOptions
+from somart.core.http.message import Request
+from somart.core.node.database_url import DatabaseUrl
+from somart.core.node.options import peer_address_of
+from somart.core.protocols.ring_hash import hash64
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.handshake import Hello
+from somart.core.protocols.wire.transport_security import BusSecurity
+from somart.postgres.database_node import DatabaseNode, DatabaseSettings
+from somart.postgres.peers import network, outgoing
+from somart.postgres.peers.contention import HOT_SECONDS, Affinity, Contention
+from somart.postgres.peers.incoming import ForwardedRequest
+from somart.postgres.store.receipts import Receipts
 
 pytestmark = [pytest.mark.slow, needs_postgres]
 

@@ -7,9 +7,9 @@ from postgres_setups import pgbouncer
 from sharded_nodes import node, run
 
 from somart import SomaError
-from somart.backends.postgres.statements import expressions
-from somart.backends.postgres.statements.sender import Sender
-from somart.base import limits
+from somart.core.base import limits
+from somart.postgres.store.statements import expressions
+from somart.postgres.store.statements.sender import Sender
 
 pytestmark = pytest.mark.slow
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 import trio
 
-from somart.backends.postgres.catalog import install_schema
-from somart.backends.postgres.connection import Pool, connect
-from somart.backends.postgres.leadership import Leadership
-from somart.backends.postgres.url import DatabaseUrl
-from somart.base import limits
+from somart.core.base import limits
+from somart.core.node.database_url import DatabaseUrl
+from somart.postgres.store.catalog import install_schema
+from somart.postgres.store.connection import Pool, connect
+from somart.postgres.store.leadership import Leadership
 
 
 class Cluster:

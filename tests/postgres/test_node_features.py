@@ -14,7 +14,7 @@ from postgres_server import PASSWORD, wait_until
 from wsproto import ConnectionType, WSConnection, events
 
 from somac.cli import run_command
-from somart.base import limits
+from somart.core.base import limits
 
 pytestmark = pytest.mark.slow
 

@@ -10,10 +10,10 @@ from ports import free_port
 from postgres_server import wait_until
 
 from somac.cli.compile_cache import load_compiled
-from somart.backends.postgres.connection import Connection, Execute
-from somart.backends.postgres.reader import PostgresReader
-from somart.base import limits
-from somart.txn.sessions import REVOCATIONS
+from somart.core.base import limits
+from somart.core.txn.sessions import REVOCATIONS
+from somart.postgres.store.connection import Connection, Execute
+from somart.postgres.store.reader import PostgresReader
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT / "tests/model"))

@@ -6,16 +6,16 @@ from functools import partial
 import pytest
 from test_postgres_store import QUERIES, ROWS, counted, node, run, sql
 
-from somart.backends.postgres.fetcher import Fetcher
-from somart.backends.postgres.index_maintenance import IndexMaintenance
-from somart.backends.postgres.reader import PostgresReader
-from somart.base import limits
-from somart.storage.cursor import Cursor, count
-from somart.storage.fetching import gather
-from somart.storage.index_ranges import select
-from somart.storage.indexes import index_of
-from somart.storage.interface import ALL, Conflict, RunPlan
-from somart.txn.transaction import CURRENT, Transaction, fetched
+from somart.core.base import limits
+from somart.core.storage.cursor import Cursor, count
+from somart.core.storage.fetching import gather
+from somart.core.storage.index_ranges import select
+from somart.core.storage.indexes import index_of
+from somart.core.storage.interface import ALL, Conflict, RunPlan
+from somart.core.txn.transaction import CURRENT, Transaction, fetched
+from somart.postgres.store.fetcher import Fetcher
+from somart.postgres.store.index_maintenance import IndexMaintenance
+from somart.postgres.store.reader import PostgresReader
 
 pytestmark = pytest.mark.slow
 

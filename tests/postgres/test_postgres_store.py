@@ -16,17 +16,17 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest, PackageSection
 from somart import App, SomaError
-from somart.backends.postgres import index_maintenance
-from somart.backends.postgres.committer import Committer
-from somart.backends.postgres.connection import Connection, DatabaseError
-from somart.backends.postgres.legacy_layout import encode_index_key
-from somart.backends.postgres.reader import PostgresReader
-from somart.backends.postgres.statements.reader import StatementReader
-from somart.backends.postgres.store import PostgresStore
-from somart.backends.postgres.url import DatabaseUrl
-from somart.base import limits
-from somart.base.editions import LATEST
-from somart.storage.legacy_index_keys import index_key
+from somart.core.base import limits
+from somart.core.base.editions import LATEST
+from somart.core.node.database_url import DatabaseUrl
+from somart.core.storage.legacy_index_keys import index_key
+from somart.postgres.store import index_maintenance
+from somart.postgres.store.committer import Committer
+from somart.postgres.store.connection import Connection, DatabaseError
+from somart.postgres.store.legacy_layout import encode_index_key
+from somart.postgres.store.reader import PostgresReader
+from somart.postgres.store.statements.reader import StatementReader
+from somart.postgres.store.store import PostgresStore
 
 SCALE = "scale { replicas: 3, consistency: strong, tolerance: 1 }"
 

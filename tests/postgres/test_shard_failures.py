@@ -10,10 +10,10 @@ from postgres_server import PostgresServer
 from sharded_nodes import eventually, node, prepared, resharding, run, until
 
 from somart import SomaError
-from somart.backends.postgres.connection import Connection, DatabaseError
-from somart.base import limits
-from somart.errors import UNAVAILABLE, UNKNOWN
-from somart.jobs.dispatcher import JobDispatcher
+from somart.core.base import limits
+from somart.core.errors import UNAVAILABLE, UNKNOWN
+from somart.core.jobs.dispatcher import JobDispatcher
+from somart.postgres.store.connection import Connection, DatabaseError
 
 pytestmark = pytest.mark.slow
 

@@ -11,7 +11,7 @@ from postgres_server import database_name, wait_until
 from sharded_nodes import keys_of, node, prepared, run
 
 from somac.cli import run_command
-from somart.migrations.runner import run_pending
+from somart.core.migrations.runner import run_pending
 
 pytestmark = pytest.mark.slow
 

@@ -14,8 +14,8 @@ from sharded_nodes import node, run, sql
 from somac.check.storage.shard_routing import ALL, NONE, ONE, routings
 from somac.cli import run_command
 from somac.frontend.load import load_text
-from somart.backends.sharded.reader import ShardedReader
-from somart.txn.cell import Cell
+from somart.core.txn.cell import Cell
+from somart.postgres.sharded.reader import ShardedReader
 
 pytestmark = pytest.mark.slow
 

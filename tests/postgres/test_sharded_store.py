@@ -13,9 +13,9 @@ from sharded_nodes import BANK, keys_of, node, prepared, resharding, run, sql, t
 
 from somac.cli import run_command
 from somart import SomaError
-from somart.backends.postgres.locks import table_lock
-from somart.backends.postgres.url import DatabaseUrl
-from somart.base import limits
+from somart.core.base import limits
+from somart.core.node.database_url import DatabaseUrl
+from somart.postgres.store.locks import table_lock
 
 pytestmark = pytest.mark.slow
 

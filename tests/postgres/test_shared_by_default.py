@@ -9,12 +9,12 @@ from trio.testing import MockClock
 
 from somac.cli import run_command
 from somart import App, StandaloneEngine
-from somart.backends.placement import database_tables_of
-from somart.base import limits
-from somart.base.loop_health import LoopHealth
-from somart.errors import CONFLICT, SomaError
-from somart.jobs.transactions import commit
-from somart.node.database_checks import per_process_warnings
+from somart.core.backends.placement import database_tables_of
+from somart.core.base import limits
+from somart.core.base.loop_health import LoopHealth
+from somart.core.errors import CONFLICT, SomaError
+from somart.core.jobs.transactions import commit
+from somart.postgres.database_checks import per_process_warnings
 
 SHOP = """
 cell type Order { item: String }

@@ -14,13 +14,13 @@ from postgres_server import PASSWORD, USER, database_name, url_of, wait_until
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.backends.postgres import view_definitions, views
-from somart.backends.postgres.store import PostgresStore
-from somart.backends.postgres.url import DatabaseUrl
-from somart.executor.app import App
-from somart.values import Variant
-from somart.values.scalars import SCALARS
-from somart.values.slot_keys import ESCAPE
+from somart.core.executor.app import App
+from somart.core.node.database_url import DatabaseUrl
+from somart.core.values import Variant
+from somart.core.values.scalars import SCALARS
+from somart.core.values.slot_keys import ESCAPE
+from somart.postgres.store import view_definitions, views
+from somart.postgres.store.store import PostgresStore
 
 SOURCE = """
 cell type Order { id: String, total: Int, rate: Float, paid: Bool?, key: Bytes, lines: List<Int> }

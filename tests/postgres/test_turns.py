@@ -4,7 +4,7 @@ import pytest
 import trio
 from test_postgres_store import BANK, node, run, together
 
-from somart.base import limits
+from somart.core.base import limits
 
 WITHOUT_TIMEOUTS = """select case when e then pg_advisory_xact_lock(l)
     else pg_advisory_xact_lock_shared(l) end from unnest($1::bigint[], $2::bool[]) w(l, e)"""
@@ -25,7 +25,7 @@ QUEUES = """
 @pytest.mark.slow
 def test_a_turn_holds_up_only_the_writers_of_its_rows(database_url, monkeypatch):
     monkeypatch.setattr(limits, "POSTGRES_TURN_SECONDS", 60)
-    monkeypatch.setattr("somart.backends.postgres.turns._LOCK", WITHOUT_TIMEOUTS)
+    monkeypatch.setattr("somart.postgres.store.turns._LOCK", WITHOUT_TIMEOUTS)
     finished = []
 
     async def add(caller, key):

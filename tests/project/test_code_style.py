@@ -85,7 +85,8 @@ def test_data_is_never_executed() -> None:
     """Only the loader of generated modules may use `exec`."""
     found = [hit for path in SHIPPED for hit in calls(path, {"eval", "exec"})]
     assert all(
-        h.startswith("somart/base/generated_modules.py:") and h.endswith("exec()") for h in found
+        h.startswith("somart/core/base/generated_modules.py:") and h.endswith("exec()")
+        for h in found
     ), found
     assert len(found) <= 1, found
 

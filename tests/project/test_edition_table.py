@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from somart.base.editions import EDITIONS, LATEST, behaviours_of
+from somart.core.base.editions import EDITIONS, LATEST, behaviours_of
 
 ROOT = Path(__file__).resolve().parents[2]
-TABLE = ROOT / "somart/base/editions.py"
+TABLE = ROOT / "somart/core/base/editions.py"
 UPGRADE = ROOT / "somac/cli/upgrade.py"  # steps through the editions
 EDITION_TEST = re.compile(
     r"\.edition (is|in|and|or|else|[<>]=?|[=!]=) |\b(if|not|and|or) \(?[\w.]+\.edition\b"

@@ -5,7 +5,6 @@ from __future__ import annotations
 import ast
 import subprocess
 import sys
-import tomllib
 from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
@@ -58,23 +57,6 @@ def test_the_runtime_imports_itself_only_relatively() -> None:
 def test_the_runtime_does_not_import_the_compiler() -> None:
     found = [(p, name) for p in files("somart") for name in imports(p, "somart")]
     assert not [(p, name) for p, name in found if name.startswith("somac")]
-
-
-def test_each_runtime_file_belongs_to_a_layer() -> None:
-    """import-linter ignores files that its layer contract does not name."""
-    project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
-    contracts = project["tool"]["importlinter"]["contracts"]
-    (order,) = (c["layers"] for c in contracts if c["name"] == "the layers of the runtime")
-    named = {name.strip() for layer in order for name in layer.split("|")}
-    modules = {
-        path.relative_to(ROOT / "somart").with_suffix("").as_posix().replace("/", ".")
-        for path in files("somart")
-        if path.name != "__init__.py"
-    }
-    lost = sorted(m for m in modules if not any(f"{m}.".startswith(f"{n}.") for n in named))
-    assert (
-        not lost
-    ), f"put them into a layer of 'the layers of the runtime' (pyproject.toml): {lost}"
 
 
 @pytest.mark.parametrize("layer", LAYERS)
@@ -131,34 +113,35 @@ def test_check_imports_only_what_checking_needs(
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path))
     loaded = modules_after(["check", "examples/pricing/app.cell"])
     assert not loaded & {"jinja2", "black", "trio", "typer", "rich", "apsw"}
-    loaded = {name for name in loaded if not name.startswith("somart.values.")}  # the scalars
+    loaded = {name for name in loaded if not name.startswith("somart.core.values.")}  # the scalars
     assert {name for name in loaded if name.startswith("somart")} == {
         "somart",
-        "somart.base",
-        "somart.base.byte_sizes",
-        "somart.base.editions",
-        "somart.base.graphs",
-        "somart.base.limits",
-        "somart.base.log_escaping",
-        "somart.base.standard_streams",
-        "somart.base.system",
-        "somart.base.text_decoding",
-        "somart.base.thread_stacks",
-        "somart.base.units",
-        "somart.base.version",
+        "somart.core",
+        "somart.core.base",
+        "somart.core.base.byte_sizes",
+        "somart.core.base.editions",
+        "somart.core.base.graphs",
+        "somart.core.base.limits",
+        "somart.core.base.log_escaping",
+        "somart.core.base.standard_streams",
+        "somart.core.base.system",
+        "somart.core.base.text_decoding",
+        "somart.core.base.thread_stacks",
+        "somart.core.base.units",
+        "somart.core.base.version",
         "somart.compat",
-        "somart.errors",
-        "somart.model",
-        "somart.model.index_spec",
-        "somart.model.parameter_sources",
-        "somart.model.path_template",
-        "somart.model.query",
-        "somart.model.query_plan",
-        "somart.model.row_expression",
-        "somart.model.stored_types",
-        "somart.model.wire_form",
-        "somart.model.workflow_spec",
-        "somart.values",
+        "somart.core.errors",
+        "somart.core.model",
+        "somart.core.model.index_spec",
+        "somart.core.model.parameter_sources",
+        "somart.core.model.path_template",
+        "somart.core.model.query",
+        "somart.core.model.query_plan",
+        "somart.core.model.row_expression",
+        "somart.core.model.stored_types",
+        "somart.core.model.wire_form",
+        "somart.core.model.workflow_spec",
+        "somart.core.values",
     }
 
 

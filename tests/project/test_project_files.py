@@ -64,7 +64,7 @@ def test_the_lock_pins_every_declared_dependency():
 def test_the_version_is_written_once():
     sources = [ROOT / "pyproject.toml", *ROOT.glob("somac/**/*.py"), *ROOT.glob("somart/**/*.py")]
     declaring = [path for path in sources if f'= "{__version__}"' in path.read_text("utf-8")]
-    assert declaring == [ROOT / "somart" / "base" / "version.py"]
+    assert declaring == [ROOT / "somart" / "core" / "base" / "version.py"]
 
 
 def test_both_commands_are_installed() -> None:

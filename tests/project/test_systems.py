@@ -8,16 +8,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from somart.backends.tables.sqlite_connection import connect
-from somart.base import system
-from somart.base.atomic_files import write_atomic
+from somart.core.backends.tables.sqlite_connection import connect
+from somart.core.base import system
+from somart.core.base.atomic_files import write_atomic
 
 ROOT = Path(__file__).resolve().parents[2]
 PLATFORM_TEST = re.compile(r"sys\.platform|os\.name\b|import (resource|readline|termios|pwd)\b")
 
 IMPORT_ALL = """
 import importlib, pkgutil, somac, somart
-from somart.base import system
+from somart.core.base import system
 assert not any([system.IS_UNIX, system.HAS_EPOLL, system.REOPEN_SIGNALS, system.peak_bytes()])
 for package in (somac, somart):
     for module in pkgutil.walk_packages(package.__path__, package.__name__ + "."):

@@ -16,14 +16,14 @@ from somac.frontend.program import Program
 from somac.manifest import Manifest
 from somac.prove.tables import Table
 from somart import App, SomaError, StandaloneEngine
-from somart.backends.simulated.disk import SimulatedDisk
-from somart.errors import FAILURES
-from somart.rules.assumptions import checks_of
-from somart.rules.constraint import Constraint
-from somart.rules.registry import Rules
-from somart.rules.status import Status, advance
-from somart.txn.job_outbox import decode_job
-from somart.txn.transaction import drive
+from somart.core.errors import FAILURES
+from somart.core.rules.assumptions import checks_of
+from somart.core.rules.constraint import Constraint
+from somart.core.rules.registry import Rules
+from somart.core.rules.status import Status, advance
+from somart.core.txn.job_outbox import decode_job
+from somart.core.txn.transaction import drive
+from somart.sim.disk import SimulatedDisk
 
 CELL = "Random"
 FIRST_START = "the first start"

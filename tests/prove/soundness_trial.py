@@ -39,10 +39,10 @@ from somac.prove.state import BEFORE, WRITTEN, Layer, State, written
 from somac.prove.steps import Step
 from somac.prove.verdicts import ProgramModel, Verdicts
 from somac.verify.data_rules import as_handlers
-from somart.base.editions import LATEST
-from somart.values import Variant
-from somart.values.dates import parse_datetime
-from somart.values.tuple_keys import decode_key
+from somart.core.base.editions import LATEST
+from somart.core.values import Variant
+from somart.core.values.dates import parse_datetime
+from somart.core.values.tuple_keys import decode_key
 
 CALLS = 14
 TYPED = (1, 2, 3, 4)

@@ -15,7 +15,7 @@ from somac.prove import assumptions, induction, prove
 from somac.prove.program_proofs import ProgramProofs
 from somac.verify.data_rules import with_rules
 from somac.verify.model_cache import ModelCache
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 RULES = Path(__file__).parents[1] / "verify" / "rules"
 SLOTS = "memory { n: Map<String, Int> [persistent]  m: Map<String, Int> [persistent] }"

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from rule_programs import Generated
 
-from somart.values import Variant
+from somart.core.values import Variant
 
 _UUID = "0f8fad5b-d9cb-469f-a165-70867728950e"
 TYPED_PARAMETERS = {

@@ -11,8 +11,8 @@ from pathlib import Path
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load
 from somac.manifest import Manifest
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.executor.app import App
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.executor.app import App
 
 _NUMBERS = itertools.count(1)
 

@@ -14,8 +14,8 @@ from python_programs import Open
 
 from somac.cli import run_command
 from somac.resolve.python_modules import find_module
-from somart.errors import SomaError
-from somart.txn.replay_recording import Recording
+from somart.core.errors import SomaError
+from somart.core.txn.replay_recording import Recording
 
 ECHO = """
 def echo(value):
@@ -228,7 +228,7 @@ def test_two_programs_can_use_the_same_module_name(open_program: Open, tmp_path:
     other = tmp_path / "other"
     other.mkdir()
     (other / name.name).write_text("def f():\n    return 2\n")
-    from somart.executor.python.function_loader import PythonFailure, call_function
+    from somart.core.executor.python.function_loader import PythonFailure, call_function
 
     found = call_function(str(other), f"{name.stem}:f", [])
     assert isinstance(found, PythonFailure)

@@ -15,10 +15,10 @@ import trio
 import trio.testing
 from python_programs import Open
 
-from somart.base import limits
-from somart.context.job_context import ATTEMPT, Attempt
-from somart.errors import SomaError
-from somart.txn.cell import Cell
+from somart.core.base import limits
+from somart.core.context.job_context import ATTEMPT, Attempt
+from somart.core.errors import SomaError
+from somart.core.txn.cell import Cell
 
 pytestmark = pytest.mark.slow
 

@@ -9,8 +9,8 @@ from typing import Any
 from history_clients import Clients
 from service_cluster import Node, World
 
-from somart.protocols.raft.core import RaftConfig
-from somart.protocols.raft.service import ServiceConfig
+from somart.cluster.raft.core import RaftConfig
+from somart.cluster.raft.service import ServiceConfig
 
 NAMES = ("a", "b", "c", "d", "e", "f", "g")
 CONFIG = ServiceConfig(

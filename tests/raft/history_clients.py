@@ -9,9 +9,9 @@ from typing import Any
 from history_checker import find_history_violations
 from service_cluster import Node, World
 
-from somart.protocols.raft.proposal import Key, Proposal, Row, TransactionId
-from somart.protocols.raft.replicated_state import CommandOutcome
-from somart.protocols.raft.service import ConsensusFailure
+from somart.cluster.raft.proposal import Key, Proposal, Row, TransactionId
+from somart.cluster.raft.replicated_state import CommandOutcome
+from somart.cluster.raft.service import ConsensusFailure
 from somart.sim.history_file import FAIL, OK, UNKNOWN, CallHistory, HistoryCall
 
 REGISTERS, SETS, STORE, LIVES = "registers", "key sets", "store", "lifecycles"

@@ -13,11 +13,14 @@ from raft_scenarios import retrace
 from service_cluster import DiskRows, MemoryTables
 from state_reference import compare
 
-from somart.protocols.raft import replicated_state as state_module
-from somart.protocols.raft.core import HardState, Raft, RaftOutput, bootstrap
-from somart.protocols.raft.log import RaftLog
-from somart.protocols.raft.log_storage import load, write_output
-from somart.protocols.raft.messages import (
+from somart.cluster.raft import replicated_state as state_module
+from somart.cluster.raft.core import HardState, Raft, RaftOutput, bootstrap
+from somart.cluster.raft.log import RaftLog
+from somart.cluster.raft.log_storage import load, write_output
+from somart.cluster.raft.proposal import Proposal, TransactionId, pack
+from somart.cluster.raft.replicated_state import CommandOutcome, ReplicatedState
+from somart.cluster.raft.service import ConsensusFailure, ConsensusService, ServiceConfig
+from somart.core.protocols.wire.raft_messages import (
     Append,
     AppendReply,
     Configuration,
@@ -30,9 +33,6 @@ from somart.protocols.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from somart.protocols.raft.proposal import Proposal, TransactionId, pack
-from somart.protocols.raft.replicated_state import CommandOutcome, ReplicatedState
-from somart.protocols.raft.service import ConsensusFailure, ConsensusService, ServiceConfig
 
 SCENARIOS = sorted((Path(__file__).parent / "scenarios").glob("*.txt"))
 NAMES = ("a", "b", "c")

@@ -14,17 +14,17 @@ from typing import Any
 
 import pytest
 
-from somart.backends.sqlite import database
-from somart.protocols.raft import (
+from somart.cluster.raft import (
     core,
     follower_progress,
     log,
     log_storage,
-    messages,
     replicated_state,
     service,
     snapshot_transfer,
 )
+from somart.core.backends.sqlite import database
+from somart.core.protocols.wire import raft_messages as messages
 
 
 @dataclass(frozen=True)

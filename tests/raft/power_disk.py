@@ -18,11 +18,11 @@ from typing import Any
 
 import apsw
 
-from somart.backends.sqlite.database import Database
-from somart.backends.tables.table import Table
-from somart.errors import SomaError
-from somart.model.slot_properties import SlotRules
-from somart.protocols.raft.log_storage import Changes
+from somart.cluster.raft.log_storage import Changes
+from somart.core.backends.sqlite.database import Database
+from somart.core.backends.tables.table import Table
+from somart.core.errors import SomaError
+from somart.core.model.slot_properties import SlotRules
 
 Tables = dict[str, dict[Any, Any]]
 LOGS = ("#raft.log", "#raft.changes")

@@ -14,10 +14,10 @@ from history_clients import Clients
 from power_disk import power_disks
 from service_cluster import MemoryTables, Node, World
 
-from somart.protocols.raft.log_storage import load
-from somart.protocols.raft.messages import Entry
-from somart.protocols.raft.proposal import unpack
-from somart.protocols.raft.replicated_state import ReplicatedState
+from somart.cluster.raft.log_storage import load
+from somart.cluster.raft.proposal import unpack
+from somart.cluster.raft.replicated_state import ReplicatedState
+from somart.core.protocols.wire.raft_messages import Entry
 
 
 @dataclass

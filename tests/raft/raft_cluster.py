@@ -8,9 +8,14 @@ from random import Random
 
 import msgspec
 
-from somart.protocols.raft.core import HardState, Raft, RaftConfig, RaftOutput, RaftRole, bootstrap
-from somart.protocols.raft.log import RaftLog
-from somart.protocols.raft.messages import Configuration, Entry, RaftMessage, SnapshotChunk
+from somart.cluster.raft.core import HardState, Raft, RaftConfig, RaftOutput, RaftRole, bootstrap
+from somart.cluster.raft.log import RaftLog
+from somart.core.protocols.wire.raft_messages import (
+    Configuration,
+    Entry,
+    RaftMessage,
+    SnapshotChunk,
+)
 
 CODEC = msgspec.msgpack.Decoder(RaftMessage)
 CHUNK = 40  # bytes per chunk of a snapshot

@@ -21,9 +21,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from random import Random
 
-from somart.protocols.raft.core import HardState, Raft, RaftConfig, RaftOutput, bootstrap
-from somart.protocols.raft.log import RaftLog
-from somart.protocols.raft.messages import (
+from somart.cluster.raft.core import HardState, Raft, RaftConfig, RaftOutput, bootstrap
+from somart.cluster.raft.log import RaftLog
+from somart.core.protocols.wire.raft_messages import (
     Append,
     AppendReply,
     Configuration,

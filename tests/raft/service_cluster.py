@@ -9,13 +9,13 @@ from typing import Any
 
 import msgspec
 
-from somart.protocols.raft.core import Raft, RaftConfig, RaftOutput, RaftRole, bootstrap
-from somart.protocols.raft.log_storage import Changes, load, write_output
-from somart.protocols.raft.messages import Entry, ServiceMessage, VoteReply, VoteRequest
-from somart.protocols.raft.proposal import Key, Proposal, Row, TransactionId
-from somart.protocols.raft.replicated_state import CommandOutcome, ReplicatedState
-from somart.protocols.raft.service import ConsensusFailure, ConsensusService, ServiceConfig
-from somart.protocols.raft.snapshot_chunks import Placed
+from somart.cluster.raft.core import Raft, RaftConfig, RaftOutput, RaftRole, bootstrap
+from somart.cluster.raft.log_storage import Changes, load, write_output
+from somart.cluster.raft.proposal import Key, Proposal, Row, TransactionId
+from somart.cluster.raft.replicated_state import CommandOutcome, ReplicatedState
+from somart.cluster.raft.service import ConsensusFailure, ConsensusService, ServiceConfig
+from somart.cluster.raft.snapshot_chunks import Placed
+from somart.core.protocols.wire.raft_messages import Entry, ServiceMessage, VoteReply, VoteRequest
 
 CODEC = msgspec.msgpack.Decoder(ServiceMessage)
 MOST_EVENTS = 300_000

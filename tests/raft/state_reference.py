@@ -7,10 +7,10 @@ from random import Random
 
 from service_cluster import MemoryTables
 
-from somart.jobs.timers import Tick
-from somart.protocols.raft import replicated_state as module
-from somart.protocols.raft.proposal import Command, IdRange, Key, Proposal, Row, TransactionId
-from somart.protocols.raft.replicated_state import ReplicatedState
+from somart.cluster.raft import replicated_state as module
+from somart.cluster.raft.proposal import Command, IdRange, Key, Proposal, Row, TransactionId
+from somart.cluster.raft.replicated_state import ReplicatedState
+from somart.core.jobs.timers import Tick
 
 NAMES: tuple[Key, ...] = ("k", "l", "m")
 TABLES = ("t", "u")

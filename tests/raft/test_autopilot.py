@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from somart.cluster.raft.autopilot import next_change
 from somart.cluster.replication.version_vector import member_of
-from somart.protocols.raft.autopilot import next_change
-from somart.protocols.raft.messages import Configuration
+from somart.core.protocols.wire.raft_messages import Configuration
 
 Pair = tuple[str, str]  # voters and learners, with blanks between them; "a" is short for "a~1"
 

@@ -7,10 +7,10 @@ from copy import deepcopy
 import pytest
 from service_cluster import Node, World
 
-from somart.protocols.raft.errors import ConsensusFailure
-from somart.protocols.raft.log_storage import CHANGES, LOG, META, DamagedLog
-from somart.protocols.raft.replicated_state import CommandOutcome
-from somart.protocols.raft.service import ServiceConfig
+from somart.cluster.raft.errors import ConsensusFailure
+from somart.cluster.raft.log_storage import CHANGES, LOG, META, DamagedLog
+from somart.cluster.raft.replicated_state import CommandOutcome
+from somart.cluster.raft.service import ServiceConfig
 
 NAMES = ("a", "b", "c")
 LONG_LOG = ServiceConfig()

@@ -10,9 +10,9 @@ from service_cluster import World
 
 from somac.manifest import PROFILES
 from somart.cluster.node_assembly import raft_config
-from somart.protocols.raft.replicated_state import CommandOutcome
-from somart.protocols.raft.service import ConsensusFailure, ServiceConfig
-from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.cluster.raft.replicated_state import CommandOutcome
+from somart.cluster.raft.service import ConsensusFailure, ServiceConfig
+from somart.core.protocols.wire.cluster_config import ClusterConfig
 
 NAMES = ("a", "b", "c", "d", "e")
 DEATHS = 100

@@ -7,8 +7,8 @@ from fault_plan import agree
 from history_clients import Clients
 from service_cluster import World
 
-from somart.protocols.raft.core import RaftConfig
-from somart.protocols.raft.service import ServiceConfig
+from somart.cluster.raft.core import RaftConfig
+from somart.cluster.raft.service import ServiceConfig
 from somart.sim.history_file import FAIL, OK
 
 NAMES = tuple(f"n{number:02}" for number in range(50))

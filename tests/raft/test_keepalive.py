@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 from service_cluster import World
 
-from somart.protocols.raft.core import RaftConfig
-from somart.protocols.raft.messages import Heartbeat, HeartbeatReply, SnapshotReply
-from somart.protocols.raft.proposal import Proposal, TransactionId
-from somart.protocols.raft.replicated_state import CommandOutcome
-from somart.protocols.raft.service import ProposalTooLarge, ServiceConfig
+from somart.cluster.raft.core import RaftConfig
+from somart.cluster.raft.proposal import Proposal, TransactionId
+from somart.cluster.raft.replicated_state import CommandOutcome
+from somart.cluster.raft.service import ProposalTooLarge, ServiceConfig
+from somart.core.protocols.wire.raft_messages import Heartbeat, HeartbeatReply, SnapshotReply
 
 CONFIG = ServiceConfig(entry_bytes=10_000, light_bytes=1_000, command_bytes=50_000)
 

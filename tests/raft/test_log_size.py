@@ -5,8 +5,8 @@ from __future__ import annotations
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.protocols.raft.log import RaftLog
-from somart.protocols.raft.messages import Configuration, Entry
+from somart.cluster.raft.log import RaftLog
+from somart.core.protocols.wire.raft_messages import Configuration, Entry
 
 STEPS = st.lists(
     st.tuples(st.sampled_from(["append", "truncate", "compact", "reset"]), st.integers(0, 20))

@@ -7,9 +7,9 @@ from collections import Counter
 import pytest
 from service_cluster import World
 
-from somart.protocols.raft.proposal import Emitted, Proposal, TransactionId
-from somart.protocols.raft.replicated_state import CommandOutcome
-from somart.protocols.raft.service import ConsensusFailure, ServiceConfig
+from somart.cluster.raft.proposal import Emitted, Proposal, TransactionId
+from somart.cluster.raft.replicated_state import CommandOutcome
+from somart.cluster.raft.service import ConsensusFailure, ServiceConfig
 
 WHOLE_LOG = ServiceConfig(log_entries=100_000, give_up_ms=400)
 """No snapshots: who gets one has missed events, as if it had been away. Clients are impatient, so

@@ -7,8 +7,8 @@ from collections.abc import Callable
 import pytest
 from service_cluster import World
 
-from somart.protocols.raft.replicated_state import CommandOutcome
-from somart.protocols.raft.service import ConsensusFailure, ServiceConfig
+from somart.cluster.raft.replicated_state import CommandOutcome
+from somart.cluster.raft.service import ConsensusFailure, ServiceConfig
 
 ACCOUNTS = tuple(f"k{number}" for number in range(5))
 Answers = dict[int, CommandOutcome | ConsensusFailure]

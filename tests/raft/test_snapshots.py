@@ -9,18 +9,18 @@ from hypothesis import strategies as st
 from mutant_detectors import chunk_upto, lead, member, turn
 from service_cluster import MemoryTables, World
 
-from somart.protocols.raft.follower_progress import MAX_INFLIGHT_CHUNKS
-from somart.protocols.raft.messages import (
+from somart.cluster.raft.follower_progress import MAX_INFLIGHT_CHUNKS
+from somart.cluster.raft.replicated_state import RevisionChange
+from somart.cluster.raft.service import ConsensusService
+from somart.cluster.raft.snapshot_chunks import IncomingSnapshot, OutgoingSnapshot
+from somart.cluster.raft.snapshot_transfer import YIELD_MS, SnapshotTransfers
+from somart.core.protocols.wire.raft_messages import (
     Append,
     AppendReply,
     Entry,
     SnapshotChunk,
     SnapshotReply,
 )
-from somart.protocols.raft.replicated_state import RevisionChange
-from somart.protocols.raft.service import ConsensusService
-from somart.protocols.raft.snapshot_chunks import IncomingSnapshot, OutgoingSnapshot
-from somart.protocols.raft.snapshot_transfer import YIELD_MS, SnapshotTransfers
 
 texts = st.text(max_size=40) | st.sampled_from(["x" * size for size in (31, 32, 255, 256)])
 keys = st.text(max_size=40) | st.integers(1, 1 << 40)
@@ -140,7 +140,7 @@ def test_chunk_reads_yield_to_clients_for_a_bounded_time() -> None:
 
 
 def test_chunks_are_not_throttled_when_compaction_is_near(monkeypatch) -> None:
-    monkeypatch.setattr("somart.protocols.raft.snapshot_transfer.LOG_BYTES", 1)
+    monkeypatch.setattr("somart.cluster.raft.snapshot_transfer.LOG_BYTES", 1)
     assert times_of_pieces(reading=True) == [0, 1, 2]
 
 

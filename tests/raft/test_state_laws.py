@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 from state_reference import compare
 
-from somart.backends.strong.tables import StrongTables
-from somart.backends.tables.table import Table
-from somart.protocols.raft import replicated_state
-from somart.protocols.raft.proposal import APPENDED, Key, Proposal, Row, TransactionId
-from somart.protocols.raft.replicated_state import ReplicatedState
+from somart.cluster.raft import replicated_state
+from somart.cluster.raft.proposal import APPENDED, Key, Proposal, Row, TransactionId
+from somart.cluster.raft.replicated_state import ReplicatedState
+from somart.cluster.strong.tables import StrongTables
+from somart.core.backends.tables.table import Table
 
 
 @pytest.mark.parametrize("window", [1, 5, 40])

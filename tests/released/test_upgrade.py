@@ -22,10 +22,10 @@ from somac.frontend.editions import edition_of
 from somac.frontend.load import load
 from somac.manifest import Manifest
 from somac.resolve.effects import effects_of
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.base.editions import LATEST
-from somart.errors import SomaError
-from somart.executor.app import App
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.base.editions import LATEST
+from somart.core.errors import SomaError
+from somart.core.executor.app import App
 
 pytestmark = pytest.mark.slow
 

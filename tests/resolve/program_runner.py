@@ -10,8 +10,8 @@ from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.termination import TerminationChecker
 from somart import App, SomaError, StandaloneEngine
-from somart.base.editions import LATEST
-from somart.protocols.capabilities import delivers
+from somart.core.base.editions import LATEST
+from somart.core.protocols.capabilities import delivers
 
 
 def loaded(text: str, edition: str | None = LATEST) -> Program:

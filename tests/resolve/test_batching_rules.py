@@ -6,7 +6,7 @@ from somac.frontend import nodes as n
 from somac.frontend.builtins import BUILTINS, Effect
 from somac.frontend.load import load_text
 from somac.resolve.batched_reads import batched_reads
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 PROGRAM = """cell A {
     memory {

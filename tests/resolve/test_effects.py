@@ -18,7 +18,7 @@ from somac.prove.context import Context
 from somac.resolve import resolve
 from somac.resolve.effects import describe_effects
 from somac.verify.reachable_code import Reachability
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 PROGRAM = """cell A {
     memory { m: Map<String, Int> [persistent] }

@@ -10,7 +10,7 @@ import pytest
 from program_runner import about_termination, errors, refinement_doubts, run
 
 from somac.frontend.builtins import BUILTINS
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 LEFT_OUT = sorted(name for name, builtin in BUILTINS.items() if not builtin.supported)
 LATE = sorted(name for name, builtin in BUILTINS.items() if builtin.late)

@@ -7,9 +7,9 @@ from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.base.editions import LATEST
-from somart.executor.app import App
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.base.editions import LATEST
+from somart.core.executor.app import App
 
 
 def value(cell):

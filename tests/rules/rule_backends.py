@@ -9,9 +9,9 @@ from engine_hosts import Calls, on_disk, on_postgres
 from schema_programs import compiled
 
 from somart import SomaError
-from somart.base.editions import LATEST
-from somart.schema.deploy import Deploy
-from somart.schema.validation import Validation
+from somart.core.base.editions import LATEST
+from somart.core.schema.deploy import Deploy
+from somart.core.schema.validation import Validation
 
 BACKENDS = [
     "node",

@@ -8,9 +8,9 @@ import pytest
 import trio
 
 from somac.data.bulk_load import BulkLoad
-from somart.base import limits
-from somart.executor.bulk_import import import_bulk
-from somart.storage.value_codec import encode
+from somart.core.base import limits
+from somart.core.storage.value_codec import encode
+from somart.data_commands.bulk_import import import_bulk
 
 pytestmark = [
     pytest.mark.slow,

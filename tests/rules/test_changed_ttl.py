@@ -10,13 +10,13 @@ from schema_programs import compiled, started
 
 from somac.data.migration_check import compare
 from somart import App, SomaError, StandaloneEngine
-from somart.base import limits
-from somart.jobs.transactions import transact
-from somart.schema.check import SchemaMismatch
-from somart.schema.lifetimes import Lifetimes
-from somart.schema.start import check_schema_blocking
-from somart.storage.rows import TableEntry
-from somart.txn.transaction import CURRENT, drive, fetched
+from somart.core.base import limits
+from somart.core.jobs.transactions import transact
+from somart.core.schema.check import SchemaMismatch
+from somart.core.schema.lifetimes import Lifetimes
+from somart.core.schema.start import check_schema_blocking
+from somart.core.storage.rows import TableEntry
+from somart.core.txn.transaction import CURRENT, drive, fetched
 
 HOUR = 3_600_000
 ALL = [1, ["0", "1", "2"], 3, [0, 1, 2]]

@@ -9,12 +9,12 @@ from scripted import Stage
 from shells import Bystander
 
 from somart import App, StandaloneEngine
-from somart.backends.cluster_engine import ClusterEngine
-from somart.base import limits
-from somart.cluster.membership.program_fingerprint import difference, digests_of
-from somart.schema.check import SchemaCheck, SchemaMismatch
-from somart.schema.deploy import Deploy
-from somart.schema.start import check_schema_blocking
+from somart.cluster.engine import ClusterEngine
+from somart.core.base import limits
+from somart.core.bus.program_fingerprint import difference, digests_of
+from somart.core.schema.check import SchemaCheck, SchemaMismatch
+from somart.core.schema.deploy import Deploy
+from somart.core.schema.start import check_schema_blocking
 from somart.sim.cluster_node import SimulatedMember
 
 pytestmark = pytest.mark.slow

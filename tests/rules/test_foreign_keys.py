@@ -15,8 +15,8 @@ from somac.prove import prove
 from somac.prove.solver import Solver
 from somac.prove.verdicts import ProgramModel
 from somart import App, SomaError
-from somart.jobs.transactions import transact
-from somart.txn.transaction import CURRENT, fetched
+from somart.core.jobs.transactions import transact
+from somart.core.txn.transaction import CURRENT, fetched
 
 BLOG = """cell type Post { author: String }
 cell type Note { post: Int, reply_to: Int? }

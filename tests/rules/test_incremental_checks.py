@@ -8,8 +8,8 @@ from schema_programs import compiled
 from soak_cases import soak_count
 
 from somart import App, SomaError
-from somart.rules.status import Status, advance
-from somart.txn.transaction import drive
+from somart.core.rules.status import Status, advance
+from somart.core.txn.transaction import drive
 
 PROGRAM = """cell type Row { to: String, n: Int, other: String? }
 cell Shop {

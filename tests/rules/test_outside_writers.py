@@ -12,13 +12,13 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import SomaError
-from somart.base import limits
-from somart.executor.evaluation import evaluate
-from somart.executor.operator_actions import manual_transition
-from somart.executor.row_import import import_rows
-from somart.migrations.runner import run_pending
-from somart.protocols.wire.messages import EVAL, IMPORT, Command
-from somart.storage.value_codec import encode
+from somart.core.base import limits
+from somart.core.executor.operator_actions import manual_transition
+from somart.core.migrations.runner import run_pending
+from somart.core.protocols.wire.messages import EVAL, IMPORT, Command
+from somart.core.storage.value_codec import encode
+from somart.data_commands.evaluation import evaluate
+from somart.data_commands.row_import import import_rows
 
 SHOP = """
 cell type Order { paid: Int, refunded: Int, note: String = "" }

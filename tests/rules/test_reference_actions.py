@@ -9,7 +9,7 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somac.prove import prove
 from somart import App, SomaError
-from somart.context.call_context import SYSTEM, Identity
+from somart.core.context.call_context import SYSTEM, Identity
 
 PRESS = """cell type User { email: String?, age: Int }
 cell type Post { author: String, editor: Int?, reviewer: String? }

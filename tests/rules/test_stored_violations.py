@@ -14,10 +14,10 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somac.prove import prove
 from somart import SomaError
-from somart.executor.admin.node_overview import state_of
-from somart.jobs.transactions import transact
-from somart.rules.status import Status, advance
-from somart.txn.transaction import CURRENT, drive
+from somart.core.executor.admin.node_overview import state_of
+from somart.core.jobs.transactions import transact
+from somart.core.rules.status import Status, advance
+from somart.core.txn.transaction import CURRENT, drive
 
 OLD = """cell type Order { customer: String, seat: String, n: Int, note: String }
 cell Shop {

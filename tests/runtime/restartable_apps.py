@@ -13,9 +13,9 @@ import pytest
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
+from somart.core.txn.program import ProgramSpec
 from somart.testing import TestApp
-from somart.txn.program import ProgramSpec
 
 BEGIN = datetime(2030, 5, 1, 9, tzinfo=UTC)
 
@@ -33,7 +33,7 @@ class Machine:
         self.folder = folder
         self.now = BEGIN
         clock = SimpleNamespace(time_ns=lambda: int(self.now.timestamp()) * 1_000_000_000)
-        monkeypatch.setattr("somart.node.manual_clock.time", clock)
+        monkeypatch.setattr("somart.core.node.manual_clock.time", clock)
 
     @contextmanager
     def process(self, spec: ProgramSpec) -> Iterator[TestApp]:

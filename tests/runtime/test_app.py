@@ -98,7 +98,7 @@ def test_invariants_hold_before_the_commit(start: Start) -> None:
 def test_a_second_owner_of_the_data_directory_is_rejected(
     start: Start, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("somart.base.limits.LOCK_WAIT_MS", 10)
+    monkeypatch.setattr("somart.core.base.limits.LOCK_WAIT_MS", 10)
     start()
     with pytest.raises(SomaError, match="is in use by another process"):
         start()

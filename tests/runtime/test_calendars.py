@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.model.calendar_schedule import LAST_DAY, Calendar
-from somart.model.time_zones import UnknownZone, local_datetime, zone_of
+from somart.core.model.calendar_schedule import LAST_DAY, Calendar
+from somart.core.model.time_zones import UnknownZone, local_datetime, zone_of
 
 
 def ms(text: str) -> int:

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from restartable_apps import compiled
 
 from somart import App
-from somart.txn.call_metrics import BOUNDS, HandlerName, quantile
+from somart.core.txn.call_metrics import BOUNDS, HandlerName, quantile
 
 SOURCE = """
 cell Shop {

@@ -12,8 +12,8 @@ import trio.testing
 
 from somart import App, Cell, ProgramSpec, SlotDecl, Value, handler
 from somart import std as so
-from somart.executor.app import current_app
-from somart.txn.transaction import check_final
+from somart.core.executor.app import current_app
+from somart.core.txn.transaction import check_final
 
 
 class Shop(Cell):
@@ -122,10 +122,12 @@ def test_a_non_repeatable_handler_keeps_its_lock(start: Callable[..., App]) -> N
 def test_exclusive_and_waiting_handlers_do_not_deadlock(
     start: Callable[..., App], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("somart.base.limits.OPTIMISTIC_RUNS", 0)  # all want to run alone at once
+    monkeypatch.setattr(
+        "somart.core.base.limits.OPTIMISTIC_RUNS", 0
+    )  # all want to run alone at once
     app = start(SHOP)
     assert run(partial(beside, app, "pay", False))[2] == [1, 2, 3, 4]
-    monkeypatch.setattr("somart.base.limits.OPTIMISTIC_RUNS", 1)
+    monkeypatch.setattr("somart.core.base.limits.OPTIMISTIC_RUNS", 1)
 
     async def main() -> None:
         with trio.fail_after(60):

@@ -12,9 +12,9 @@ from hypothesis import assume, example, given, settings
 from hypothesis import strategies as st
 
 from somart import Lambda, SomaError, Variant
-from somart.storage import value_codec
-from somart.storage.value_codec import decode, decode_batch, encode, storable
-from somart.values.json_codec import looks_like_json
+from somart.core.storage import value_codec
+from somart.core.storage.value_codec import decode, decode_batch, encode, storable
+from somart.core.values.json_codec import looks_like_json
 
 texts = st.text() | st.sampled_from(["__variant__", "__map__", "{}", '"', "\0", "\ud800", "é"])
 scalars = st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False) | texts

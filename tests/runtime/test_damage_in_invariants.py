@@ -10,7 +10,7 @@ from somac.codegen.in_memory import load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError, StandaloneEngine
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 BUDGET = """
 cell Budget {

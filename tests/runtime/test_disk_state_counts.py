@@ -13,10 +13,10 @@ from hypothesis import strategies as st
 from restartable_apps import compiled
 
 from somart import App, SomaError, StandaloneEngine
-from somart.backends.simulated.disk import SimulatedDisk
-from somart.base import limits
-from somart.executor.admin.node_overview import state_of
-from somart.txn.entity_state_machine import Machine
+from somart.core.base import limits
+from somart.core.executor.admin.node_overview import state_of
+from somart.core.txn.entity_state_machine import Machine
+from somart.sim.disk import SimulatedDisk
 
 SPEC = compiled("""
 cell Lamps {

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.jobs.due_queue import JobQueue, JobSchedule
+from somart.core.jobs.due_queue import JobQueue, JobSchedule
 
 
 def test_due_jobs_run_in_order_within_the_concurrency_limit() -> None:

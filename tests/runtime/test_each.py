@@ -15,15 +15,15 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError
-from somart.base.editions import LATEST
-from somart.errors import CONFLICT, UNKNOWN
-from somart.http.access_log import ServerLog
-from somart.http.application import Site, SiteOptions
-from somart.http.idempotency import IdempotencyStore
-from somart.http.message import Request, Response
-from somart.http.response_builder import error_reply
-from somart.txn.transaction import drive
-from somart.values.each_steps import Steps
+from somart.core.base.editions import LATEST
+from somart.core.errors import CONFLICT, UNKNOWN
+from somart.core.http.access_log import ServerLog
+from somart.core.http.application import Site, SiteOptions
+from somart.core.http.idempotency import IdempotencyStore
+from somart.core.http.message import Request, Response
+from somart.core.http.response_builder import error_reply
+from somart.core.txn.transaction import drive
+from somart.core.values.each_steps import Steps
 
 Start = Callable[..., App]
 

@@ -13,7 +13,7 @@ from somac.check import check
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, StandaloneEngine
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 ROWS = 6
 PROGRAM = """

@@ -15,8 +15,8 @@ from somac.frontend.program import sections
 from somac.manifest import Manifest
 from somac.reports.describe import describe
 from somart import App, SomaError
-from somart.base.editions import LATEST
-from somart.executor.operator_actions import manual_transition
+from somart.core.base.editions import LATEST
+from somart.core.executor.operator_actions import manual_transition
 
 SHOP = """cell Shop {
     memory {

@@ -8,7 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from somart import Cell, ProgramSpec, Value, handler
-from somart.executor.command_line_arguments import EntryCall, choose_entry, parse_argument
+from somart.core.executor.command_line_arguments import EntryCall, choose_entry, parse_argument
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from somart import SourceMap, require_failed, type_error
-from somart.model.error_location import Location, format_error, locate, render_error
+from somart.core.model.error_location import Location, format_error, locate, render_error
 
 ROOT, NAME = os.path.split(__file__)
 

@@ -2,8 +2,8 @@
 
 import trio
 
-from somart.base import limits
-from somart.txn.event_hub import Event, EventHub
+from somart.core.base import limits
+from somart.core.txn.event_hub import Event, EventHub
 
 
 def test_one_transaction_may_publish_more_than_the_queue_holds():

@@ -14,7 +14,7 @@ import pytest
 from gauge_program import Clock
 
 from somart import App, Cell, ProgramSpec, Prop, SlotDecl, SomaError, StandaloneEngine
-from somart.backends.sqlite.database import Database, storage_error
+from somart.core.backends.sqlite.database import Database, storage_error
 
 CAPACITY = 6
 RETAIN = 40

@@ -10,7 +10,7 @@ import pytest
 import trio
 
 from somart import App, Cell, ProgramSpec, Prop, SlotDecl, StandaloneEngine, Value, handler
-from somart.base import limits
+from somart.core.base import limits
 
 CALLERS = 40
 

@@ -16,11 +16,11 @@ from hypothesis import strategies as st
 from restartable_apps import compiled
 
 from somart import App, SomaError, StandaloneEngine
-from somart.executor.admin.entity_view import describe_entity
-from somart.executor.admin.node_overview import state_of
-from somart.executor.operator_actions import TIMER, manual_transition
-from somart.jobs.timers import decide_timer, schedule_of
-from somart.storage.entities import HistoryRecord
+from somart.core.executor.admin.entity_view import describe_entity
+from somart.core.executor.admin.node_overview import state_of
+from somart.core.executor.operator_actions import TIMER, manual_transition
+from somart.core.jobs.timers import decide_timer, schedule_of
+from somart.core.storage.entities import HistoryRecord
 
 SOURCE = """
 cell Lamps {

@@ -15,14 +15,14 @@ from hypothesis import strategies as st
 from restartable_apps import compiled
 
 from somart import App, SomaError, StandaloneEngine
-from somart.backends.history.archive import TOP, hash_of
-from somart.backends.history.entity_history import _parse_lines
-from somart.backends.history.line_codec import encode_transitions, retained_lines, timestamp_at
-from somart.backends.sqlite.disk_health import storage_error
-from somart.base import limits
-from somart.cluster.backup import BackupSnapshot
-from somart.cluster.restore import restore
-from somart.context.call_context import CallContext
+from somart.core.backends.history.archive import TOP, hash_of
+from somart.core.backends.history.entity_history import _parse_lines
+from somart.core.backends.history.line_codec import encode_transitions, retained_lines, timestamp_at
+from somart.core.backends.sqlite.disk_health import storage_error
+from somart.core.base import limits
+from somart.core.context.call_context import CallContext
+from somart.standalone.backup import BackupSnapshot
+from somart.standalone.restore import restore
 
 KEEP = 4
 SOURCE = """

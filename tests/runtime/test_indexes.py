@@ -19,15 +19,15 @@ from index_audit import drop_stored_indexes, finish_indexes, index_mismatches, i
 from restartable_apps import compiled
 
 from somart import App, SomaError, StandaloneEngine
-from somart.backends.sqlite.disk_health import storage_error
-from somart.backends.tables.reader import TableReader
-from somart.base import limits
-from somart.jobs.maintenance import sweep
-from somart.storage.index_ranges import IndexUnusable
-from somart.storage.interface import RunPlan
-from somart.storage.range_reads import RangeRead
-from somart.txn.replay_recording import Recording
-from somart.txn.transaction import CURRENT, Transaction, drive
+from somart.core.backends.sqlite.disk_health import storage_error
+from somart.core.backends.tables.reader import TableReader
+from somart.core.base import limits
+from somart.core.jobs.maintenance import sweep
+from somart.core.storage.index_ranges import IndexUnusable
+from somart.core.storage.interface import RunPlan
+from somart.core.storage.range_reads import RangeRead
+from somart.core.txn.replay_recording import Recording
+from somart.core.txn.transaction import CURRENT, Transaction, drive
 
 TEXT = """
 cell Shop {
@@ -415,7 +415,7 @@ def test_indexes_have_exactly_the_stored_commits_after_a_kill(
     with App(STORED, StandaloneEngine(tmp_path / "data", cache=0)) as app:
         fill(app, 5)
         with monkeypatch.context() as patch:
-            patch.setattr("somart.backends.tables.indexes._FEW", 2)
+            patch.setattr("somart.core.backends.tables.indexes._FEW", 2)
             for number, (name, args) in enumerate(calls):
                 if number == stored:
                     patch.setattr(app.engine, "flush", lambda *_: None)

@@ -27,12 +27,12 @@ from test_indexes import (
 )
 
 from somart import App, StandaloneEngine
-from somart.backends.sqlite.disk_health import storage_error
-from somart.backends.sqlite.table_rows import SqlRows
-from somart.backends.tables.reader import TableReader
-from somart.base import limits
-from somart.jobs.maintenance import sweep
-from somart.storage.index_ranges import IndexRange
+from somart.core.backends.sqlite.disk_health import storage_error
+from somart.core.backends.sqlite.table_rows import SqlRows
+from somart.core.backends.tables.reader import TableReader
+from somart.core.base import limits
+from somart.core.jobs.maintenance import sweep
+from somart.core.storage.index_ranges import IndexRange
 
 ENDING = compiled(TEXT.replace("[ephemeral]", "[persistent, ttl(1s)]", 1))
 LASTING = compiled(TEXT.replace("[ephemeral]", "[persistent]", 1))

@@ -21,7 +21,7 @@ from somart import (
     Value,
     handler,
 )
-from somart.executor.interior_runner import run_interior
+from somart.core.executor.interior_runner import run_interior
 
 
 class Shop_Till(Cell):

@@ -12,22 +12,22 @@ from random import Random
 from typing import NamedTuple
 
 import pytest
+import somart.std
 import trio
 import trio.testing
 from remote_database import RemoteDatabase
 from remote_store import Network, RemoteStore
 from restartable_apps import compiled
 
-import somart.std
 from somart import App
-from somart.base import limits
-from somart.context.job_context import ATTEMPT
-from somart.executor.admin.node_overview import state_of
-from somart.jobs.dispatcher import JobDispatcher
-from somart.jobs.job_admin import list_jobs
+from somart.core.base import limits
+from somart.core.context.job_context import ATTEMPT
+from somart.core.executor.admin.node_overview import state_of
+from somart.core.jobs.dispatcher import JobDispatcher
+from somart.core.jobs.job_admin import list_jobs
+from somart.core.storage.hints import hinted
+from somart.core.storage.interface import ALL
 from somart.sim.trio_scheduler import deterministic_scheduling
-from somart.storage.hints import hinted
-from somart.storage.interface import ALL
 
 PROGRAM = """
 cell A {
@@ -273,7 +273,7 @@ def test_a_thread_that_outlives_its_attempt_keeps_the_slot(run):
             await trio.sleep_forever()
 
         ends = []
-        somart.std.http_post = post
+        somart.core.std.http_post = post
         await cluster.submit(2)
         await trio.sleep(30)
         assert (len(ends), cluster.ends) == (1, {"0": ["no answer within 1 s"]})

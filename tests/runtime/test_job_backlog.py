@@ -12,15 +12,15 @@ import trio.testing
 from restartable_apps import compiled
 
 from somart import App, StandaloneEngine
-from somart.base import limits
-from somart.executor.admin.node_overview import count_dead_letters
-from somart.executor.operator_actions import QUEUE
-from somart.jobs.dispatcher import JobDispatcher
-from somart.jobs.job_admin import list_jobs, retry_jobs
-from somart.jobs.outbox_feed import OutboxFeed
-from somart.jobs.running_job import RunningJob
-from somart.storage.rows import TableEntry
-from somart.txn.job_outbox import decode_job
+from somart.core.base import limits
+from somart.core.executor.admin.node_overview import count_dead_letters
+from somart.core.executor.operator_actions import QUEUE
+from somart.core.jobs.dispatcher import JobDispatcher
+from somart.core.jobs.job_admin import list_jobs, retry_jobs
+from somart.core.jobs.outbox_feed import OutboxFeed
+from somart.core.jobs.running_job import RunningJob
+from somart.core.storage.rows import TableEntry
+from somart.core.txn.job_outbox import decode_job
 
 MANY = 300
 """Enough rows for a table to have indexes."""

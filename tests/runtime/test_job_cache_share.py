@@ -5,9 +5,9 @@ from types import SimpleNamespace
 from restartable_apps import compiled
 
 from somart import App, StandaloneEngine
-from somart.backends.postgres.cache import Cache
-from somart.base import limits
-from somart.model.slot_properties import SlotRules
+from somart.core.base import limits
+from somart.core.model.slot_properties import SlotRules
+from somart.postgres.store.cache import Cache
 
 PROGRAM = """
 cell A {

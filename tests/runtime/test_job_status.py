@@ -5,9 +5,9 @@ import trio
 from test_job_attempts import program, run
 
 from somart import App, SomaError, StandaloneEngine
-from somart.base import limits
-from somart.jobs.job_admin import drop, drop_pending
-from somart.jobs.running_job import RunningJob
+from somart.core.base import limits
+from somart.core.jobs.job_admin import drop, drop_pending
+from somart.core.jobs.running_job import RunningJob
 
 __all__ = ["run"]
 

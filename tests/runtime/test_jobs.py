@@ -8,20 +8,20 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import somart.std
 import trio
 import trio.testing
 
-import somart.std
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
-from somart.base import limits
-from somart.base.editions import LATEST
-from somart.executor.operator_actions import QUEUE
-from somart.jobs.dispatcher import JobDispatcher, JobOwnership
-from somart.jobs.job_admin import list_jobs, retry_jobs
-from somart.txn.transaction import drive
+from somart.core.base import limits
+from somart.core.base.editions import LATEST
+from somart.core.executor.operator_actions import QUEUE
+from somart.core.jobs.dispatcher import JobDispatcher, JobOwnership
+from somart.core.jobs.job_admin import list_jobs, retry_jobs
+from somart.core.txn.transaction import drive
 
 SHOP = """
 cell Shop {

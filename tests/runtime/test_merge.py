@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.protocols.conflict_resolution import (
+from somart.core.protocols.conflict_resolution import (
     BEGINNING,
     HlcTimestamp,
     LwwRegister,

@@ -9,11 +9,11 @@ from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.errors import SomaError
-from somart.executor.admin.entity_view import describe_entity
-from somart.executor.app import App
-from somart.values.slot_keys import ESCAPE
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.errors import SomaError
+from somart.core.executor.admin.entity_view import describe_entity
+from somart.core.executor.app import App
+from somart.core.values.slot_keys import ESCAPE
 
 PROGRAM = """cell A {
     memory {

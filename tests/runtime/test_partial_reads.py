@@ -11,9 +11,9 @@ from gauge_program import Clock
 from restartable_apps import compiled
 
 from somart import App, SomaError, StandaloneEngine
-from somart.backends.sqlite.database import Database
-from somart.base import limits
-from somart.cluster.backup import BackupSnapshot
+from somart.core.backends.sqlite.database import Database
+from somart.core.base import limits
+from somart.standalone.backup import BackupSnapshot
 
 ROWS = 400
 FEW = 40
@@ -117,7 +117,7 @@ def test_a_backup_streams_its_rows(
     shop: Shop, read: list[Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 10)
-    monkeypatch.setattr("somart.cluster.backup.CHUNK_BYTES", 1)
+    monkeypatch.setattr("somart.standalone.backup.CHUNK_BYTES", 1)
     lines = 0
     for lines, _ in enumerate(BackupSnapshot(shop.spec, shop.engine).chunks()):
         assert len(read) < lines + 2 * FEW

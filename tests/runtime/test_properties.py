@@ -12,8 +12,8 @@ import pytest
 from gauge_program import Clock
 
 from somart import App, Cell, ProgramSpec, Prop, Slot, SlotDecl, SomaError, StandaloneEngine
-from somart.model.slot_properties import PLAIN
-from somart.txn.transaction import CURRENT
+from somart.core.model.slot_properties import PLAIN
+from somart.core.txn.transaction import CURRENT
 
 SECRET = "attack at dawn"
 
@@ -252,7 +252,7 @@ def test_versioned_slots_keep_previous_values(opened: Open, tmp_path: Path) -> N
 def test_the_oldest_versions_are_deleted_first(
     opened: Open, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("somart.base.limits.VERSIONS_PER_SLOT", 3)
+    monkeypatch.setattr("somart.core.base.limits.VERSIONS_PER_SLOT", 3)
     app = opened(Prop("versioned"))
     do(app, lambda s: [s.set("k", number) for number in range(10)])
     kept = do(app, lambda s: CURRENT.get().scan(s._history))

@@ -15,9 +15,9 @@ from restartable_apps import compiled
 from test_indexes import disturbed
 
 from somart import App, SomaError, StandaloneEngine
-from somart.base import limits
-from somart.storage.interface import RunPlan
-from somart.txn.transaction import CURRENT, Transaction, drive
+from somart.core.base import limits
+from somart.core.storage.interface import RunPlan
+from somart.core.txn.transaction import CURRENT, Transaction, drive
 
 PROGRAM = """
 cell Shop {{

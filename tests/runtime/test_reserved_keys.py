@@ -6,7 +6,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import load_manifest
 from somart import App, SomaError, StandaloneEngine
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 CLUB = """cell Club {
     memory { members: Map<String, Map> [persistent PROPERTY]  counts: Map<String, Int> }

@@ -9,8 +9,8 @@ import trio
 from restartable_apps import compiled
 
 from somart import App, StandaloneEngine
-from somart.base import limits
-from somart.jobs.timers import begin, run_timers, schedule_of
+from somart.core.base import limits
+from somart.core.jobs.timers import begin, run_timers, schedule_of
 
 pytestmark = pytest.mark.slow
 

@@ -4,11 +4,11 @@ import pytest
 from restartable_apps import compiled
 
 from somart import App, SomaError, StandaloneEngine
-from somart.backends.tables.reader import TableReader
-from somart.model.index_spec import parse_index
-from somart.storage.cursor import count
-from somart.storage.rows import TableEntry
-from somart.values import Variant
+from somart.core.backends.tables.reader import TableReader
+from somart.core.model.index_spec import parse_index
+from somart.core.storage.cursor import count
+from somart.core.storage.rows import TableEntry
+from somart.core.values import Variant
 
 SPEC = compiled(
     """

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
 
 from somart import App, Cell, ProgramSpec, Prop, SlotDecl, SomaError, StandaloneEngine
-from somart.txn.transaction import Transaction
+from somart.core.txn.transaction import Transaction
 
 KEYS = st.sampled_from(["a", "b", "A", "ä", "10", "9", "", "__x", "a b"])
 VALUES = st.none() | st.integers(-3, 3) | st.floats(0, 1) | st.text(max_size=3)

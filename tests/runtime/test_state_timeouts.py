@@ -8,9 +8,9 @@ import pytest
 from restartable_apps import Machine, compiled
 
 from somart import SomaError
-from somart.jobs.timeout_backfill import Backfill
-from somart.model.program_spec import TimerInfo
-from somart.model.timeout_identity import TimeoutMarks, keyed_timeouts
+from somart.core.jobs.timeout_backfill import Backfill
+from somart.core.model.program_spec import TimerInfo
+from somart.core.model.timeout_identity import TimeoutMarks, keyed_timeouts
 
 SHOP = """
 cell Shop {
@@ -139,7 +139,7 @@ def test_timeouts_support_async_blocks_and_several_machines(machine: Machine) ->
 
 @pytest.mark.slow
 def test_timeouts_fire_in_order_of_entry(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("somart.base.limits.STATE_TIMEOUT_RETRIES", 4)
+    monkeypatch.setattr("somart.core.base.limits.STATE_TIMEOUT_RETRIES", 4)
     spec = compiled("""
         cell Shop {
             memory { notes: Log<Int> [persistent] }

@@ -28,12 +28,12 @@ from somart import (
     SomaError,
     StandaloneEngine,
 )
-from somart.backends.simulated.disk import SimulatedDisk, SimulatedRows
-from somart.backends.sqlite.database import Database
-from somart.backends.tables.disk_table import DiskTable
-from somart.backends.tables.row_cache import RowCache
-from somart.base import limits
-from somart.storage.rows import TableEntry
+from somart.core.backends.sqlite.database import Database
+from somart.core.backends.tables.disk_table import DiskTable
+from somart.core.backends.tables.row_cache import RowCache
+from somart.core.base import limits
+from somart.core.storage.rows import TableEntry
+from somart.sim.disk import SimulatedDisk, SimulatedRows
 
 PERSISTENT = Prop("persistent")
 KINDS = {

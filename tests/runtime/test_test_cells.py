@@ -9,8 +9,8 @@ import pytest
 from gauge_program import PROGRAM
 
 from somart import Cell, ProgramSpec, Value, test_property
-from somart.errors import type_error
-from somart.node.cell_test_runner import run_tests
+from somart.cell_tests.runner import run_tests
+from somart.core.errors import type_error
 
 
 def test_the_report_is_as_specified() -> None:

@@ -16,11 +16,11 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load
 from somac.manifest import Manifest
 from somart import App, SomaError, StandaloneEngine
-from somart.base import limits
-from somart.context.call_context import call_scope
-from somart.context.job_context import ATTEMPT, Attempt
-from somart.executor.transaction_loop import lock_free, memory_only
-from somart.txn import preempt
+from somart.core.base import limits
+from somart.core.context.call_context import call_scope
+from somart.core.context.job_context import ATTEMPT, Attempt
+from somart.core.executor.transaction_loop import lock_free, memory_only
+from somart.core.txn import preempt
 
 SOURCE = """
 cell A {

@@ -9,9 +9,9 @@ import trio.testing
 from gauge_program import Gauge
 
 from somart import App, TimerInfo
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.base.editions import LATEST
-from somart.jobs.timers import Timer, TimerSchedule, run_timers
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.base.editions import LATEST
+from somart.core.jobs.timers import Timer, TimerSchedule, run_timers
 
 Start = Callable[..., App]
 

@@ -27,9 +27,9 @@ from somart import (
     Value,
     handler,
 )
-from somart.backends.sqlite.database import Database, storage_error
-from somart.errors import require_failed
-from somart.model.slot_properties import PLAIN
+from somart.core.backends.sqlite.database import Database, storage_error
+from somart.core.errors import require_failed
+from somart.core.model.slot_properties import PLAIN
 
 PERSISTENT = (Prop("persistent"),)
 

@@ -8,9 +8,9 @@ from somac.check.storage.former_names import former_name_errors
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.base.editions import LATEST
-from somart.schema.start import check_schema_blocking
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.base.editions import LATEST
+from somart.core.schema.start import check_schema_blocking
 
 
 @cache

@@ -9,10 +9,10 @@ from schema_programs import compiled, started
 
 from somac.data.migration_check import compare
 from somart import SomaError
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.schema.check import SchemaMismatch
-from somart.schema.model import KEY, decode_record, digest_of, schema_of
-from somart.values import debug
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.schema.check import SchemaMismatch
+from somart.core.schema.model import KEY, decode_record, digest_of, schema_of
+from somart.core.values import debug
 
 ID = "1b4e28ba-2fa1-41d2-883f-0016d3cca427"
 

@@ -10,13 +10,13 @@ from somac.frontend.load import load_text
 from somac.frontend.parser import parse
 from somac.frontend.source import Source
 from somac.manifest import Manifest
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.base.editions import LATEST
-from somart.cluster.membership.program_fingerprint import digests_of
-from somart.errors import SomaError
-from somart.executor.job_binding import arguments_for, find_handler
-from somart.txn.job_outbox import decode_job
-from somart.validation.handler_signature import ContractRegistry
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.base.editions import LATEST
+from somart.core.bus.program_fingerprint import digests_of
+from somart.core.errors import SomaError
+from somart.core.executor.job_binding import arguments_for, find_handler
+from somart.core.txn.job_outbox import decode_job
+from somart.core.validation.handler_signature import ContractRegistry
 
 OLD = """
 cell type Role { variants { Guest Admin(Int) } }

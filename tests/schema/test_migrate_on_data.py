@@ -6,9 +6,9 @@ import pytest
 from schema_programs import changed, compiled, started
 
 from somac.cli import run_command
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.node.options import make_parser, options_of
-from somart.schema.check import SchemaMismatch
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.node.options import make_parser, options_of
+from somart.core.schema.check import SchemaMismatch
 
 OLD = """
 cell type Address { zip: Int }

@@ -7,9 +7,9 @@ import pytest
 from schema_programs import started
 from soak_cases import soak_count
 
-from somart.schema.check import SchemaMismatch
-from somart.txn.transaction import drive
-from somart.values import Variant
+from somart.core.schema.check import SchemaMismatch
+from somart.core.txn.transaction import drive
+from somart.core.values import Variant
 
 SCALARS = {"Int": (int,), "Float": (float, int), "String": (str,), "Bool": (bool,)}
 DEFAULTS = {"Int": "7", "Float": "0.5", "String": '"d"', "Bool": "true"}

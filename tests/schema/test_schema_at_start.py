@@ -3,10 +3,10 @@
 import pytest
 from schema_programs import changed, compiled, started
 
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.base.editions import LATEST
-from somart.schema import survey
-from somart.schema.check import SchemaMismatch
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.base.editions import LATEST
+from somart.core.schema import survey
+from somart.core.schema.check import SchemaMismatch
 
 SHOP = """
 cell type Size { variants { Small Large } }

@@ -9,13 +9,13 @@ from random import Random
 from index_audit import IndexedMember, finish_indexes, index_mismatches
 from programs import program
 
-from somart.protocols.raft.service import ServiceConfig
-from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.cluster.raft.service import ServiceConfig
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.values import Value
 from somart.sim.client_operations import OK, ClientOperation
 from somart.sim.cluster_clients import ClusterWorkload
 from somart.sim.cluster_node import SimulatedMember
 from somart.sim.machine import ProcessContext
-from somart.values import Value
 
 Figures = Counter[str]
 """How often what has happened, in a run or in a campaign."""

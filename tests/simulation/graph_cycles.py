@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable, Mapping
 
-from somart.base.graphs import strongly_connected_components
+from somart.core.base.graphs import strongly_connected_components
 
 Graph = Mapping[int, Iterable[int]]
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import sqlite3
 from contextlib import closing, suppress
 
+from somart.core.storage.index_ranges import IndexRange
+from somart.core.storage.indexes import FIRST, flags_of, key_of
 from somart.sim.cluster_node import SimulatedMember
-from somart.storage.index_ranges import IndexRange
-from somart.storage.indexes import FIRST, flags_of, key_of
 
 
 def indexes_of(engine):

@@ -15,11 +15,15 @@ from planted_causal import counts_as_seen_what_anybody_has_seen
 from planted_stale_restore import OLDER
 from workloads import CAMPAIGNS
 
-from somart.backends.eventual import disk_versions, replica_state, version_table
-from somart.backends.eventual import replicated_memory as engine
-from somart.backends.eventual.replicated_memory import ReplicatedStore
-from somart.backends.eventual.version_table import VersionChange, VersionInfo
+from somart.cluster.eventual import disk_versions, replica_state, version_table
+from somart.cluster.eventual import replicated_memory as engine
+from somart.cluster.eventual.replicated_memory import ReplicatedStore
+from somart.cluster.eventual.version_table import VersionChange
+from somart.cluster.ids.id_allocator import IdAllocator
 from somart.cluster.membership.swim import Membership
+from somart.cluster.raft.proposal import TransactionId
+from somart.cluster.raft.replicated_state import CommandOutcome, ReplicatedState
+from somart.cluster.raft.service import ConsensusService
 from somart.cluster.replication import anti_entropy, decommission_drain, tombstone_gc
 from somart.cluster.replication.batch_inbox import BatchInbox
 from somart.cluster.replication.batch_log import BatchJournal
@@ -30,17 +34,14 @@ from somart.cluster.replication.decommission_drain import DepartureDrain
 from somart.cluster.replication.remote_reads import ReadCoordinator
 from somart.cluster.replication.ring_segment_fetch import SegmentFetcher
 from somart.cluster.replication.segment_handoff import SegmentHandoff
-from somart.errors import SomaError
-from somart.jobs.served_ticks import ServedTicks
-from somart.protocols.conflict_resolution import BEGINNING, HlcTimestamp
-from somart.protocols.raft.proposal import TransactionId
-from somart.protocols.raft.replicated_state import CommandOutcome, ReplicatedState
-from somart.protocols.raft.service import ConsensusService
-from somart.protocols.replica import key_versions
-from somart.protocols.replica.id_allocator import IdAllocator
-from somart.protocols.wire.io_actions import Send
-from somart.protocols.wire.messages import Batch, GetReply, IdBlock
-from somart.protocols.wire.timer_owner import TimerOwnership
+from somart.cluster.replication.timer_owner import TimerOwnership
+from somart.core.backends.version_rows import VersionInfo
+from somart.core.errors import SomaError
+from somart.core.jobs.served_ticks import ServedTicks
+from somart.core.protocols import key_versions
+from somart.core.protocols.conflict_resolution import BEGINNING, HlcTimestamp
+from somart.core.protocols.wire.io_actions import Send
+from somart.core.protocols.wire.messages import Batch, GetReply, IdBlock
 
 CUT_OFF = ("join", "depart", "partition", "crash", "oneway", "partial")
 """Faults that keep nodes from learning of departures."""
@@ -219,7 +220,7 @@ def deletes_without_a_tombstone(patch: Patch) -> None:
         kept = after is not None and (after.present or after.expires)
         return VersionChange(key, before, after if kept else None)
 
-    patch.setattr("somart.backends.eventual.replicated_memory.VersionChange", step)
+    patch.setattr("somart.cluster.eventual.replicated_memory.VersionChange", step)
 
 
 @mutant("registers sharded", quick=False)
@@ -271,7 +272,7 @@ def digests_ignore_versions(patch: Patch) -> None:
 
 def hash_of(key: str) -> int:
     """64 bits that do not depend on the process."""
-    from somart.protocols.wire.ring_hash import fnv1a
+    from somart.core.protocols.ring_hash import fnv1a
 
     return fnv1a(key.encode())
 
@@ -525,7 +526,7 @@ def ticks_are_not_fenced(patch: Patch) -> None:
 @mutant("pulse", **_TICKS)
 def missed_ticks_are_lost(patch: Patch) -> None:
     """A new leader goes on with what is due now."""
-    patch.setattr("somart.jobs.leader_schedule.CATCH_UP_MS", 3_000)
+    patch.setattr("somart.core.jobs.leader_schedule.CATCH_UP_MS", 3_000)
 
 
 __all__ = ["MUTANTS", "OLDER", "counts_as_seen_what_anybody_has_seen"]

@@ -9,7 +9,7 @@ from somart.cluster.replication.causal_delivery import Causality
 from somart.cluster.replication.causal_retention import RetainedWrites
 from somart.cluster.replication.orphan_entries import OrphanSegments
 from somart.cluster.replication.version_vector import VersionVector
-from somart.protocols.wire.messages import Batch
+from somart.core.protocols.wire.messages import Batch
 
 
 @mutant("causal")

@@ -9,8 +9,8 @@ from bug_injection import Patch, mutant
 from workloads import CAMPAIGNS
 
 from somart.cluster.job_ownership import ClusterJobOwnership
-from somart.jobs import running_job
-from somart.jobs.runner_lease import RunnerMonitor
+from somart.core.jobs import running_job
+from somart.core.jobs.runner_lease import RunnerMonitor
 
 PAYMENTS = CAMPAIGNS["payments"].changes
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from bug_injection import Patch, mutant
 
+from somart.cluster.ids.id_allocator import IdAllocator
 from somart.cluster.replication.core import ClusterCore
 from somart.cluster.replication.stale_restore import StaleRestoreGuard
-from somart.protocols.replica.id_allocator import IdAllocator
 
 OLDER = ("older", "older", "crash", "partition", "leave")
 

@@ -11,13 +11,13 @@ from dataclasses import dataclass, field
 from sys import maxsize
 from typing import Any, NamedTuple
 
-from somart.model.slot_properties import SlotRules
-from somart.storage.entities import HistoryRecord
-from somart.storage.index_ranges import IndexPage, IndexRange
-from somart.storage.indexes import FIRST, flags_of
-from somart.storage.interface import KeyRange
-from somart.storage.rows import Item, Key, TableEntry, TransitionEntry, is_reserved_key
-from somart.storage.table_writes import TableWrites
+from somart.core.model.slot_properties import SlotRules
+from somart.core.storage.entities import HistoryRecord
+from somart.core.storage.index_ranges import IndexPage, IndexRange
+from somart.core.storage.indexes import FIRST, flags_of
+from somart.core.storage.interface import KeyRange
+from somart.core.storage.rows import Item, Key, TableEntry, TransitionEntry, is_reserved_key
+from somart.core.storage.table_writes import TableWrites
 
 
 @dataclass(eq=False)

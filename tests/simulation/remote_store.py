@@ -15,13 +15,13 @@ from typing import Any
 import trio
 from remote_database import Rank, Read, RemoteDatabase, RemoteTable, Snapshot
 
-from somart.base import limits
-from somart.errors import UNAVAILABLE, UNKNOWN, SomaError
-from somart.model.slot_properties import SlotRules
-from somart.storage.entities import HistoryRecord, MachineLayout, OverdueEntities, StateSummary
-from somart.storage.index_ranges import IndexPage, IndexRange
-from somart.storage.indexes import Index
-from somart.storage.interface import (
+from somart.core.base import limits
+from somart.core.errors import UNAVAILABLE, UNKNOWN, SomaError
+from somart.core.model.slot_properties import SlotRules
+from somart.core.storage.entities import HistoryRecord, MachineLayout, OverdueEntities, StateSummary
+from somart.core.storage.index_ranges import IndexPage, IndexRange
+from somart.core.storage.indexes import Index
+from somart.core.storage.interface import (
     ALL,
     DURABLE,
     AdmissionControl,
@@ -34,9 +34,9 @@ from somart.storage.interface import (
     StoreOf,
     TableHandle,
 )
-from somart.storage.overlay import Overlay
-from somart.storage.rows import Item, Key, Move, TableEntry, TransitionEntry
-from somart.storage.table_writes import TableWrites
+from somart.core.storage.overlay import Overlay
+from somart.core.storage.rows import Item, Key, Move, TableEntry, TransitionEntry
+from somart.core.storage.table_writes import TableWrites
 
 _PROVISIONAL = 1 << 62
 """Record keys from here on are replaced at commit."""

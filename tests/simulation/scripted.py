@@ -8,14 +8,14 @@ from typing import Any
 
 import trio
 
-from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.txn.program import ProgramSpec
 from somart.sim.client_operations import ClientOperation
 from somart.sim.cluster_clients import ClusterWorkload
 from somart.sim.cluster_node import SimulatedMember
 from somart.sim.machine import Machine
 from somart.sim.simulation import Simulation, SimulationSettings
 from somart.sim.trio_scheduler import WorldClock, deterministic_scheduling
-from somart.txn.program import ProgramSpec
 
 STEP_MS = 100
 

@@ -14,10 +14,10 @@ from random import Random
 import trio
 import trio.testing
 
-from somart.backends.sharded import two_phase
-from somart.errors import UNAVAILABLE, UNKNOWN, SomaError
+from somart.core.errors import UNAVAILABLE, UNKNOWN, SomaError
+from somart.core.storage.interface import Conflict
+from somart.postgres.sharded import two_phase
 from somart.sim.trio_scheduler import deterministic_scheduling
-from somart.storage.interface import Conflict
 
 NAMES, KEYS, BALANCE, PATIENCE, SECONDS = "123", 2, 100, 0.3, 8
 

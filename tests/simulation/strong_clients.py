@@ -9,14 +9,14 @@ from typing import Any
 from bundled import PER_KEY, Asking, Choice
 from history_checker import find_history_violations
 
-from somart.protocols.raft.service import ServiceConfig
+from somart.cluster.raft.service import ServiceConfig
+from somart.core.values import Value
 from somart.sim import history_file as histories
 from somart.sim.client_operations import ERROR, OK, UNKNOWN, ClientOperation
 from somart.sim.cluster_clients import has_majority
 from somart.sim.cluster_node import SimulatedMember
 from somart.sim.history_file import CallHistory, HistoryCall, freeze
 from somart.sim.machine import Machine
-from somart.values import Value
 
 SHORT_LOG = ServiceConfig(log_entries=40, retained_entries=10, chunk_bytes=500)
 """Logs that are cut every now and then, so that who was away needs a snapshot, in many pieces."""

@@ -8,7 +8,7 @@ import pytest
 from programs import compiled
 from scripted import Stage
 
-from somart.jobs.served_ticks import ServedTicks
+from somart.core.jobs.served_ticks import ServedTicks
 from somart.sim.cluster_node import SimulatedMember
 
 pytestmark = pytest.mark.slow

@@ -13,14 +13,14 @@ from remote_database import RemoteDatabase
 from remote_store import Network, RemoteStore
 
 from somart import App
-from somart.base import limits
-from somart.executor.admin.node_overview import state_of
-from somart.executor.operator_actions import QUEUE
-from somart.jobs.dispatcher import JobDispatcher
-from somart.jobs.job_admin import drop, list_jobs
-from somart.jobs.timers import run_timers
+from somart.core.base import limits
+from somart.core.executor.admin.node_overview import state_of
+from somart.core.executor.operator_actions import QUEUE
+from somart.core.jobs.dispatcher import JobDispatcher
+from somart.core.jobs.job_admin import drop, list_jobs
+from somart.core.jobs.timers import run_timers
+from somart.core.storage.hints import hinted
 from somart.sim.trio_scheduler import deterministic_scheduling
-from somart.storage.hints import hinted
 
 pytestmark = pytest.mark.slow
 

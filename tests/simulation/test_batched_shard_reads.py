@@ -6,7 +6,7 @@ from scripted import Stage
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 SOURCE = """cell Orders {
     memory { orders: Map<String, Map> [persistent] }

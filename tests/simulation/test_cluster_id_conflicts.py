@@ -10,7 +10,7 @@ from programs import program
 from scripted import Stage
 
 from somart.cluster.replication.version_vector import member_of
-from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.sim.client_operations import OK
 from somart.sim.machine import Machine
 

@@ -8,7 +8,7 @@ import pytest
 from programs import program
 from scripted import Stage
 
-from somart.backends.strong.local_half import LocalHalves
+from somart.cluster.strong.local_half import LocalHalves
 from somart.sim.client_operations import ERROR, OK, UNKNOWN
 
 pytestmark = pytest.mark.slow

@@ -6,8 +6,8 @@ import pytest
 from programs import FOLDER, compiled
 from scripted import Stage
 
+from somart.core.storage.interface import ALL
 from somart.sim.client_operations import RUNNING
-from somart.storage.interface import ALL
 
 pytestmark = pytest.mark.slow
 

@@ -15,11 +15,11 @@ from strong_clients import SHORT_LOG
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.backends.cluster_engine import ClusterEngine
-from somart.backends.sqlite.database import Database
-from somart.backends.sqlite.disk_health import storage_error
-from somart.base.editions import LATEST
 from somart.cluster.data_preflight import DataPreflight
+from somart.cluster.engine import ClusterEngine
+from somart.core.backends.sqlite.database import Database
+from somart.core.backends.sqlite.disk_health import storage_error
+from somart.core.base.editions import LATEST
 from somart.sim import cluster_node
 
 pytestmark = pytest.mark.slow

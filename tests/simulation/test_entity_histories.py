@@ -7,11 +7,11 @@ import pytest
 from programs import compiled
 from scripted import Stage
 
-from somart.backends.strong.tables import StrongTables
-from somart.base import limits
+from somart.cluster.raft.settings import ServiceConfig
 from somart.cluster.replication.history_sync import HistorySync
-from somart.protocols.raft.settings import ServiceConfig
-from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.cluster.strong.tables import StrongTables
+from somart.core.base import limits
+from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.sim.client_operations import OK
 from somart.sim.cluster_node import SimulatedMember
 

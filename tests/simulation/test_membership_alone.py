@@ -9,8 +9,8 @@ from msgspec import json
 
 from somart.cluster.membership.member_table import OwnRecordChanged, first_record
 from somart.cluster.membership.swim import Membership
-from somart.protocols.wire.io_actions import Output
-from somart.protocols.wire.messages import MemberState, Message
+from somart.core.protocols.wire.io_actions import Output
+from somart.core.protocols.wire.messages import MemberState, Message
 from somart.sim.fault_schedule import KINDS
 from somart.sim.machine import Machine, ProcessContext
 from somart.sim.simulation import Simulation, SimulationResult, SimulationSettings, simulate

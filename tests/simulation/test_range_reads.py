@@ -7,10 +7,10 @@ import pytest
 from programs import program
 from scripted import Stage
 
-from somart.backends.strong.transactions import StrongCommitter
-from somart.protocols.raft import replicated_state as state
+from somart.cluster.raft import replicated_state as state
+from somart.cluster.strong.transactions import StrongCommitter
+from somart.core.storage.range_reads import RangeRead
 from somart.sim.client_operations import OK
-from somart.storage.range_reads import RangeRead
 
 pytestmark = pytest.mark.slow
 

@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from somart.protocols.conflict_resolution import HlcTimestamp
-from somart.protocols.replica.key_versions import ABSENT, KeyState, Version
+from somart.core.protocols.conflict_resolution import HlcTimestamp
+from somart.core.protocols.key_versions import ABSENT, KeyState, Version
 from somart.sim import cluster_invariants
 from somart.sim.client_operations import OK, ClientOperation, RecordedWrite
 

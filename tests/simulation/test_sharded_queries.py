@@ -7,13 +7,13 @@ import pytest
 from programs import program
 from scripted import Stage
 
-from somart.base import limits
 from somart.cluster.replication.remote_reads import ReadCoordinator
+from somart.core.base import limits
+from somart.core.std import query_conditions
+from somart.core.std.query_execution import Execution
+from somart.core.storage import cursor
 from somart.sim import cluster_node
 from somart.sim.client_operations import ERROR, OK
-from somart.std import query_conditions
-from somart.std.query_execution import Execution
-from somart.storage import cursor
 
 pytestmark = pytest.mark.slow
 

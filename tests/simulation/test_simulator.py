@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from toy_replication import Registers, Toy
 
-from somart.protocols.conflict_resolution import LwwRegister
+from somart.core.protocols.conflict_resolution import LwwRegister
 from somart.sim.fault_schedule import KINDS
 from somart.sim.machine import ProcessContext
 from somart.sim.simulation import SimulationResult, SimulationSettings, simulate

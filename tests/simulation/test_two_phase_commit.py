@@ -8,7 +8,7 @@ from types import ModuleType
 import pytest
 from simulated_shards import simulate
 
-from somart.backends.sharded import two_phase
+from somart.postgres.sharded import two_phase
 
 BUGS = {
     "an unknown outcome is rolled back": ("failure.kind == UNKNOWN", "False"),

@@ -12,7 +12,7 @@ from somart.cluster.membership.member_table import REMOVED
 from somart.cluster.quorum_loss_recovery import recovery_rejection_reason
 from somart.cluster.replication.status import raft_status
 from somart.cluster.replication.version_vector import member_of
-from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.sim.client_operations import ERROR, OK
 
 pytestmark = pytest.mark.slow

@@ -10,15 +10,15 @@ from typing import Any, NamedTuple
 from bundled import Choice
 from strong_clients import StrongClients
 
-from somart.jobs.leader_schedule import CATCH_UP_MS
-from somart.jobs.timers import TICK
-from somart.protocols.raft.service import ServiceConfig
+from somart.cluster.raft.service import ServiceConfig
+from somart.core.jobs.leader_schedule import CATCH_UP_MS
+from somart.core.jobs.timers import TICK
+from somart.core.std.clock import ClockOverride
+from somart.core.values import Value
 from somart.sim.client_operations import UNKNOWN
 from somart.sim.cluster_node import SimulatedMember
 from somart.sim.machine import ProcessContext
 from somart.sim.virtual_time import EPOCH_MS
-from somart.std.clock import ClockOverride
-from somart.values import Value
 
 INTERVALS_MS = {"Pulse.beats#log": 3_000, "Pulse.slow#log": 25_000}
 LATE_MS = 2_000

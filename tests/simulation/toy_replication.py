@@ -9,9 +9,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from somart.protocols.conflict_resolution import BEGINNING, HlcTimestamp, LwwRegister, latest, tick
-from somart.protocols.wire.io_actions import Dial, Output, Send
-from somart.protocols.wire.messages import Batch, Message, Received, VersionWire, Write
+from somart.core.protocols.conflict_resolution import (
+    BEGINNING,
+    HlcTimestamp,
+    LwwRegister,
+    latest,
+    tick,
+)
+from somart.core.protocols.wire.io_actions import Dial, Output, Send
+from somart.core.protocols.wire.messages import Batch, Message, Received, VersionWire, Write
 from somart.sim.machine import Machine, ProcessContext
 from somart.sim.simulation import Simulation
 

@@ -17,11 +17,12 @@ from tick_clients import Pulse
 
 from somart.cluster.membership.member_table import JOINING
 from somart.cluster.replication.causal_delivery import Causality
-from somart.errors import SomaError
-from somart.protocols.conflict_resolution import join_vectors
-from somart.protocols.raft.messages import SnapshotChunk
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.ring_hash import segment_of
+from somart.core.errors import SomaError
+from somart.core.protocols.conflict_resolution import join_vectors
+from somart.core.protocols.ring_hash import segment_of
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.raft_messages import SnapshotChunk
+from somart.core.values import Value
 from somart.sim.client_operations import ERROR, OK, UNKNOWN, ClientOperation
 from somart.sim.cluster_invariants import WriteLedger, lost_writes
 from somart.sim.cluster_node import SimulatedMember
@@ -29,7 +30,6 @@ from somart.sim.failure_minimizer import format_only_option
 from somart.sim.fault_schedule import FORGET_MS, KINDS
 from somart.sim.machine import Machine
 from somart.sim.simulation import SimulationResult, SimulationSettings, simulate
-from somart.values import Value
 
 MOVES = ("join", "depart", "expel")
 """Faults that change who holds what."""

@@ -18,15 +18,15 @@ import trio
 from msgspec import msgpack
 
 from somart import App, Cell, ProgramSpec, StandaloneEngine, Value, handler
-from somart.cluster.bus.channel import Channel, LinkError, dial
-from somart.cluster.bus.program_links import Links
-from somart.cluster.bus.server import Bus
-from somart.protocols.wire.clocks import SystemClock
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.frames import HEADER, SEAL_BYTES, Received
-from somart.protocols.wire.handshake import NONCE_BYTES, VERSIONS, Hello, Introduction, Opening
-from somart.protocols.wire.messages import Handled, Heartbeat, Signal, encode
-from somart.protocols.wire.transport_security import BusSecurity
+from somart.core.bus.channel import Channel, LinkError, dial
+from somart.core.bus.program_links import Links
+from somart.core.bus.server import Bus
+from somart.core.protocols.wire.clocks import SystemClock
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.frames import HEADER, SEAL_BYTES, Received
+from somart.core.protocols.wire.handshake import NONCE_BYTES, VERSIONS, Hello, Introduction, Opening
+from somart.core.protocols.wire.messages import Handled, Heartbeat, Signal, encode
+from somart.core.protocols.wire.transport_security import BusSecurity
 
 SECRET = b"the secret of the fuzzer"
 CONFIG = ClusterConfig(handshake_ms=50, frame_bytes=65_536)

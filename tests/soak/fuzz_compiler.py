@@ -33,8 +33,8 @@ from somac.frontend.load import load_text
 from somac.frontend.program import Program
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
-from somart.base.editions import LATEST
-from somart.model.program_spec import HandlerInfo
+from somart.core.base.editions import LATEST
+from somart.core.model.program_spec import HandlerInfo
 
 ROOT = Path(__file__).parents[2]
 FOLDERS = (

@@ -17,7 +17,7 @@ from random import Random
 from lsprotocol import types as lsp
 from pygls.lsp.client import LanguageClient
 
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lsp"))
 

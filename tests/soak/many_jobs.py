@@ -30,7 +30,7 @@ from postgres_server import PostgresServer
 from processes import Cluster, build, until
 
 import somart
-from somart.http.auth.api_keys import add_to_file, new_key
+from somart.core.http.auth.api_keys import add_to_file, new_key
 
 START_SECONDS, MEBIBYTES, SILENCE_SECONDS = 2.0, 300, 0.1
 OBSERVED_SECONDS = 30

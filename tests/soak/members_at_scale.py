@@ -22,9 +22,9 @@ from msgspec.msgpack import Encoder
 from tiny_network import BREAK_MS, Place, TinyNetwork
 
 from somart.cluster.membership.member_table import MemberDied
-from somart.protocols.replica.hash_ring import HashRing
-from somart.protocols.wire.messages import Message
-from somart.protocols.wire.ring_hash import SEGMENTS
+from somart.core.protocols.hash_ring import HashRing
+from somart.core.protocols.ring_hash import SEGMENTS
+from somart.core.protocols.wire.messages import Message
 
 SIZES = (3, 10, 20, 50, 100, 200)
 QUIET_MS = 300_000

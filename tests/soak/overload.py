@@ -21,7 +21,7 @@ sys.path += [str(Path(__file__).resolve().parents[1] / name) for name in ("", "p
 from node_processes import NodeProcess
 from postgres_server import PostgresServer
 
-from somart.base.system import allow_open_files
+from somart.core.base.system import allow_open_files
 
 SOURCE = """cell App {
     memory { done: Map<String, Int> [persistent] }

@@ -20,7 +20,7 @@ from somac.explore.search import SearchBudget
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 DEPTH = 3
 STATES_MAX = 60

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from somart import std
-from somart.errors import SomaError
-from somart.values import I64_MAX, I64_MIN, Lambda, Variant, text
+from somart.core.errors import SomaError
+from somart.core.values import I64_MAX, I64_MIN, Lambda, Variant, text
 
 BIG = 2**70
 NAN = float("nan")

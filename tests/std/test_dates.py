@@ -8,9 +8,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from somart import std
-from somart.errors import SomaError
-from somart.txn.job_due_time import due_at
-from somart.values.dates import parse_date, parse_datetime
+from somart.core.errors import SomaError
+from somart.core.txn.job_due_time import due_at
+from somart.core.values.dates import parse_date, parse_datetime
 
 BERLIN = "Europe/Berlin"
 INSTANTS = st.integers(-62_135_596_800_000, 253_402_300_799_999)

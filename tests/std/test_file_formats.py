@@ -11,7 +11,7 @@ import pytest
 from somac.cli.commands import invoke
 from somac.manifest import load_manifest
 from somart import SomaError, ops, std
-from somart.values.slot_keys import key_for_write
+from somart.core.values.slot_keys import key_for_write
 
 ENCODED = {
     "clean": lambda text: text.encode(),

@@ -14,9 +14,9 @@ from hypothesis import strategies as st
 
 from somac.frontend.builtins import BUILTINS, HIGHER_ORDER, NATIVE, NATIVE_SHARED, suggest
 from somart import std
-from somart.errors import SomaError
-from somart.std import native
-from somart.values import Lambda, Value, text
+from somart.core.errors import SomaError
+from somart.core.std import native
+from somart.core.values import Lambda, Value, text
 
 words = st.text("ab,\"'\n\r;é =").map(str.strip)
 

@@ -10,7 +10,7 @@ import pytest
 import trio
 
 from somart import std
-from somart.errors import SomaError
+from somart.core.errors import SomaError
 
 Script = list[bytes]  # the server's response for each successive connection
 

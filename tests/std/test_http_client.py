@@ -14,9 +14,9 @@ import pytest
 import trio
 
 from somart import std
-from somart.base.url_credentials import redacted
-from somart.std.http_decoding import BodyDecodingError, Decompressor
-from somart.std.http_proxies import ProxyError, proxy_for
+from somart.core.base.url_credentials import redacted
+from somart.http_client.decoding import BodyDecodingError, Decompressor
+from somart.http_client.proxies import ProxyError, proxy_for
 
 TEXT = random.Random(1).randbytes(100_000).hex().encode() + b"x" * 200_000
 

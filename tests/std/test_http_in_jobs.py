@@ -11,10 +11,10 @@ import trio
 import trio.testing
 
 from somart import std
-from somart.base import limits
-from somart.context.job_context import ATTEMPT, Attempt
-from somart.std.http_attempts import retry_after_ms
-from somart.std.http_pool import ready
+from somart.core.base import limits
+from somart.core.context.job_context import ATTEMPT, Attempt
+from somart.http_client.attempts import retry_after_ms
+from somart.http_client.pool import ready
 
 pytestmark = pytest.mark.slow
 

@@ -19,7 +19,7 @@ import pytest
 import trio
 
 from somart import SomaError, std
-from somart.std.http_request import body_of
+from somart.http_client.request import body_of
 
 
 class Peer(BaseHTTPRequestHandler):

@@ -14,11 +14,11 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError, std
-from somart.base import limits
-from somart.base.editions import LATEST
-from somart.std.http_response_body import BodyTooLarge
-from somart.std.http_stream_parsers import EventParser, LineParser
-from somart.values import Lambda
+from somart.core.base import limits
+from somart.core.base.editions import LATEST
+from somart.core.values import Lambda
+from somart.http_client.response_body import BodyTooLarge
+from somart.http_client.stream_parsers import EventParser, LineParser
 
 HEAD = b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream; charset=utf-8\r\n"
 

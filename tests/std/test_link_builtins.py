@@ -12,16 +12,16 @@ from wsproto import ConnectionType, WSConnection
 from wsproto.events import AcceptConnection, CloseConnection, Ping, Request, TextMessage
 
 from somart import std
-from somart.cluster.bus.channel import perform_handshake
-from somart.errors import SomaError
-from somart.executor.app import App
-from somart.protocols.wire.cluster_config import ClusterConfig
-from somart.protocols.wire.handshake import Hello
-from somart.protocols.wire.messages import Message, Signal
-from somart.protocols.wire.transport_security import BusSecurity
-from somart.txn.cell import Cell, handler
-from somart.txn.program import ProgramSpec
-from somart.values import Value
+from somart.core.bus.channel import perform_handshake
+from somart.core.errors import SomaError
+from somart.core.executor.app import App
+from somart.core.protocols.wire.cluster_config import ClusterConfig
+from somart.core.protocols.wire.handshake import Hello
+from somart.core.protocols.wire.messages import Message, Signal
+from somart.core.protocols.wire.transport_security import BusSecurity
+from somart.core.txn.cell import Cell, handler
+from somart.core.txn.program import ProgramSpec
+from somart.core.values import Value
 
 pytestmark = pytest.mark.slow
 

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from somart.errors import SomaError
-from somart.std import native
+from somart.core.errors import SomaError
+from somart.core.std import native
 
 BIG = 10**30
 
@@ -124,7 +124,7 @@ def test_streams(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[
 
 
 def test_regular_expressions_keep_python_syntax_within_a_time_limit(monkeypatch):
-    monkeypatch.setattr("somart.base.limits.NATIVE_REGEX_SECONDS", 0.02)
+    monkeypatch.setattr("somart.core.base.limits.NATIVE_REGEX_SECONDS", 0.02)
     subject, pattern = "a" * 60 + "!", "^(a|aa)+$"
     for search in (native.regex_match, native.regex_count, lambda *a: native.regex_replace(*a, "")):
         with pytest.raises(SomaError, match="time limit"):

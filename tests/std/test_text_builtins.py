@@ -4,7 +4,7 @@ import pytest
 
 from somac.cli.commands import invoke
 from somart import SomaError, std
-from somart.base import limits
+from somart.core.base import limits
 
 
 def test_backtracking_patterns_finish():

@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart import SomaError, std
-from somart.model.time_zones import milliseconds
+from somart.core.model.time_zones import milliseconds
 
 NOON = 1_903_953_600_000  # 2030-05-02T12:00:00Z
 

@@ -8,12 +8,12 @@ import time
 import pytest
 
 from somart import SomaError, ops, std
-from somart.http.response_builder import error_reply
-from somart.model.row_fields import FieldSort, sort_rows
-from somart.std.aggregates import Aggregate
-from somart.storage.index_keys import is_numeral
-from somart.values import Lambda
-from somart.values.json_codec import (
+from somart.core.http.response_builder import error_reply
+from somart.core.model.row_fields import FieldSort, sort_rows
+from somart.core.std.aggregates import Aggregate
+from somart.core.storage.index_keys import is_numeral
+from somart.core.values import Lambda
+from somart.core.values.json_codec import (
     MAX_REQUEST_MEMBERS,
     MAX_REQUEST_VALUES,
     InvalidJSON,

@@ -13,9 +13,9 @@ from somac.frontend.load import load
 from somac.frontend.text_edits import apply_edits
 from somac.manifest import Manifest
 from somac.typecheck import infer
-from somart.errors import SomaError
-from somart.values import Variant
-from somart.values.json_codec import to_json
+from somart.core.errors import SomaError
+from somart.core.values import Variant
+from somart.core.values.json_codec import to_json
 
 PROGRAM = """
 cell type Level { variants { Low, High } }

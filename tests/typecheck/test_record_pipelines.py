@@ -5,7 +5,7 @@ from typed_programs import loaded, running
 
 from somac.codegen.generate import generate
 from somac.manifest import Manifest
-from somart.errors import SomaError
+from somart.core.errors import SomaError
 
 PIPELINES = [
     "rows |> filter(r => r.n > 1) |> map(x => x.n * 2)",

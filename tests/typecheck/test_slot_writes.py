@@ -3,7 +3,7 @@
 import pytest
 from typed_programs import running
 
-from somart.errors import SomaError
+from somart.core.errors import SomaError
 
 PROGRAM = """
 cell type Line { sku: String, price: Float }

@@ -8,7 +8,7 @@ from typed_programs import loaded
 from somac.frontend import nodes as n
 from somac.frontend.load import load
 from somac.typecheck import infer
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 PROGRAM = """
 cell type User { name: String, age: Int, bio: String?, boss: User? }

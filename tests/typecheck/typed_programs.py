@@ -17,9 +17,9 @@ from somac.frontend.diagnostics import Severity
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.asgi import AsgiApp
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.base.editions import LATEST
-from somart.executor.app import App
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.base.editions import LATEST
+from somart.core.executor.app import App
 
 LIBRARY = Path(__file__).with_name("library.cell").read_text("utf-8")
 

@@ -12,8 +12,8 @@ import pytest
 from served_programs import Served
 
 from somart import SomaError, Variant
+from somart.core.validation.mismatch import MAX_PROBLEMS
 from somart.embedded import open_app
-from somart.validation.mismatch import MAX_PROBLEMS
 
 EDITIONS = pytest.mark.parametrize("edition", [None, "2027", "2028"])
 JSON = {"Content-Type": "application/json"}

@@ -6,11 +6,11 @@ from random import Random
 import pytest
 from served_programs import Served
 
-from somart.storage import value_codec
-from somart.validation.codecs import Codecs
-from somart.validation.declared_types import OUT, RESULT, STORED, WITHIN
-from somart.validation.mismatch import TypeMismatch
-from somart.values import Variant
+from somart.core.storage import value_codec
+from somart.core.validation.codecs import Codecs
+from somart.core.validation.declared_types import OUT, RESULT, STORED, WITHIN
+from somart.core.validation.mismatch import TypeMismatch
+from somart.core.values import Variant
 
 PROGRAM = """
 cell type Size { variants { Small, Exactly(Float) } }
@@ -67,7 +67,7 @@ def outcome(codecs, order, direction):
 @pytest.mark.slow
 def test_a_record_is_not_copied_and_all_others_are_converted(monkeypatch):
     generated = Codecs(Served(PROGRAM).app.codecs.types)
-    monkeypatch.setattr("somart.validation.codecs.install_form_test", lambda _record: None)
+    monkeypatch.setattr("somart.core.validation.codecs.install_form_test", lambda _record: None)
     general = Codecs(generated.types)
     for direction in (WITHIN, RESULT, OUT, STORED):
         assert generated.of("Order").convert(ORDER, direction) is ORDER

@@ -14,11 +14,11 @@ from served_programs import Served
 from somac.cli.compile_cache import load_compiled
 from somac.cli.handler_selection import choose_call
 from somac.frontend.load import load_text
+from somart.core.validation.dispatcher import Dispatcher, Principal
+from somart.core.values.json_codec import to_json
 from somart.embedded import open_app
 from somart.sim.random_arguments import ArgumentGenerator, IdentifierPool
 from somart.testing import TestApp
-from somart.validation.dispatcher import Dispatcher, Principal
-from somart.values.json_codec import to_json
 
 pytestmark = pytest.mark.slow
 

@@ -9,8 +9,8 @@ from somac.codegen.generate import generate
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import client
-from somart.base.editions import LATEST
-from somart.std.http_multipart import parts_of
+from somart.core.base.editions import LATEST
+from somart.http_client.multipart import parts_of
 
 PROGRAM = """
 cell type Range { gte: Int?, lt: Int? }

@@ -5,8 +5,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from somart import ProgramSpec
-from somart.validation.codecs import Codecs
-from somart.validation.mismatch import TypeMismatch
+from somart.core.validation.codecs import Codecs
+from somart.core.validation.mismatch import TypeMismatch
 
 SPEC = ProgramSpec(
     "app",

@@ -8,7 +8,7 @@ from served_programs import Served
 from somac.check import check
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 
 def diagnostics(text):

@@ -9,9 +9,9 @@ from hypothesis import strategies as st
 
 from somac.cli.commands import invoke
 from somart import SomaError, ops, std
-from somart.storage.legacy_index_keys import index_key
-from somart.storage.value_codec import decode, encode, storable
-from somart.values.json_codec import json_bytes
+from somart.core.storage.legacy_index_keys import index_key
+from somart.core.storage.value_codec import decode, encode, storable
+from somart.core.values.json_codec import json_bytes
 
 DECIMALS = st.builds(
     lambda digits, exponent: std.decimal(f"{digits}e{exponent}"),

@@ -6,11 +6,11 @@ from random import Random
 import pytest
 from sharded_nodes import compiled
 
+from somart.core.std import format_time
+from somart.core.std.dates import add_time
+from somart.core.storage.index_keys import encode_value
+from somart.core.values.dates import datetime_text, parse_datetime
 from somart.embedded import open_app
-from somart.std import format_time
-from somart.std.dates import add_time
-from somart.storage.index_keys import encode_value
-from somart.values.dates import datetime_text, parse_datetime
 
 SOURCE = """
 cell type Event { at: DateTime }

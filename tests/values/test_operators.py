@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from somart import ops
-from somart.errors import SomaError
-from somart.values import I64_MAX, I64_MIN, Lambda, Variant, debug, text
+from somart.core.errors import SomaError
+from somart.core.values import I64_MAX, I64_MIN, Lambda, Variant, debug, text
 
 NAN = float("nan")
 INF = float("inf")

@@ -13,14 +13,14 @@ from somac.explore.trace_step import nth_uuid
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, StandaloneEngine, ops
-from somart.model.python_objects import PythonObjects
+from somart.core.model.python_objects import PythonObjects
+from somart.core.storage.index_keys import encode_value
+from somart.core.storage.value_codec import decode, encode
+from somart.core.validation.declared_types import STORED
+from somart.core.validation.mismatch import TypeMismatch
+from somart.core.values.json_codec import to_json
+from somart.core.values.scalars import JSON_NATIVE, SCALARS
 from somart.sim.random_arguments import ArgumentGenerator, IdentifierPool
-from somart.storage.index_keys import encode_value
-from somart.storage.value_codec import decode, encode
-from somart.validation.declared_types import STORED
-from somart.validation.mismatch import TypeMismatch
-from somart.values.json_codec import to_json
-from somart.values.scalars import JSON_NATIVE, SCALARS
 
 SOURCE = """cell type Row { id: Int, item: SCALAR }
 cell A {

@@ -2,7 +2,7 @@
 
 import pytest
 
-from somart.base.text_decoding import TextDecodingError, decode_text, encode_like
+from somart.core.base.text_decoding import TextDecodingError, decode_text, encode_like
 
 TEXT = "name = Zoë\ncity = Łódź\n"
 ENCODINGS = ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"]

@@ -14,10 +14,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart import ops, std
-from somart.values import Lambda, Variant, equal, parse_float, text
-from somart.values.json_codec import from_json, json_bytes, to_json
-from somart.values.number_coercion import as_int
-from somart.values.numbers import int_to_float, wrap
+from somart.core.values import Lambda, Variant, equal, parse_float, text
+from somart.core.values.json_codec import from_json, json_bytes, to_json
+from somart.core.values.number_coercion import as_int
+from somart.core.values.numbers import int_to_float, wrap
 
 LAWS = settings(max_examples=60, deadline=None)
 
@@ -215,7 +215,7 @@ def test_equality_is_reflexive_and_never_fails(v: Any) -> None:
 def test_dates_agree_with_the_calendar(days: int) -> None:
     from datetime import date
 
-    from somart.std.clock import civil_date
+    from somart.core.std.clock import civil_date
 
     ordinal = days % 3_000_000 + 1
     expected = date.fromordinal(ordinal)

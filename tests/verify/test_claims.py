@@ -123,7 +123,7 @@ def test_every_pass_message_in_the_source_is_documented() -> None:
 
 
 def test_unimplemented_guarantees_are_marked_in_the_docs() -> None:
-    from somart.protocols.capabilities import CAPABILITIES
+    from somart.core.protocols.capabilities import CAPABILITIES
 
     pending = [name for name, c in CAPABILITIES.items() if not c.delivered]
     assert CLAIMS.count("Not yet") == (2 if pending else 0)  # its two rows

@@ -10,7 +10,7 @@ from verify_programs import about, report_on
 from somac.frontend.load import load_text
 from somac.frontend.program import handlers_of
 from somac.verify.constant_propagation import VALUES_MAX, ConstantPropagation
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 MACHINE = "state m { new -> paid paid -> sent new -> gone }"
 

@@ -10,8 +10,8 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somac.verify import verify
 from somart import App, SomaError
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.base.editions import LATEST
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.base.editions import LATEST
 
 JOB = "initial: queued queued -> running -> failed -> queued running -> done"
 

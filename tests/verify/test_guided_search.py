@@ -8,7 +8,7 @@ from somac.frontend import nodes as n
 from somac.frontend.load import load_text
 from somac.frontend.program import sections
 from somac.manifest import Manifest
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 CLINIC = """cell Clinic {
     memory {

@@ -25,11 +25,11 @@ from somac.verify import verify
 from somac.verify.report import VerifyReport, status_of
 from somac.verify.state_graph import state_names
 from somart import App, SomaError
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.base.editions import LATEST
-from somart.protocols.capabilities import delivers
-from somart.txn.entity_state_machine import Machine
-from somart.txn.transaction import drive
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.base.editions import LATEST
+from somart.core.protocols.capabilities import delivers
+from somart.core.txn.entity_state_machine import Machine
+from somart.core.txn.transaction import drive
 
 HOLD = 'on hold(id: String) { transition(id, "held") }'
 ROOM = "initial: free free -> held -> free"

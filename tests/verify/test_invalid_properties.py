@@ -10,7 +10,7 @@ from somac.frontend.load import load_text
 from somac.manifest import parse_manifest
 from somac.verify import verify
 from somac.verify.properties import COMPARED_MAX
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 PROGRAM = machine("new -> paid paid -> settled")
 

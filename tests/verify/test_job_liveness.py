@@ -12,8 +12,8 @@ from somac.frontend.load import load_text
 from somac.reports.liveness_verdicts import with_liveness
 from somac.verify import verify
 from somac.verify.report import VerifyReport, status_of, verdict_of
-from somart.base.editions import LATEST
-from somart.protocols.capabilities import delivers
+from somart.core.base.editions import LATEST
+from somart.core.protocols.capabilities import delivers
 
 pytestmark = pytest.mark.slow
 

@@ -22,7 +22,7 @@ from somac.verify.cluster_model import (
 )
 from somac.verify.state_space import unfold
 from somac.verify.text_report import replica_lines
-from somart.protocols import cluster_phase as rules
+from somart.core.protocols import cluster_phase as rules
 
 LEVELS = ("strong", "causal", "eventual")
 

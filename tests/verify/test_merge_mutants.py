@@ -11,7 +11,7 @@ from somac.verify import replica_liveness_model, replica_model
 from somac.verify.kripke import Kripke
 from somac.verify.replica_model import HistoryObserver, LogSystem, MergeSystem, ModelBounds
 from somac.verify.state_space import explore
-from somart.protocols.conflict_resolution import (
+from somart.core.protocols.conflict_resolution import (
     HlcTimestamp,
     LwwRegister,
     Vector,

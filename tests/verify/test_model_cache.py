@@ -18,8 +18,8 @@ from somac.frontend.load import load_text
 from somac.verify import precomputed_models, verify
 from somac.verify.json_report import json_report
 from somac.verify.model_cache import ModelCache
-from somart.base.editions import LATEST
-from somart.protocols.capabilities import delivers
+from somart.core.base.editions import LATEST
+from somart.core.protocols.capabilities import delivers
 
 TOML = '[verify]\neventually = ["b"]\n[verify.after.b]\neventually = ["c"]\nnever = ["a"]\n'
 
@@ -111,7 +111,7 @@ def test_a_broken_runtime_rule_is_detected(tmp_path: Path) -> None:
 
     claim = "a 'distributed' node has every write"
     assert f"✓ {claim}" in verified()
-    rules = tmp_path / "copy" / "somart" / "protocols" / "cluster_phase.py"
+    rules = tmp_path / "copy" / "somart" / "core" / "protocols" / "cluster_phase.py"
     text = rules.read_text("utf-8")
     broken = text.replace(
         "return reachable >= required_members(members, consistency)", "return True"

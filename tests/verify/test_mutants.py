@@ -21,7 +21,7 @@ from somac.frontend.program import Program, sections
 from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.state_graph import MachineGraph
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "tests" / "programs"
 NAMES = ["pricing", "pricing-paper", "jobqueue", "chat", "inventory"]

@@ -26,8 +26,8 @@ from somac.verify.fairness import FairnessConstraint
 from somac.verify.kripke import Kripke
 from somac.verify.state_graph import MachineGraph
 from somart import App, SomaError
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.base.editions import LATEST
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.base.editions import LATEST
 
 Steps = Mapping[str, Sequence[str]]  # the observed successors of each state
 

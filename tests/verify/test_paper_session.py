@@ -11,7 +11,7 @@ from somac.manifest import load_manifest
 from somac.verify import verify
 from somac.verify.report import VerifyReport
 from somac.verify.text_report import summary_lines, text_report
-from somart.protocols.capabilities import delivers
+from somart.core.protocols.capabilities import delivers
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "tests" / "programs"
 

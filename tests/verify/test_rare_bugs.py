@@ -20,8 +20,8 @@ from somac.manifest import Manifest, load_manifest
 from somac.reports.verdicts import with_blocked_entities
 from somac.verify import verify
 from somac.verify.finding_messages import summarize_report
-from somart.base.editions import LATEST
-from somart.protocols.capabilities import delivers
+from somart.core.base.editions import LATEST
+from somart.core.protocols.capabilities import delivers
 
 CASES = Path(__file__).parent / "elusive"
 

@@ -19,8 +19,8 @@ from somac.verify.replica_liveness_model import UnboundedMergeModel, product_of
 from somac.verify.replica_model import HistoryObserver, MergeSystem, ModelBounds
 from somac.verify.state_space import explore, unfold
 from somac.verify.text_report import replica_lines
-from somart.base.editions import LATEST
-from somart.protocols import conflict_resolution
+from somart.core.base.editions import LATEST
+from somart.core.protocols import conflict_resolution
 
 CHAIN = Kripke(["a", "b", "c"], [[1], [2], []])
 LEVELS = ("strong", "causal", "eventual")

@@ -10,7 +10,7 @@ from somac.verify import verify
 from somac.verify.json_report import json_report
 from somac.verify.report import VerifyReport
 from somac.verify.text_report import replica_lines, summary_lines, text_report
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 TRADE = """\
 cell Pricing {{

@@ -25,13 +25,12 @@ from somac.verify.replica_model import (
 from somac.verify.report import VerifyReport
 from somac.verify.state_space import explore
 from somac.verify.text_report import replica_lines, text_report
-from somart.backends.eventual import replica_state
-from somart.base.editions import LATEST
+from somart.cluster.eventual import replica_state
+from somart.cluster.raft import proposal
+from somart.cluster.raft import replicated_state as state
 from somart.cluster.replication import batch_inbox, version_vector
-from somart.protocols import conflict_resolution
-from somart.protocols.raft import proposal
-from somart.protocols.raft import replicated_state as state
-from somart.protocols.replica import key_versions
+from somart.core.base.editions import LATEST
+from somart.core.protocols import conflict_resolution, key_versions
 
 USERS: dict[str, Any] = {
     "latest": key_versions,

@@ -168,7 +168,7 @@ def test_a_rule_violation_can_be_saved_as_a_test(name: str, tmp_path: Path) -> N
 def test_a_nonterminating_call_times_out(tmp_path: Path, monkeypatch) -> None:
     # As in `soma verify`, no time slices: earlier tests may have begun them. A timer thread that
     # is starting still has its creator's id, and would receive the watchdog's exception.
-    monkeypatch.setattr("somart.txn.preempt.start_timer", lambda: None)
+    monkeypatch.setattr("somart.core.txn.preempt.start_timer", lambda: None)
     text = """cell Loop {
         memory { n: Map<String, Int> [persistent] }
         on go(id: String, by: Int) { let i = 0  while i < 10 { i += by }  n.set(id, i) }

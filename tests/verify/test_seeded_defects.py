@@ -19,7 +19,7 @@ from somac.verify.composition import composition_blocks, protocol_blocks
 from somac.verify.distribution import distribution_block
 from somac.verify.report import CheckResult
 from somac.verify.termination import TerminationChecker
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "tests" / "programs"
 NAMES = ["pricing", "pricing-paper", "jobqueue", "chat", "inventory", "kv"]

@@ -10,8 +10,8 @@ from somac.plan.verdicts import Cost
 from somac.prove import keys, liveness
 from somac.prove.liveness import MachineLiveness
 from somac.prove.tables import Tables
-from somart.migrations import runner
-from somart.rules.registry import Rules
+from somart.core.migrations import runner
+from somart.core.rules.registry import Rules
 
 pytestmark = pytest.mark.slow
 

@@ -20,7 +20,7 @@ from somac.prove.program_proofs import ProgramProofs
 from somac.prove.results import Obstacle, Proof
 from somac.reports import rule_verification, verdicts
 from somac.verify.report import VerifyReport
-from somart.http.dashboard.proof_panels import proofs_line
+from somart.core.http.dashboard.proof_panels import proofs_line
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
 SMALL = SearchBudget(600, 600, states=60)

@@ -23,7 +23,7 @@ from somac.manifest import load_manifest
 from somac.verify import verify
 from somac.verify.finding_messages import entity_noun, summarize_report
 from somac.verify.findings import Finding
-from somart.protocols.capabilities import delivers
+from somart.core.protocols.capabilities import delivers
 
 ROOT = Path(__file__).parents[2]
 GOLDEN = Path(__file__).parent / "golden"

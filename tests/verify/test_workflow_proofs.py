@@ -11,8 +11,8 @@ from somac.prove.verdicts import Effort, ProgramModel, Verdicts
 from somac.reports import liveness_verdicts
 from somac.verify import verify
 from somac.verify.report import verdict_of
-from somart.base.editions import LATEST
-from somart.protocols.capabilities import delivers
+from somart.core.base.editions import LATEST
+from somart.core.protocols.capabilities import delivers
 
 pytestmark = pytest.mark.slow
 

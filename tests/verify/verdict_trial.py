@@ -27,19 +27,19 @@ from somac.reports.verdicts import with_verdicts
 from somac.verify import verify
 from somac.verify.report import verdict_of
 from somart import App, SomaError
-from somart.base.editions import LATEST
-from somart.executor.row_import import ImportRequest, import_rows
-from somart.jobs.dispatcher import JobDispatcher
-from somart.jobs.timers import apply_decision, begin, decide_timer, schedule_of
-from somart.jobs.transactions import resolved
-from somart.migrations.runner import run_offline, run_pending
-from somart.model.migration_spec import WrongVersion
-from somart.node.doubles import Doubles
-from somart.protocols.capabilities import delivers
-from somart.protocols.wire.messages import IMPORT, Command
-from somart.storage.hints import hinted
-from somart.storage.value_codec import encode
-from somart.txn.transaction import CURRENT, fetched
+from somart.core.base.editions import LATEST
+from somart.core.jobs.dispatcher import JobDispatcher
+from somart.core.jobs.timers import apply_decision, begin, decide_timer, schedule_of
+from somart.core.jobs.transactions import resolved
+from somart.core.migrations.runner import run_offline, run_pending
+from somart.core.model.migration_spec import WrongVersion
+from somart.core.node.doubles import Doubles
+from somart.core.protocols.capabilities import delivers
+from somart.core.protocols.wire.messages import IMPORT, Command
+from somart.core.storage.hints import hinted
+from somart.core.storage.value_codec import encode
+from somart.core.txn.transaction import CURRENT, fetched
+from somart.data_commands.row_import import ImportRequest, import_rows
 
 CALLS = 10
 ROUNDS = 12

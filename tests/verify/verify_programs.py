@@ -8,8 +8,8 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest, parse_manifest
 from somac.verify import verify
 from somac.verify.report import VerifyReport
-from somart.base.editions import LATEST
-from somart.protocols.capabilities import delivers
+from somart.core.base.editions import LATEST
+from somart.core.protocols.capabilities import delivers
 
 PARCEL = """\
 cell Parcel {

@@ -13,7 +13,7 @@ from workflow_programs import CELL
 from workflow_trial import RESPONSE_SECONDS, Provider, call, run_on_backend
 
 from somac.cli import run_command
-from somart.executor.operator_actions import QUEUE
+from somart.core.executor.operator_actions import QUEUE
 
 pytestmark = pytest.mark.slow
 

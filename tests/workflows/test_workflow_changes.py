@@ -6,7 +6,7 @@ import pytest
 from migration_programs import one_quick, spec_of
 
 from somac.data.migration_check import compare
-from somart.errors import SomaError
+from somart.core.errors import SomaError
 from somart.testing import TestApp
 
 pytestmark = pytest.mark.slow

@@ -19,8 +19,8 @@ from postgres_server import database_name
 from workflow_programs import ENDS, RandomWorkflow, reply_to
 
 from somart import std
-from somart.base import limits
-from somart.errors import SomaError
+from somart.core.base import limits
+from somart.core.errors import SomaError
 from somart.sim.fake_http_service import FakeHttpService
 
 LAW_BACKENDS = ("sqlite", "raft-3", "postgres-3")

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from somart.base.units import format_size
+from somart.core.base.units import format_size
 
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic

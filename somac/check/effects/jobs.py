@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from somart.base.units import TIME_UNITS, format_exactly
+from somart.core.base.units import TIME_UNITS, format_exactly
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk

@@ -78,7 +78,7 @@ def _calendar(calendar: n.Calendar) -> Iterator[Diagnostic]:
             calendar,
             "write a day from 1 to 31, or `last`",
         )
-    from somart.model.time_zones import (  # imported lazily: most programs name no zone
+    from somart.core.model.time_zones import (  # imported lazily: most programs name no zone
         UnknownZone,
         zone_of,
     )

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from somart.model.workflow_spec import generated_name, in_steps, is_generated
+from somart.core.model.workflow_spec import generated_name, in_steps, is_generated
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk

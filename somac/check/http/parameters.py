@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
-from somart.model.parameter_sources import BODY, COOKIE, FIELD, HEADER, OUTSIDE_BODY, QUERY
-from somart.model.path_template import VARIABLE
+from somart.core.model.parameter_sources import BODY, COOKIE, FIELD, HEADER, OUTSIDE_BODY, QUERY
+from somart.core.model.path_template import VARIABLE
 
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from itertools import combinations
 
-from somart.model.path_template import REMAINDER, VARIABLE, Segment, segments_of
+from somart.core.model.path_template import REMAINDER, VARIABLE, Segment, segments_of
 
 from ...frontend import nodes as n
 from ...frontend.builtins import Effect

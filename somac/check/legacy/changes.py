@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 from ...frontend import nodes as n
 from ...frontend.builtin_types import formatted_types, has_int_keys
@@ -157,8 +157,8 @@ def _lenient_json(use: BuiltinUse) -> Iterator[Diagnostic]:
 
 
 def _is_json(text: str) -> bool:
-    from somart.errors import SomaError  # `check` starts faster without the runtime
-    from somart.values.json_codec import from_json
+    from somart.core.errors import SomaError  # `check` starts faster without the runtime
+    from somart.core.values.json_codec import from_json
 
     try:
         return bool(from_json(text) != text)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from somart.model.program_spec import STATES
+from somart.core.model.program_spec import STATES
 
 from ...frontend.builtins import Effect
 from ...frontend.program import Program

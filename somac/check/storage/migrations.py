@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from somart.base.editions import LATEST
+from somart.core.base.editions import LATEST
 
 from ...frontend import nodes as n
 from ...frontend.builtins import Effect

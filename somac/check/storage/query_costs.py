@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from functools import cache
 
-from somart.model.workflow_spec import is_generated
+from somart.core.model.workflow_spec import is_generated
 
 from ...frontend import nodes as n
 from ...frontend.builtins import Effect

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import NamedTuple
 
-from somart.model.query import key_columns
+from somart.core.model.query import key_columns
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children

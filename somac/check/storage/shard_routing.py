@@ -2,7 +2,7 @@
 
 A body's summary lists the locations that it and its callees use. A location is a term for a shard
 key, or one of the constants below. The analysis is conservative: "one shard" is a guarantee, and
-"may span" is not. It mirrors the placement rules of `somart/backends/sharded`.
+"may span" is not. It mirrors the placement rules of `somart/postgres/sharded`.
 """
 
 from __future__ import annotations

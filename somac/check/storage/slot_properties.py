@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
-from somart.base.units import format_duration
+from somart.core.base.units import format_duration
 
 from ...frontend import nodes as n
 from ...frontend.builtin_types import formatted_types, tuple_key

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from somart.values.scalars import PRIMITIVES
+from somart.core.values.scalars import PRIMITIVES
 
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic

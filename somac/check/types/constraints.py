@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 
-from somart.values.scalars import SPELLINGS
+from somart.core.values.scalars import SPELLINGS
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
@@ -68,9 +68,9 @@ def _default_problem(param: n.Param, program: Program) -> str:
     if not any(one.constraints or one.name in formats for one in parts):
         return ""
     # Most programs never get here, and `check` starts faster without the runtime.
-    from somart.model.stored_types import StoredTypes
-    from somart.validation.codecs import Codecs
-    from somart.validation.mismatch import TypeMismatch
+    from somart.core.model.stored_types import StoredTypes
+    from somart.core.validation.codecs import Codecs
+    from somart.core.validation.mismatch import TypeMismatch
 
     from ...resolve.constant_values import NotConstant, default_of
     from ...resolve.runtime_types import runtime_type

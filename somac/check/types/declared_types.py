@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
-from somart.values.scalars import PRIMITIVES
+from somart.core.values.scalars import PRIMITIVES
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from somart.values.scalars import JSON_NATIVE
+from somart.core.values.scalars import JSON_NATIVE
 
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic, Severity

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from somart.model.stored_types import NO_OPTIONS, WireOptions
+from somart.core.model.stored_types import NO_OPTIONS, WireOptions
 
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic

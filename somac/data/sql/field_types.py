@@ -6,11 +6,11 @@ from collections.abc import Callable
 from datetime import UTC
 from typing import Any
 
-from somart.model.stored_types import StoredTypes
-from somart.validation.codecs import Codecs
-from somart.validation.mismatch import TypeMismatch, mismatch
-from somart.values import Value
-from somart.values.scalars import FORMATS
+from somart.core.model.stored_types import StoredTypes
+from somart.core.validation.codecs import Codecs
+from somart.core.validation.mismatch import TypeMismatch, mismatch
+from somart.core.values import Value
+from somart.core.values.scalars import FORMATS
 
 from ..table_cells import CellReader
 from .catalog import JSON, Column, Database, Table

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 
-from somart.validation.mismatch import TypeMismatch
-from somart.values import Value, text
-from somart.values.scalars import SPELLINGS
+from somart.core.validation.mismatch import TypeMismatch
+from somart.core.values import Value, text
+from somart.core.values.scalars import SPELLINGS
 
 from ...formatter import format_text
 from . import expressions as sql

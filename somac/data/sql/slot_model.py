@@ -8,9 +8,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from decimal import Decimal
 
-from somart.validation.mismatch import TypeMismatch
-from somart.values import Value, text
-from somart.values.scalars import FORMATS, NUMBERS
+from somart.core.validation.mismatch import TypeMismatch
+from somart.core.values import Value, text
+from somart.core.values.scalars import FORMATS, NUMBERS
 
 from . import expressions as sql
 from .catalog import Check, Column, Database, ForeignKey, Table, Unique, linked_columns, quoted

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import apsw
 
-from somart.errors import SomaError
+from somart.core.errors import SomaError
 
 from .catalog import Database, assign_names
 from .postgres_source import SETTINGS, PostgresSource
@@ -50,11 +50,11 @@ def _sqlite(path: str) -> Iterator[Database]:
 
 @contextmanager
 def _postgres(url: str) -> Iterator[Database]:
-    from somart.node.database_checks import require_driver
+    from somart.postgres.database_checks import require_driver
 
     require_driver()
-    from somart.backends.postgres.connection import connect
-    from somart.backends.postgres.url import DatabaseUrl
+    from somart.core.node.database_url import DatabaseUrl
+    from somart.postgres.store.connection import connect
 
     with connect(DatabaseUrl.of(url)) as connection, connection.transaction():
         connection.execute(SETTINGS.encode())

@@ -11,7 +11,7 @@ from bisect import bisect_left
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from somart.base.editions import behaviours_of
+from somart.core.base.editions import behaviours_of
 
 from .. import limits
 from .. import nodes as n

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Protocol
 
-from somart.model.workflow_spec import ALL, CALL, SLEEP, UNTIL
+from somart.core.model.workflow_spec import ALL, CALL, SLEEP, UNTIL
 
 from .. import nodes as n
 from ..ast_walk import rewrite

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from hashlib import sha256
 
-from somart.model import workflow_spec as w
-from somart.model.workflow_spec import StepSpec, generated_name
+from somart.core.model import workflow_spec as w
+from somart.core.model.workflow_spec import StepSpec, generated_name
 
 from .. import nodes as n
 from ..ast_walk import walk

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
-from somart.model import workflow_spec as w
+from somart.core.model import workflow_spec as w
 
 from .. import nodes as n
 from ..ast_walk import walk

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 from zlib import crc32
 
-from somart.model.workflow_spec import ALL, DONE, UNDO_FLAG
+from somart.core.model.workflow_spec import ALL, DONE, UNDO_FLAG
 
 from .. import nodes as n
 from ..ast_walk import bound_names, children, rewrite, walk

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from somart.model.workflow_spec import is_generated
+from somart.core.model.workflow_spec import is_generated
 
 from .. import nodes as n
 from ..ast_walk import rewrite

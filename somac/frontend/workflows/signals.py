@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
-from somart.model.workflow_spec import UNTIL, generated_name
+from somart.core.model.workflow_spec import UNTIL, generated_name
 
 from .. import nodes as n
 from ..ast_walk import bound_names, children, rewrite, walk

@@ -8,7 +8,7 @@ from dataclasses import replace
 from itertools import dropwhile
 from typing import NamedTuple
 
-from somart.model import workflow_spec as w
+from somart.core.model import workflow_spec as w
 
 from .. import nodes as n
 from ..ast_walk import rewrite

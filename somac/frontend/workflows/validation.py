@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from somart.model import workflow_spec as w
+from somart.core.model import workflow_spec as w
 
 from .. import nodes as n
 from ..ast_walk import walk

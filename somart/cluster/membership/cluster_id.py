@@ -12,12 +12,12 @@ from collections.abc import Callable, Iterable
 
 from msgspec.structs import replace
 
-from ...protocols.wire.handshake import Hello
-from ...protocols.wire.messages import Join, MemberState
-from ...protocols.wire.timer_queue import WakeupFlag
+from ...core.bus.program_fingerprint import peer_rejection_reason
+from ...core.protocols.wire.handshake import Hello
+from ...core.protocols.wire.messages import Join, MemberState
+from ..timer_queue import WakeupFlag
 from .member_table import REMOVED, MemberTable
 from .peer_dialer import DialTargets
-from .program_fingerprint import peer_rejection_reason
 
 _ID_CHARS = 200
 _EPOCH_CHARS = 8

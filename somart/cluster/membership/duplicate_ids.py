@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from functools import partial
 
-from ...protocols.wire.clocks import Clock
-from ...protocols.wire.cluster_config import ClusterConfig
-from ...protocols.wire.io_actions import DropLink, LogLine, Output
-from ...protocols.wire.messages import MemberState
-from ...protocols.wire.timer_queue import TimerQueue
+from ...core.protocols.wire.clocks import Clock
+from ...core.protocols.wire.cluster_config import ClusterConfig
+from ...core.protocols.wire.io_actions import DropLink, LogLine, Output
+from ...core.protocols.wire.messages import MemberState
+from ..timer_queue import TimerQueue
 from .member_table import MemberTable
 
 _IN_USE = "is in use by another process"

@@ -11,10 +11,10 @@ from functools import partial
 from random import Random
 from typing import NamedTuple, Protocol
 
-from ...protocols.wire.clocks import Clock
-from ...protocols.wire.cluster_config import ClusterConfig
-from ...protocols.wire.messages import Alive, Heartbeat, MemberState, Message, ProbeRequest
-from ...protocols.wire.timer_queue import TimerQueue
+from ...core.protocols.wire.clocks import Clock
+from ...core.protocols.wire.cluster_config import ClusterConfig
+from ...core.protocols.wire.messages import Alive, Heartbeat, MemberState, Message, ProbeRequest
+from ..timer_queue import TimerQueue
 
 MOST_RELAYED = 256
 """The maximum number of indirect probes in flight. Further requests are ignored."""

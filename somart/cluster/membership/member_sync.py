@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from ...protocols.wire.clocks import Clock
-from ...protocols.wire.cluster_config import ClusterConfig
-from ...protocols.wire.messages import Join, Members, MemberState, Message
-from ...protocols.wire.timer_queue import TimerQueue
+from ...core.protocols.wire.clocks import Clock
+from ...core.protocols.wire.cluster_config import ClusterConfig
+from ...core.protocols.wire.messages import Join, Members, MemberState, Message
+from ..timer_queue import TimerQueue
 from .cluster_id import ClusterIdentity
 from .member_table import MemberTable
 

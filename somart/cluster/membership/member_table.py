@@ -8,9 +8,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ...protocols.replica.hash_ring import HashRing
-from ...protocols.wire.cluster_config import ClusterConfig
-from ...protocols.wire.messages import MemberState
+from ...core.protocols.hash_ring import HashRing
+from ...core.protocols.wire.cluster_config import ClusterConfig
+from ...core.protocols.wire.messages import MemberState
 
 ALIVE, SUSPECT, DEAD, LEFT, REMOVED = STATUSES = ("alive", "suspect", "dead", "left", "removed")
 JOINING, READY = RINGS = ("joining", "ready")

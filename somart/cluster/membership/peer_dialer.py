@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Protocol
 
-from ...protocols.wire.cluster_config import ClusterConfig
-from ...protocols.wire.io_actions import Dial, Output, Undial
+from ...core.protocols.wire.cluster_config import ClusterConfig
+from ...core.protocols.wire.io_actions import Dial, Output, Undial
 
 
 class DialContext(Protocol):

@@ -18,11 +18,11 @@ from random import Random
 
 from msgspec.structs import replace
 
-from ...protocols.replica.hash_ring import HashRing
-from ...protocols.wire.clocks import Clock
-from ...protocols.wire.cluster_config import ClusterConfig
-from ...protocols.wire.io_actions import DropLink, LogLine, Output, Send
-from ...protocols.wire.messages import (
+from ...core.protocols.hash_ring import HashRing
+from ...core.protocols.wire.clocks import Clock
+from ...core.protocols.wire.cluster_config import ClusterConfig
+from ...core.protocols.wire.io_actions import DropLink, LogLine, Output, Send
+from ...core.protocols.wire.messages import (
     Alive,
     Gossip,
     Heartbeat,
@@ -32,7 +32,7 @@ from ...protocols.wire.messages import (
     Message,
     ProbeRequest,
 )
-from ...protocols.wire.timer_queue import TimerQueue, WakeupFlag
+from ..timer_queue import TimerQueue, WakeupFlag
 from .cluster_id import ClusterIdentity, Missed
 from .duplicate_ids import DuplicateIdDetector
 from .failure_detector import Prober

@@ -13,8 +13,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Protocol
 
-from ...protocols.conflict_resolution import join_vectors
-from ...protocols.wire.messages import (
+from ...core.protocols.conflict_resolution import join_vectors
+from ...core.protocols.ring_hash import segment_of
+from ...core.protocols.wire.messages import (
     Message,
     Settled,
     SyncDiffers,
@@ -27,8 +28,7 @@ from ...protocols.wire.messages import (
     Write,
     size_of,
 )
-from ...protocols.wire.ring_hash import segment_of
-from ...protocols.wire.timer_queue import ScheduledAction
+from ..timer_queue import ScheduledAction
 from .context import ReplicationContext
 from .quarantine import Quarantine, outside_groups
 from .segment_digests import GROUP, SegmentDigests, lacks

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ...protocols.wire.messages import (
+from ...core.protocols.wire.messages import (
     SyncDiffers,
     SyncDone,
     SyncEntries,

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Protocol
 
-from ...protocols.wire.messages import VectorWire, Write
+from ...core.protocols.wire.messages import VectorWire, Write
 from .anti_entropy import SyncSession
 from .causal_delivery import Causality
 from .context import ReplicationContext

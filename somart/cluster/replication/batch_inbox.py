@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from ...protocols.conflict_resolution import deliverable
-from ...protocols.wire.messages import Batch, Received, Stream
+from ...core.protocols.conflict_resolution import deliverable
+from ...core.protocols.wire.messages import Batch, Received, Stream
 from .context import ReplicationContext
 from .system_rows import SystemRowCache
 from .version_vector import RECEIVED, VersionVector, load_received, member_of

@@ -10,10 +10,10 @@ from collections.abc import Iterable
 
 import msgspec
 
-from ...backends.eventual.replica_state import SystemRows
-from ...protocols.conflict_resolution import HlcTimestamp
-from ...protocols.replica.key_versions import Version, decode_version, encode_version, write_stamp
-from ...protocols.wire.messages import Batch, VectorWire, Write
+from ...core.protocols.conflict_resolution import HlcTimestamp
+from ...core.protocols.key_versions import Version, decode_version, encode_version, write_stamp
+from ...core.protocols.wire.messages import Batch, VectorWire, Write
+from ..eventual.replica_state import SystemRows
 from .context import ReplicationContext
 from .system_rows import SystemRowCache
 from .version_vector import member_of

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 
-from ...protocols.wire.messages import Batch, Everywhere, Received, Stream, size_of
-from ...protocols.wire.timer_queue import ScheduledAction
+from ...core.protocols.wire.messages import Batch, Everywhere, Received, Stream, size_of
+from ..timer_queue import ScheduledAction
 from .batch_log import BatchJournal
 from .context import ReplicationContext
 from .segment_handoff import SegmentHandoff

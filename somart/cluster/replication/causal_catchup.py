@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 
-from ...protocols.conflict_resolution import Vector, covers, join_vectors
+from ...core.protocols.conflict_resolution import Vector, covers, join_vectors
 
 Segments = Mapping[str, frozenset[int]]
 """A set of segments per sharded table."""

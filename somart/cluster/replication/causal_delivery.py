@@ -13,10 +13,10 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
-from ...errors import UNAVAILABLE, SomaError
-from ...protocols.conflict_resolution import Vector, join_vectors
-from ...protocols.wire.messages import VectorWire
-from ...protocols.wire.timer_queue import ScheduledAction
+from ...core.errors import UNAVAILABLE, SomaError
+from ...core.protocols.conflict_resolution import Vector, join_vectors
+from ...core.protocols.wire.messages import VectorWire
+from ..timer_queue import ScheduledAction
 from .batch_inbox import BatchInbox
 from .batch_log import STATE
 from .causal_catchup import Segments

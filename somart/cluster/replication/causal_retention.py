@@ -16,9 +16,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from ...protocols.conflict_resolution import HlcTimestamp, Vector
-from ...protocols.wire.messages import Batch, Everywhere, VectorWire, Write
-from ...protocols.wire.ring_hash import segment_of
+from ...core.protocols.conflict_resolution import HlcTimestamp, Vector
+from ...core.protocols.ring_hash import segment_of
+from ...core.protocols.wire.messages import Batch, Everywhere, VectorWire, Write
 from .batch_log import STATE
 from .context import ReplicationContext
 from .segment_handoff import DROPPED_AT_ONCE, SegmentHandoff

@@ -6,13 +6,13 @@ import random
 from collections.abc import Callable
 from hashlib import blake2b
 
-from ...backends.eventual.replica_state import Replica
-from ...protocols.conflict_resolution import BEGINNING, HlcTimestamp
-from ...protocols.replica.hash_ring import HashRing
-from ...protocols.wire.clocks import Clock
-from ...protocols.wire.cluster_config import ClusterConfig
-from ...protocols.wire.io_actions import LogLine, Output, Send
-from ...protocols.wire.messages import (
+from ...core.protocols.conflict_resolution import BEGINNING, HlcTimestamp
+from ...core.protocols.hash_ring import HashRing
+from ...core.protocols.ring_hash import segment_of
+from ...core.protocols.wire.clocks import Clock
+from ...core.protocols.wire.cluster_config import ClusterConfig
+from ...core.protocols.wire.io_actions import LogLine, Output, Send
+from ...core.protocols.wire.messages import (
     GetReply,
     Message,
     SyncDiffers,
@@ -22,8 +22,8 @@ from ...protocols.wire.messages import (
     ValuesReply,
     Write,
 )
-from ...protocols.wire.ring_hash import segment_of
-from ...protocols.wire.timer_queue import ScheduledAction, TimerQueue, WakeupFlag
+from ..eventual.replica_state import Replica
+from ..timer_queue import ScheduledAction, TimerQueue, WakeupFlag
 from .system_rows import SystemRowCache
 
 _TELLING = (GetReply, ValuesReply, SyncDiffers, SyncDone, SyncEntries, SyncSummary)

@@ -12,14 +12,13 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 
-from ...backends.eventual.replica_state import SystemRows
-from ...errors import SomaError
-from ...protocols.conflict_resolution import Vector
-from ...protocols.replica.hash_ring import HashRing
-from ...protocols.wire.clocks import Clock
-from ...protocols.wire.cluster_config import ClusterConfig
-from ...protocols.wire.io_actions import DropLink, Output
-from ...protocols.wire.messages import (
+from ...core.errors import SomaError
+from ...core.protocols.conflict_resolution import Vector
+from ...core.protocols.hash_ring import HashRing
+from ...core.protocols.wire.clocks import Clock
+from ...core.protocols.wire.cluster_config import ClusterConfig
+from ...core.protocols.wire.io_actions import DropLink, Output
+from ...core.protocols.wire.messages import (
     Alive,
     Batch,
     Everywhere,
@@ -45,7 +44,7 @@ from ...protocols.wire.messages import (
     ValuesReply,
     Write,
 )
-from ...protocols.wire.timer_owner import TimerOwnership
+from ..eventual.replica_state import SystemRows
 from ..host_interface import CoreHost
 from ..membership.member_table import JOINING, READY, Change, OwnRecordChanged, RingChanged
 from ..membership.swim import Membership
@@ -68,6 +67,7 @@ from .stale_restore import StaleRestoreGuard
 from .startup_barrier import StartupGate
 from .status import CatchUpTracker, status_of
 from .system_rows import ReplicationEngine, SystemRowCache
+from .timer_owner import TimerOwnership
 from .tombstone_gc import COLLECTED, TombstoneCollector
 from .version_vector import RECEIVED, VersionVector
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from itertools import islice
 
-from ...base import limits
-from ...protocols.wire.messages import Get, GetReply
+from ...core.base import limits
+from ...core.protocols.wire.messages import Get, GetReply
 from .context import ReplicationContext
 
 Entity = tuple[str, str]

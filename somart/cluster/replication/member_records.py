@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
-from ...backends.eventual.replica_state import SystemRows
-from ...protocols.wire.messages import MemberState
+from ...core.protocols.wire.messages import MemberState
+from ..eventual.replica_state import SystemRows
 from ..membership.member_table import (
     Change,
     ClusterNamed,

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from ...protocols.wire.messages import VectorWire, Write
+from ...core.protocols.wire.messages import VectorWire, Write
 from .anti_entropy import Confirmed, SyncSession
 from .context import ReplicationContext
 from .quarantine import Quarantine

@@ -11,9 +11,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
-from ...backends.eventual.replica_state import Replica, from_wire
-from ...backends.eventual.version_table import VersionsInMemory
-from ...protocols.wire.messages import VectorWire, VersionWire, Write
+from ...core.protocols.wire.messages import VectorWire, VersionWire, Write
+from ..eventual.replica_state import Replica, from_wire
+from ..eventual.version_table import VersionsInMemory
 from .segment_digests import GROUP
 
 

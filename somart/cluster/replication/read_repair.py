@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
-from ...backends.eventual.replica_state import from_wire, to_wire
-from ...errors import UNAVAILABLE, SomaError
-from ...protocols.replica import key_versions
-from ...protocols.wire.messages import (
+from ...core.errors import UNAVAILABLE, SomaError
+from ...core.protocols import key_versions
+from ...core.protocols.ring_hash import segment_of
+from ...core.protocols.wire.messages import (
     Get,
     GetReply,
     SyncEntries,
@@ -21,9 +21,9 @@ from ...protocols.wire.messages import (
     VersionWire,
     Write,
 )
-from ...protocols.wire.ring_hash import segment_of
-from ...protocols.wire.timer_queue import ScheduledAction
-from ...storage.value_codec import decode, encode
+from ...core.storage.value_codec import decode, encode
+from ..eventual.replica_state import from_wire, to_wire
+from ..timer_queue import ScheduledAction
 from .segment_digests import lacks
 
 if TYPE_CHECKING:

@@ -10,12 +10,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from ...backends.eventual.remote_reads import GotRows
-from ...backends.eventual.replica_state import to_wire
-from ...backends.eventual.shard_search import ShardQuery
-from ...errors import SomaError
-from ...protocols.wire.messages import Get, GetReply, Values, ValuesReply, Write, size_of
-from ...protocols.wire.ring_hash import segment_of
+from ...core.errors import SomaError
+from ...core.protocols.ring_hash import segment_of
+from ...core.protocols.wire.messages import Get, GetReply, Values, ValuesReply, Write, size_of
+from ..eventual.remote_reads import GotRows
+from ..eventual.replica_state import to_wire
+from ..eventual.shard_search import ShardQuery
 from .anti_entropy import KEYS_MOST
 from .causal_delivery import Causality
 from .context import ReplicationContext

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, NamedTuple
 
-from ...errors import SomaError
-from ...protocols.wire.messages import GetReply, Values, ValuesReply, VectorWire, Write
-from ...protocols.wire.timer_queue import ScheduledAction
+from ...core.errors import SomaError
+from ...core.protocols.wire.messages import GetReply, Values, ValuesReply, VectorWire, Write
+from ..timer_queue import ScheduledAction
 from .read_repair import WHOLE, keep_newest, unavailable
 
 if TYPE_CHECKING:

@@ -18,12 +18,10 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec import msgpack
 
-from ...backends.eventual.remote_reads import GotRows
-from ...backends.eventual.replica_state import entry_of_write
-from ...backends.eventual.shard_search import Position, ShardQuery
-from ...base import limits
-from ...protocols.conflict_resolution import join_vectors
-from ...protocols.wire.messages import (
+from ...core.base import limits
+from ...core.protocols.conflict_resolution import join_vectors
+from ...core.protocols.ring_hash import SEGMENTS, segment_of
+from ...core.protocols.wire.messages import (
     Found,
     GetReply,
     Search,
@@ -32,9 +30,11 @@ from ...protocols.wire.messages import (
     VectorWire,
     Write,
 )
-from ...protocols.wire.ring_hash import SEGMENTS, segment_of
-from ...protocols.wire.timer_queue import ScheduledAction
-from ...storage.index_ranges import IndexUnusable
+from ...core.storage.index_ranges import IndexUnusable
+from ..eventual.remote_reads import GotRows
+from ..eventual.replica_state import entry_of_write
+from ..eventual.shard_search import Position, ShardQuery
+from ..timer_queue import ScheduledAction
 from .anti_entropy import KEYS_MOST
 from .read_repair import keep_newest, unavailable
 from .remote_scans import DIGESTS

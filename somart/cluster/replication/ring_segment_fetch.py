@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol
 
-from ...protocols.conflict_resolution import Vector
+from ...core.protocols.conflict_resolution import Vector
 from .anti_entropy import Begin, Confirmed
 from .batch_inbox import BatchInbox
 from .causal_catchup import CausalCoverage, PeerCoverage, Segments

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 
-from ...backends.eventual.replica_state import covers, from_wire
-from ...protocols.wire.messages import VersionWire
+from ...core.protocols.wire.messages import VersionWire
+from ..eventual.replica_state import covers, from_wire
 from .context import ReplicationContext
 
 GROUP = 64

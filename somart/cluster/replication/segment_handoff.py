@@ -10,10 +10,10 @@ from collections.abc import Iterable
 from itertools import islice
 from typing import Protocol
 
-from ...backends.eventual.replica_state import from_wire
-from ...protocols.replica.key_versions import Version
-from ...protocols.wire.messages import Batch, Write
-from ...protocols.wire.ring_hash import segment_of
+from ...core.protocols.key_versions import Version
+from ...core.protocols.ring_hash import segment_of
+from ...core.protocols.wire.messages import Batch, Write
+from ..eventual.replica_state import from_wire
 from .anti_entropy import Begin, Confirmed
 from .context import ReplicationContext
 from .system_rows import SystemRowCache

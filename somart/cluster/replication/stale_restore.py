@@ -10,8 +10,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from ...backends.eventual.replica_state import NODE, SystemRows
-from ...protocols.wire.messages import Received, Stream
+from ...core.protocols.wire.messages import Received, Stream
+from ..eventual.replica_state import NODE, SystemRows
 from ..membership.swim import Membership
 from .batch_log import BatchJournal
 from .context import ReplicationContext

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from ...protocols.replica.id_allocator import IdAllocator
-from ...protocols.wire.messages import IdRequest
+from ...core.protocols.wire.messages import IdRequest
+from ..ids.id_allocator import IdAllocator
 from ..membership.member_table import READY
 from ..membership.swim import Membership
 from .batch_log import STATE

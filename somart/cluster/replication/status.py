@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 
-from ...protocols import cluster_phase as phases
-from ...protocols.wire.messages import size_of
+from ...core.protocols import cluster_phase as phases
+from ...core.protocols.wire.messages import size_of
 from .version_vector import member_of
 
 if TYPE_CHECKING:
-    from ...protocols.raft.service import ConsensusService
+    from ..raft.service import ConsensusService
     from .core import ClusterCore
 
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import Protocol
 
-from ...backends.eventual.replica_state import Replica, SystemRows
-from ...backends.eventual.replicated_memory import Replicator
-from ...protocols.replica.id_allocator import IdAllocator
-from ...storage.interface import DURABLE
+from ...core.storage.interface import DURABLE
+from ..eventual.replica_state import Replica, SystemRows
+from ..eventual.replicated_memory import Replicator
+from ..ids.id_allocator import IdAllocator
 
 
 class ReplicationEngine(Protocol):

@@ -14,10 +14,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ...backends.eventual.replica_state import Deletion, SystemRows
-from ...protocols.conflict_resolution import BEGINNING, HlcTimestamp
-from ...protocols.wire.messages import Batch, Settled, Write
-from ...protocols.wire.ring_hash import segment_of
+from ...core.protocols.conflict_resolution import BEGINNING, HlcTimestamp
+from ...core.protocols.ring_hash import segment_of
+from ...core.protocols.wire.messages import Batch, Settled, Write
+from ..eventual.replica_state import Deletion, SystemRows
 from .batch_log import BatchJournal
 from .causal_retention import RetainedWrites
 from .context import ReplicationContext

@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
-from ...backends.eventual.replica_state import SystemRows
-from ...protocols.conflict_resolution import covers
+from ...core.protocols.conflict_resolution import covers
+from ..eventual.replica_state import SystemRows
 from .system_rows import SystemRowCache
 
 if TYPE_CHECKING:

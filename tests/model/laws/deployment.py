@@ -24,7 +24,7 @@ from somac.cli import run_command
 from somac.cli.compile_pipeline import CompilationUnit, compile_in_memory
 from somac.frontend.load import load
 from somac.manifest import load_manifest
-from somart.http.auth.api_keys import new_key
+from somart.core.http.auth.api_keys import new_key
 
 from .nodes import PACKAGE, TIMEOUT_SECONDS, PackageNode, SourceNode
 from .service_program import USERS, Call

@@ -12,11 +12,11 @@ from io import StringIO
 import trio
 
 from somac.cli.serve import serve_parser
-from somart.executor.app import configured
-from somart.http.access_log import ServerLog
-from somart.node.options import options_of
-from somart.node.process import ServerNode
-from somart.node.shutdown_signals import ShutdownController
+from somart.core.executor.app import configured
+from somart.core.http.access_log import ServerLog
+from somart.core.node.options import options_of
+from somart.core.node.process import ServerNode
+from somart.core.node.shutdown_signals import ShutdownController
 
 TIMEOUT_SECONDS = 30
 PACKAGE = "generated"

@@ -7,7 +7,7 @@ import os
 import runpy
 from pathlib import Path
 
-from somart.base import limits
+from somart.core.base import limits
 
 limits.POSTGRES_SECONDS = 1.5
 if seed := os.environ.get("LOSSY_PEERS"):

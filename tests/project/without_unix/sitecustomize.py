@@ -30,7 +30,7 @@ class Reduced(types.ModuleType):
 
 def reduced_import(name, globals=None, locals=None, fromlist=(), level=0):
     module = real_import(name, globals, locals, fromlist, level)
-    if module.__name__ == "somart.base.system":
+    if module.__name__ == "somart.core.base.system":
         module.IS_LINUX = False
     importer = (globals or {}).get("__name__", "")
     is_own = re.search(r"^soma(c|rt)\b|\._somart\b", importer)

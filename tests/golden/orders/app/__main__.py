@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 
 from . import PROGRAM
-from ._somart.node import main as run_node
+from ._somart.core.node import main as run_node
 
 
 def main() -> None:

@@ -1,0 +1,1 @@
+"""The runner of test cells and test blocks, for `soma test`."""

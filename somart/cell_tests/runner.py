@@ -1,0 +1,329 @@
+"""The runner for test cells: assertions, property tests and their report."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
+from functools import cached_property
+from hashlib import shake_256
+from itertools import cycle, islice
+from pathlib import Path
+from time import perf_counter
+from traceback import walk_tb
+from typing import TYPE_CHECKING, Any, TextIO
+
+from ..core import ops
+from ..core.backends.sqlite.engine import StandaloneEngine
+from ..core.base import limits
+from ..core.context.call_context import SYSTEM, UNDER_TEST
+from ..core.errors import FAILURES, SomaError, as_soma_error, type_error
+from ..core.executor.app import App, configured
+from ..core.model.error_location import trace_lines
+from ..core.model.program_spec import TestAssert, TestBlock, TestProperty
+from ..core.node.doubles import Doubles
+from ..core.std.randomness import generator
+from ..core.txn.program import ProgramSpec, served_cell
+from ..core.validation.handler_signature import start_hook
+from ..core.values import Value, text
+from .scenario import AssertionFailed, Scenario, compares
+
+if TYPE_CHECKING:
+    from ..core.txn.cell import Cell
+
+FAILED = "FAILED"
+SEEDS = 1_000_000_000  # short enough to retype by hand
+DETAIL = " " * 9
+NO_TESTS = "no test cells found (use `cell test MyTests { ... }`)"
+
+
+@dataclass(frozen=True, slots=True)
+class CheckOutcome:
+    """The result of one check in a test cell.
+
+    `failure` is empty if it passed, and `details` are the lines printed below it. `text` is its
+    source at `line` of `file`; `line` is 0 if the location is unknown.
+    """
+
+    cell: str
+    text: str
+    file: str
+    line: int
+    seconds: float
+    failure: str = ""
+    details: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class TestResult:
+    """The number of checks and of failures, and the outcome of each check."""
+
+    __test__ = False
+
+    total: int
+    failed: int
+    outcomes: tuple[CheckOutcome, ...] = ()
+
+    @property
+    def exit_code(self) -> int:
+        return 1 if self.failed else 0
+
+
+def run_tests(
+    program: ProgramSpec,
+    out: TextIO,
+    err: TextIO,
+    seed: int | None = None,
+    only: str = "",
+    file: Path | None = None,
+) -> TestResult | None:
+    """Run the test cells and test blocks whose names contain `only`, on fresh in-memory slots.
+
+    With `file`, run only those in it. If there are none, write a message to `err` and return None.
+
+    Each check is a transaction, and state persists between checks. `seed` determines the samples of
+    property tests, on every Python version, and the results of `random`. By default each run picks
+    its own seed, and prints it for results that depend on sampling.
+    """
+    cells = [cell for cell in program.tests if file is None or _is_in(file, program, cell)]
+    if not cells:
+        err.write(NO_TESTS + "\n")
+        return None
+    wanted = [cell.soma_name for cell in cells if _selected(cell, only) is not None]
+    if not wanted:
+        names = ", ".join(cell.soma_name for cell in cells)
+        err.write(f"no test cell has '{only}' in its name; available: {names}\n")
+        return None
+    try:
+        program = configured(program, testing=True)
+    except SomaError as error:
+        err.write(f"error: {error}\n")
+        return None
+    if seed is None:
+        seed = secrets.randbelow(SEEDS)
+    generator.seed(seed)
+    with App(program, StandaloneEngine(None)) as app, ExitStack() as stack:
+        stack.callback(UNDER_TEST.reset, UNDER_TEST.set(True))
+        if program.has_external_calls:
+            app.doubles = Doubles(app)
+        runner = _TestRunner(app, out, err, seed)
+        for cell in app.tests:
+            if cell.soma_name in wanted:
+                runner.run_cell(cell, _selected(type(cell), only) or ())
+    outcomes = tuple(runner.outcomes)
+    failed = sum(bool(outcome.failure) for outcome in outcomes)
+    out.write(f"\n{len(outcomes)} tests: {len(outcomes) - failed} passed, {failed} failed\n")
+    for outcome in outcomes:  # the report's lines omit the called expression
+        if outcome.failure and outcome.line:
+            err.write(f"{outcome.file}:{outcome.line}: {outcome.text}\n")
+    return TestResult(len(outcomes), failed, outcomes)
+
+
+def _location(program: ProgramSpec, cell: type[Cell], method: str) -> tuple[str, int]:
+    code = getattr(cell, method).__code__
+    found = program.source_map.find(code.co_filename, code.co_firstlineno + 1)
+    return ("", 0) if found is None else found[:2]
+
+
+def _is_in(file: Path, program: ProgramSpec, cell: type[Cell]) -> bool:
+    sources = (_location(program, cell, check.method)[0] for check in cell.soma_checks)
+    return any(Path(source).resolve() == file.resolve() for source in sources)
+
+
+def _selected(
+    cell: type[Cell], only: str
+) -> Sequence[TestAssert | TestBlock | TestProperty] | None:
+    """Return the checks of a cell that `only` selects, or None to skip the cell."""
+    if only.lower() in cell.soma_name.lower():
+        return cell.soma_checks
+    blocks = (check for check in cell.soma_checks if isinstance(check, TestBlock))
+    return [block for block in blocks if only.lower() in block.name.lower()] or None
+
+
+class _TestRunner:
+    def __init__(self, app: App, out: TextIO, err: TextIO, seed: int) -> None:
+        self._app = app
+        self._out = out
+        self._err = err
+        self._seed = seed
+        self._failure = ""
+        self._details: list[str] = []
+        self.outcomes: list[CheckOutcome] = []
+
+    def run_cell(self, cell: Cell, checks: Sequence[TestAssert | TestBlock | TestProperty]) -> None:
+        self._out.write(f"test {cell.soma_name} ...\n")
+        for check in checks:
+            self._failure, self._details = "", []
+            started = perf_counter()
+            file, line = _location(self._app.spec, type(cell), check.method)
+            if isinstance(check, TestAssert):
+                label = f"assert {check.source}"
+                self._check_assert(cell, check, label)
+            elif isinstance(check, TestBlock):
+                label = f'test "{check.name}"'
+                self._check_block(cell, check, label)
+            else:
+                label = f'property "{check.name}"'
+                self._check_property(cell, check, label)
+            seconds = perf_counter() - started
+            source = self._app.spec.source_map.source_line(file, line).strip()
+            found = (seconds, self._failure, tuple(self._details))
+            self.outcomes.append(CheckOutcome(cell.soma_name, source or label, file, line, *found))
+
+    def _call(self, cell: Cell, method: str, *args: Value) -> Any:
+        try:
+            if self._start_failure:
+                raise SomaError(self._start_failure)
+            return self._app.run_sync(getattr(cell, method), args)
+        finally:
+            if (doubles := self._app.doubles) is not None and doubles.failure:
+                failure, doubles.failure = doubles.failure, ""
+                raise SomaError(failure.replace("\nin the test", '; in a `test "…" { … }` block'))
+
+    @cached_property
+    def _start_failure(self) -> str:
+        """Run the start hook, if a node serves no call without it, and return its error."""
+        cell = served_cell(self._app.spec)
+        if self._app.spec.needs_start_hook and cell and (name := start_hook(cell.soma_handlers)):
+            try:
+                self._app.call(cell.soma_name, name, caller=SYSTEM)
+            except SomaError as error:
+                return f"init: {name} failed: {error}"
+        return ""
+
+    def _report(self, line: str, failure: str = "") -> None:
+        self._failure = failure
+        self._out.write(f"  {'✗' if failure else '✓'} {line}{failure and f' — {failure}'}\n")
+        self._out.flush()
+
+    def _detail(self, line: str) -> None:
+        self._details.append(line)
+        self._err.write(f"{DETAIL}{line}\n")
+
+    # --- assert ----------------------------------------------------------------------------------
+
+    def _check_assert(self, cell: Cell, check: TestAssert, label: str) -> None:
+        try:
+            value = self._call(cell, check.method)
+        except SomaError as error:
+            self._report(label, f"ERROR: {error}")
+            self._detail_calls(error)
+            return
+        if check.op is None:
+            self._report(label, "" if ops.truthy(value) else FAILED)
+            return
+        left, right = value
+        passed = compares(check.op, left, right)
+        self._report(label, "" if passed else FAILED)
+        if not passed:
+            self._detail(f"left:  {text(left)}")
+            self._detail(f"right: {text(right)}")
+
+    # --- test blocks -----------------------------------------------------------------------------
+
+    def _check_block(self, cell: Cell, check: TestBlock, label: str) -> None:
+        scenario = Scenario(self._app.spec, type(cell))
+        with closing(scenario.portal):
+            method = getattr(scenario.cell, check.method)
+            policies = scenario.portal.value.policies
+            denials = () if policies is None else policies.log.record()
+            try:
+                scenario.run_block(method)
+            except AssertionFailed as failure:
+                self._report(label, FAILED)
+                self._detail_position(failure, method.__code__.co_filename)
+                for line in failure.args:
+                    self._detail(line)
+            except AssertionError as error:  # from a double, or from `init`
+                reason, _, fix = str(error).partition("\n")
+                self._report(label, f"ERROR: {reason}")
+                self._detail_position(error, method.__code__.co_filename)
+                if fix:
+                    self._detail(fix)
+            except FAILURES as error:
+                self._report(label, f"ERROR: {as_soma_error(error)}")
+                self._detail_position(error, method.__code__.co_filename)
+                self._detail_calls(error)
+            else:
+                self._report(label)
+            for line in scenario.remarks(bool(self._failure)):
+                self._detail(line)
+            for line in dict.fromkeys(denials) if self._failure else ():
+                self._detail(line)
+
+    def _detail_calls(self, error: BaseException) -> None:
+        """Show where in the program `error` arose, and the calls between there and the test."""
+        for line in trace_lines(error, self._app.spec.source_map)[:-1]:
+            self._detail(line)
+
+    def _detail_position(self, error: BaseException, module: str) -> None:
+        """Show the innermost line of the test's own module that `error` passed through."""
+        lines = [
+            n for frame, n in walk_tb(error.__traceback__) if frame.f_code.co_filename == module
+        ]
+        source_map = self._app.spec.source_map
+        if lines and (found := source_map.find(module, lines[-1])) is not None:
+            self._detail(f"{found[0]}:{found[1]}: {source_map.source_line(*found[:2]).strip()}")
+
+    # --- property --------------------------------------------------------------------------------
+
+    def _check_property(self, cell: Cell, check: TestProperty, label: str) -> None:
+        """Test a small range exhaustively, and a large one with samples derived from the seed."""
+        if (fault := _fault(check)) is not None:
+            self._report(label, f"ERROR: {fault}")
+            return
+        samples = min(check.count, limits.PROPERTY_SAMPLES)
+        size = check.high - check.low
+        whole = size <= max(samples, limits.PROPERTY_CASES)
+        if whole:  # repeat the range until the requested count is reached
+            cases = islice(cycle(range(check.low, check.high)), max(size, samples))
+        else:
+            cases = islice(_samples(check, self._seed), samples)
+        passed = self._run_cases(cell, check, label, cases)
+        if passed and whole and size > check.count:
+            self._detail(f"all {size} cases")
+        elif not whole:
+            tried = f"{samples} of {size} cases, " if passed else ""
+            self._detail(f"{tried}again with: soma test --seed {self._seed}")
+
+    def _run_cases(self, cell: Cell, check: TestProperty, label: str, cases: Iterator[int]) -> bool:
+        """Report the first failing case, or success, and return whether all cases passed."""
+        for value in cases:
+            try:
+                holds = ops.truthy(self._call(cell, check.method, value))
+            except SomaError as error:
+                self._report(label, f"ERROR: {error}")
+                self._detail(f"{check.variable} = {value}")
+                self._detail_calls(error)
+                return False
+            if not holds:
+                self._report(label, f"FAILED with counter-example {check.variable} = {value}")
+                return False
+        span = f"{check.variable} in {check.low}..{check.high}, {check.count} samples"
+        self._report(f"{label} (forall {span})")
+        return True
+
+
+def _fault(check: TestProperty) -> SomaError | None:
+    """Return an error if the property's variable type or range is invalid."""
+    if check.type_name != "Int":
+        return type_error(f"forall needs a variable of type Int, got {check.type_name}")
+    if check.low >= check.high:
+        return type_error(f"range {check.low}..{check.high} is empty")
+    return None
+
+
+def _samples(check: TestProperty, seed: int) -> Iterator[int]:
+    """Yield an endless sequence of values in the range, determined only by the seed and the name.
+
+    Python guarantees stability across versions only for `random.random()`, which cannot reach every
+    value of a large range.
+    """
+    size = check.high - check.low
+    width = size.bit_length() // 8 + 9  # 64 extra bits make the modulo bias negligible
+    number = 0
+    while True:
+        drawn = shake_256(f"{seed} {number} {check.name}".encode()).digest(width)
+        yield check.low + int.from_bytes(drawn, "big") % size
+        number += 1

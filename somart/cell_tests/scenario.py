@@ -1,0 +1,183 @@
+"""The context of one `test "name" { … }` block: its own app, caller and clock."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from inspect import iscoroutinefunction
+from typing import TYPE_CHECKING, Any
+
+from ..core import ops
+from ..core.context.call_context import PYTHON, SYSTEM, Identity, call_scope
+from ..core.errors import SomaError, type_error
+from ..core.executor.app import App
+from ..core.txn.caught_failures import as_helper
+from ..core.txn.cell import Cell
+from ..core.txn.program import ProgramSpec
+from ..core.validation.claims import check_guards, stated_request
+from ..core.validation.codecs import TESTED_CODECS
+from ..core.validation.request_type import COMMAND_LINE, request_value
+from ..core.values import Value, text
+
+if TYPE_CHECKING:
+    from .scenario_client import ScenarioClient
+
+COMPARE: dict[str, Callable[[Value, Value], Value]] = {
+    "==": ops.eq,
+    "!=": ops.ne,
+    "<": ops.lt,
+    ">": ops.gt,
+    "<=": ops.le,
+    ">=": ops.ge,
+}
+
+
+def compares(op: str, left: Value, right: Value) -> bool:
+    """Evaluate a comparison, treating an error as false."""
+    try:
+        return COMPARE[op](left, right) is True
+    except SomaError:
+        return False
+
+
+class AssertionFailed(BaseException):
+    """A failed `assert`, which no `try` in the test can catch. `args` are its details."""
+
+
+class Scenario:
+    """What the generated code of a test block calls. It runs outside the app's event loop."""
+
+    def __init__(self, spec: ProgramSpec, cell: type[Cell]) -> None:
+        """Start the program with empty memory. The caller must close `portal`."""
+        from ..core.node.event_loop_thread import LoopPortal  # these load trio
+        from ..core.node.manual_clock import TestClock, doubles_of
+
+        self._clock = TestClock(self, has_secrets=False)
+        self.portal: LoopPortal[App] = LoopPortal(self._clock.running(spec, None), spec.name, 0)
+        self.cell: Cell = getattr(self.portal.value, cell.__name__)
+        self._request = request_value(COMMAND_LINE)
+        self._clock.job_errors.watch(self.portal.value)
+        self._client: ScenarioClient | None = None
+        self._doubles = partial(doubles_of, self.portal.value)
+
+    def run_block(self, method: Callable[[Scenario], object]) -> None:
+        """Run the method of a test block."""
+        token = TESTED_CODECS.set(self.portal.value.codecs)
+        try:
+            method(self)
+            self._clock.start()
+        finally:
+            TESTED_CODECS.reset(token)
+        app = self.portal.value
+        if app.spec.isolates_tests and self.portal.call(
+            self._clock.job_errors.has_pending_crash, app
+        ):
+            raise AssertionError("a job has crashed, and has not succeeded since")
+
+    def remarks(self, has_failed: bool) -> list[str]:
+        """Return what has happened out of the test's sight, for its report."""
+        exchange = self._client.last_exchange if has_failed and self._client else []
+        return [*exchange, *self._clock.job_errors.lines()]
+
+    def check(self, value: Value) -> None:
+        if not ops.truthy(value):
+            raise AssertionFailed
+
+    def compare(self, left: Value, op: str, right: Value) -> None:
+        if not compares(op, left, right):
+            raise AssertionFailed(f"left:  {text(left)}", f"right: {text(right)}")
+
+    # --- the builtins of tests --------------------------------------------------------------------
+
+    def as_user(self, user: Value, roles: Value = None, claims: Value = None, *_: Value) -> None:
+        """Make the following calls as `user`, or anonymously if that is unit."""
+        app = self.portal.value
+        self._request = stated_request(app.spec, app.codecs, user, roles, claims)
+        if self._client is not None:
+            self._client.cookies.clear()
+
+    def send_request(self, method: Value, path: Value, options: Value = None, *_: Value) -> Value:
+        """Send a request through the server, and return its `status`, `headers` and `body`."""
+        from .scenario_client import ScenarioClient  # lazy: it loads the server and httpx
+
+        async def connect() -> ScenarioClient:
+            return ScenarioClient(self.portal.value, self._clock.responses)
+
+        client = self._client = self._client or self.portal.call(self._clock.step, connect)
+        outgoing = client.prepare(method, path, {} if options is None else options)
+        return self.portal.call(self._clock.step, client.send, outgoing, self._request)
+
+    def advance_clock(self, milliseconds: Value, *_: Value) -> None:
+        """Move the clock, and run the timers and jobs that fall due."""
+        if type(milliseconds) is not int or milliseconds < 0:
+            raise type_error("advance_clock(duration) takes a duration that is not negative")
+        self._clock.move(seconds=milliseconds / 1000)
+
+    def stub(self, target: Value, *results: Value) -> None:
+        self._doubles().stub(target, *results)
+
+    def passthrough(self, target: Value, *_: Value) -> None:
+        self._doubles().passthrough(target)
+
+    def calls(self, target: Value, *_: Value) -> list[Value]:
+        self._clock.start()
+        return self._doubles().calls(target)
+
+    def failure(self, message: Value, *_: Value) -> Value:
+        """Return the result with which a stubbed call fails."""
+        return SomaError(text(message))
+
+    def test_request(self) -> Value:
+        """Return the value of a `Request` parameter."""
+        return dict(self._request)
+
+    # --- calls into the app -----------------------------------------------------------------------
+
+    def call(self, cell: Cell, name: str, args: Sequence[Value]) -> Value:
+        """Call a handler as the current caller, in a transaction of its own."""
+        info = cell.soma_handlers[name]
+        check_guards(info, self._request)
+        typed = self.portal.value.codecs.arguments(info, args)
+        method = getattr(cell, info.method)
+        if info.inner or name.startswith("_"):
+            method = as_helper(method)
+        return self._run(cell, name, method, typed, Identity.of(self._request))
+
+    def remote(self, target: Any) -> Any:
+        """Return a proxy for a cell, slot or builtin, each of whose calls is a transaction."""
+        return _Remote(self, target)
+
+    def run(self, function: Callable[..., Any], /, *args: Any, **named: Any) -> Any:
+        """Call any function of the runtime in a transaction."""
+
+        async def body() -> Any:
+            result = function(*args, **named)
+            return await result if hasattr(result, "__await__") else result
+
+        return self._run(self.cell, "test", body, (), SYSTEM)
+
+    def _run(
+        self,
+        cell: Cell,
+        name: str,
+        body: Callable[..., Any],
+        args: Sequence[Value],
+        caller: Identity,
+    ) -> Any:
+        async def in_loop() -> Value:
+            with call_scope(cell.soma_path, name, PYTHON, caller):
+                return await self.portal.value.run(cell, iscoroutinefunction(body), body, args)
+
+        return self.portal.call(self._clock.step, in_loop)
+
+
+class _Remote:
+    def __init__(self, scenario: Scenario, target: Any) -> None:
+        self.__scenario = scenario  # mangled, so that they hide no slot of the target
+        self.__target = target
+
+    def __getattr__(self, name: str) -> _Remote:
+        return _Remote(self.__scenario, getattr(self.__target, name))
+
+    def __call__(self, *args: Any, **named: Any) -> Any:
+        return self.__scenario.run(self.__target, *args, **named)

@@ -1,0 +1,175 @@
+"""The backend of a server process that is a member of an embedded cluster."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+import trio
+
+from ..core.backends.sqlite.file_rewrite import rewrite_if_small
+from ..core.errors import SomaError
+from ..core.http.application import JOIN_SECONDS, NodeStatusSource, Site
+from ..core.http.auth.credentials import Credentials, credentials_of
+from ..core.http.idempotency import IdempotencyStore
+from ..core.http.log_format import split_level
+from ..core.node.backend_interface import StartupError
+from ..core.node.purge import Replication, run_purge
+from ..core.protocols.wire.messages import PURGE_STEPS, Command, Done, Status
+from ..standalone.backend import load_data
+from ..standalone.backup import BackupError
+from ..standalone.bus_host import BusHost, BusMember, OperatorServices
+from .bootstrap import ClusterNode
+from .join_checks import BootError, validate_program
+from .log_purge import await_replication, purge_before_stop, purge_logs
+from .member_deploy import MemberDeploy
+from .online_backup import member_backup, recovery_backup
+from .peer_errors import fetch_peer_errors
+from .quorum_loss_recovery import (
+    RECOVER,
+    recovery_rejection_reason,
+    restore_recovery_backup,
+    write_recovery_backup,
+)
+
+if TYPE_CHECKING:
+    from ..core.executor.app import App
+    from ..core.jobs.dispatcher import JobOwnership
+    from ..core.jobs.timers import TimerGate
+    from ..core.node.backend_interface import NodeContext
+    from ..core.node.options import ServeOptions
+
+_CLUSTER = "cluster: "
+"""Prefix of log lines about the cluster."""
+
+
+class ClusterBackend:
+    """See `NodeBackend`. Raises StartupError if the node cannot be a member."""
+
+    def __init__(self, context: NodeContext) -> None:
+        self._context = context
+        self._spec, self._options, self._log = context.spec, context.options, context.log
+        self._host = BusHost(context)
+        self._begins_anew = False
+        self._running = trio.CancelScope()
+        self._app: App | None = None
+        member = self._member = self._create_member()
+        self.store, self._local = member.engine, member.engine.local
+        self.name = self._log.node = member.id
+        self._local.notify = self._log.line
+        upgrading = member.engine.log.has_unscoped_members
+        self.idempotency = IdempotencyStore(self._spec, self.store, upgrading)
+
+    def _create_member(self) -> ClusterNode:
+        try:
+            if self._options.cluster.join:
+                validate_program(self._spec, self._options)
+            restore_recovery_backup(self._options.data, self._log.line)
+            stop = self._context.stopper.request
+            return ClusterNode(self._spec, self._options, self._on_cluster_event, stop)
+        except (BootError, BackupError, OSError) as error:
+            raise StartupError(str(error)) from error
+
+    def _on_cluster_event(self, line: str) -> None:
+        """Log a cluster message, and record membership changes as node events."""
+        self._log.line(line)
+        line = split_level(line)[1]
+        if self._app is not None and line.startswith(_CLUSTER):
+            self._app.node_events.notify(line.removeprefix(_CLUSTER))
+
+    @property
+    def location(self) -> str:
+        return str(self._local.database_path or self._options.data / "soma.db")
+
+    async def prepare(self, app: App) -> str:
+        self._app, member, host = app, self._member, self._host
+        line = await host.listen(is_required=True)
+        member.attach(host.addresses, app.events)
+        backup = partial(member_backup, self._spec, member)
+        hello = member.hello(host.addresses)
+        host.open(
+            app,
+            OperatorServices(member.status, partial(self._run_command, app), backup),
+            BusMember(hello, member.driver, member.cluster_identity, member.is_redacted),
+        )
+        app.node = member.id
+        member.run_with(host.bus)
+        return line
+
+    async def credentials(self) -> Credentials:
+        options = self._options
+        return credentials_of(self._spec, options.data, options.cluster.secret, log=self._log.line)
+
+    def status_source(self) -> NodeStatusSource:
+        return self._member
+
+    async def start(self, site: Site, nursery: trio.Nursery) -> bool:
+        member, stopper, cluster = self._member, self._context.stopper, self._options.cluster
+        query_member = partial(fetch_peer_errors, self._host.protection, cluster.config)
+        site.dashboard.neighbors.query_peer = query_member
+        peers = MemberDeploy(site.app, member, query_member)
+        nursery.start_soon(peers.leave_timers_to_others, self._running)
+        await load_data(self._local)
+        if failure := self._local.health_problem():  # it could not apply the writes of its peers
+            raise StartupError(f"this node cannot be a member of its cluster: {failure}")
+        self._host.start(site, nursery)
+        nursery.start_soon(member.run)
+        await member.wait_ready(JOIN_SECONDS, lambda: stopper.requests > 0)
+        return not (stopper.requests and member.outside())
+
+    def gate(self) -> TimerGate | None:
+        return self._member.gate()
+
+    def job_ownership(self) -> JobOwnership | None:
+        return self._member.job_ownership()
+
+    async def stop(self) -> None:
+        self._running.cancel()
+        await purge_before_stop(self._member)
+        await self._member.leave()
+        self._host.bus.stop()
+        await rewrite_if_small(self._local)
+
+    def successor(self) -> ServeOptions | None:
+        """See `NodeBackend.successor`.
+
+        After recovery from quorum loss, the node founds a new cluster. A founder that lost its disk
+        rejoins its old cluster and merges the writes that it accepted in the meantime.
+        """
+        cluster, stopper = self._options.cluster, self._context.stopper
+        returning = self._member.returning
+        if self._begins_anew and stopper.withdraw():
+            cluster = replace(cluster, join=())
+        elif not returning.begun or not stopper.withdraw():
+            return None
+        elif returning.address:
+            cluster = replace(cluster, join=(returning.address,), local_data="merge")
+        return replace(self._options, port=self._context.http_port, cluster=cluster)
+
+    async def _run_command(self, app: App, command: Command) -> Done | Status:
+        member = self._member
+        if command.name in PURGE_STEPS:
+            steps = Replication(partial(await_replication, member), partial(purge_logs, member))
+            return await run_purge(app, command, self.idempotency, self._local, steps)
+        if command.name == RECOVER:
+            return await self._recover(command.member)
+        return await member.command(command)
+
+    async def _recover(self, lost: str) -> Done:
+        """Restart without a quorum at an operator's request. See `quorum_loss_recovery.py`."""
+        member = self._member
+        problem = recovery_rejection_reason(member.status(), filter(None, lost.split(",")))
+        if problem:
+            return Done(problem, True)
+        try:
+            chunks = await recovery_backup(self._spec, member, self._log.line)
+            await write_recovery_backup(chunks, self._options.data)
+        except (SomaError, OSError) as error:
+            return Done(f"nothing was changed: {error}; retry, or restart the node", True)
+        self._log.line(f"warning: cluster: recovering without {lost}, which are permanently lost")
+        self._begins_anew = True
+        member.stop()
+        return Done(
+            f"'{member.id}' is restarting the cluster without {lost}; see /__soma/ready and its log"
+        )

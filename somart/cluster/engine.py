@@ -1,0 +1,236 @@
+"""The storage engine of a cluster node, composed of three layers.
+
+  strong ──▶ sequencer (Raft or etcd)   strong memory: visible only after consensus
+     │
+  shared ──▶ replication core           eventual and causal memory: each write is versioned
+     │
+  local  ──▶ commits ──▶ disk           this node's tables, and everything that it stores
+
+A commit enters at the top, and each layer passes down what it does not handle. This module only
+delegates the methods of `Store` to the layers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Coroutine, Sequence
+from pathlib import Path
+from typing import Any, Protocol
+
+from ..core.backends.history.entity_history import EntityRecords
+from ..core.backends.maintenance import maintain
+from ..core.backends.placement import COMMITS, strong_tables_of
+from ..core.backends.sqlite.disk_writer import Disk
+from ..core.backends.sqlite.engine import StandaloneEngine
+from ..core.backends.tables.reader import TableReader
+from ..core.backends.tables.table import Table
+from ..core.base import limits
+from ..core.model.slot_properties import SlotRules
+from ..core.protocols.wire.clocks import Clock, SystemClock
+from ..core.protocols.wire.cluster_config import ClusterConfig
+from ..core.storage.entities import MachineLayout
+from ..core.storage.indexes import Index
+from ..core.storage.interface import DURABLE, Commit, RunPlan, StoreOf
+from ..core.storage.rows import Key
+from ..core.txn.program import ProgramSpec
+from .eventual.remote_reads import RemoteFetcher, Waiter, trio_waiter
+from .eventual.replicated_memory import IdSource, ReplicatedStore
+from .strong.local_half import INTENT
+from .strong.log_bypass import LogBypass
+from .strong.order_interface import EngineHost, Sequencer
+from .strong.raft_driver import RaftSequencer
+from .strong.reader import NodeReader
+from .strong.transactions import AnyReader, StrongCommitter
+
+NodeCommit = Commit[Table, AnyReader]
+Wait = Callable[[int], Coroutine[Any, Any, None]]
+"""Returns when a ticket is durable."""
+
+
+class Coordinator(Sequencer, IdSource, Protocol):
+    """An external service (etcd) that orders transactions and allocates ids."""
+
+    def stored_rows(self, name: str) -> int:
+        """Return the number of rows that it holds of any table."""
+
+    def announce(self, bus: str, http: str, on_change: Callable[[], None]) -> None:
+        """List this node with its addresses, and call `on_change` when the nodes change."""
+
+    async def run(self) -> None:
+        """Maintain the connection until cancelled."""
+
+    def unready(self) -> str:
+        """Return why strong cells cannot serve requests yet, or ""."""
+
+    def view(self) -> tuple[int, str] | None:
+        """Return the number of live nodes and the leader, or None until they are known."""
+
+    @property
+    def leader(self) -> tuple[str | None, int]:
+        """The node that runs the schedules of strong cells, and its term."""
+
+    def status(self) -> dict[str, object]:
+        """Return its part of `/__soma/cluster`."""
+
+
+class CommitObserver(Protocol):
+    """A wrapper around each commit, which the simulator uses to record a history."""
+
+    def commit(self, commit: Callable[[NodeCommit], int], transaction: NodeCommit) -> int:
+        """Call `commit` and return its ticket."""
+
+    async def wait_durable(self, wait: Wait, ticket: int) -> None:
+        """Await `wait`."""
+
+
+class ClusterEngine(StoreOf[Table, AnyReader]):
+    """The `Store` of one cluster node. With a `coordinator`, the Raft log is never started."""
+
+    fences = True
+
+    def __init__(
+        self,
+        spec: ProgramSpec,
+        node_id: str,
+        data_dir: str | Path | None = None,
+        *,
+        shell: EngineHost,
+        clock: Clock | None = None,
+        disk: Disk | None = None,
+        config: ClusterConfig | None = None,
+        coordinator: Coordinator | None = None,
+        witness: CommitObserver | None = None,
+        waiter: Callable[[], Waiter] = trio_waiter,
+        cache: int = limits.CACHE_BYTES,
+    ) -> None:
+        clocks, config = clock or SystemClock(), config or ClusterConfig()
+        self._coordinator = coordinator
+        self._strong_names = strong_tables_of(spec)
+        self.local = StandaloneEngine(
+            data_dir, clock=clocks.wall, cache=cache, disk=disk, alone=False
+        )
+        self.elsewhere = RemoteFetcher(waiter)
+        self.shared = ReplicatedStore(
+            spec, node_id, self.local, clocks, config, self.elsewhere, coordinator
+        )
+        self.log = RaftSequencer(self.local, self.shared, clocks, shell)
+        self.order: Sequencer = coordinator or self.log
+        self.bypass = LogBypass(self.log, self.shared, self.local, self.halt, shell.wake)
+        self.strong = StrongCommitter(
+            self.order, self.shared, self.local, shell, clocks, waiter, self.bypass
+        )
+        self.log.before_poll, self.log.on_turn = self.strong.poll, self.strong.on_turn
+        self.has_remote_tables = self.shared.has_sharded_tables
+        self.admission, self.clock = self.strong.admission, self.local.clock
+        self._witness = witness
+
+    def table(self, name: str, rules: SlotRules, log: bool = False) -> Table:
+        """See `Store.table`. Raises SomaError for a strong table that cannot be kept."""
+        table = self.local.known(name)
+        if table is None:
+            if name in self._strong_names:
+                table = self.order.table(self.local, name, rules, log)
+            else:
+                table = self.local.table(name, rules, log)
+            self.shared.add(table)
+        return table
+
+    def index(self, table: Table, indexes: Sequence[Index]) -> None:
+        self.local.index(table, indexes)
+
+    def entities(self, table: Table, layout: MachineLayout) -> EntityRecords:
+        """See `Store.entities`."""
+        return EntityRecords(self, table, layout)
+
+    async def stored_rows(self, name: str) -> int:
+        """See `Store.stored_rows`. Of a sharded table, it counts this node's share."""
+        elsewhere = 0 if self._coordinator is None else self._coordinator.stored_rows(name)
+        return elsewhere or await self.local.stored_rows(name)
+
+    def open(self) -> None:
+        """See `Store.open`."""
+        mixed = None
+        if COMMITS in self._strong_names:
+            sealed = any(table.rules.encrypted for table in self.local.tables)
+            intents = self.table(INTENT, SlotRules(persistent=True, encrypted=sealed))
+            mixed = intents, self.table(COMMITS, SlotRules(persistent=True))
+        self.local.open()
+        self.shared.open()
+        self.order.open()
+        if mixed is not None:
+            self.strong.halves.open(*mixed)
+
+    def close(self) -> None:
+        self.local.close()
+
+    def id_after(self, table: Table, last: int) -> int:
+        return self.shared.id_after(table, last)
+
+    def skip_ids(self, table: Table, floor: int) -> None:
+        self.shared.skip_ids(table, floor)
+
+    def record_key(self, table: Table) -> Key:
+        return self.shared.record_key(table)
+
+    def watch(self, table: Table, listener: Callable[[Table, Key | None], None]) -> None:
+        self.local.watch(table, listener)
+
+    def hints(self) -> TableReader:
+        """See `Store.hints`."""
+        return self.shared.reader()
+
+    def begin(self, plan: RunPlan) -> AnyReader:
+        return self.strong.begin(plan)
+
+    def commit(self, transaction: NodeCommit, /) -> int:
+        if self._witness is None:
+            return self.strong.commit(transaction)
+        return self._witness.commit(self.strong.commit, transaction)
+
+    def confirm(self, reader: AnyReader) -> int:
+        """See `Store.confirm`. Hints are not confirmed by other nodes."""
+        if isinstance(reader, NodeReader):
+            return self.strong.confirm(reader)
+        return self.local.confirm(reader)
+
+    async def wait_durable(self, ticket: int, /) -> None:
+        if self._witness is None:
+            await self.strong.wait_durable(ticket)
+        else:
+            await self._witness.wait_durable(self.strong.wait_durable, ticket)
+
+    def when_decided(self, ticket: int, notify: Callable[[], None]) -> bool:
+        return self.strong.tickets.when_decided(ticket, notify)
+
+    def flush(self, ticket: int = DURABLE, if_fast: bool = False) -> bool:
+        """See `Store.flush`. It is never fast enough while other nodes must be listened to."""
+        is_local = self.bypass.is_open and ticket >= DURABLE
+        return (is_local or not if_fast) and self.local.flush(ticket, if_fast)
+
+    def halt(self, reason: str) -> None:
+        """Reject every transaction and stop applying the log, until the node restarts."""
+        self.strong.halted = f"this node has stopped serving: {reason}"
+        self.log.halt(self.strong.halted)
+        self.strong.queue.release()
+        self.strong.admission.turns.give_up()
+
+    @property
+    def halted(self) -> str:
+        """Why the node has stopped serving; empty if it has not."""
+        return self.strong.halted
+
+    async def maintain(self) -> None:
+        """See `Store.maintain`."""
+        await maintain(self)
+
+    def index_some(self) -> bool:
+        return self.local.index_some()
+
+    def sweep(self) -> None:
+        """Delete the expired rows that are not strong, and some time later their versions."""
+        if not self.halted:
+            self.local.sweep()
+            self.shared.replica.expire()
+
+    def sweep_on(self) -> int:
+        """See `Maintained.sweep_on`."""
+        return DURABLE if self.halted else self.strong.sweep() or self.local.sweep_on()

@@ -1,0 +1,67 @@
+"""This node's increments to keys that it no longer holds.
+
+A node that hands off a key drops its version, including the count of its own increments. Its next
+increment must continue from that count: an owner may not have received the earlier ones yet, and
+would discard one of two increments with the same number as a duplicate.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ...core.protocols.key_versions import (
+    ABSENT,
+    NEVER,
+    KeyState,
+    Version,
+    decode_version,
+    encode_version,
+    is_same_write,
+    merge,
+)
+
+TABLE = "own"
+"""The system table, with one row per table and key."""
+
+
+class LocalIncrements:
+    """For each table and key, the version and value from this node's increments alone."""
+
+    def __init__(self, rows: Mapping[str, str] | None = None) -> None:
+        self._known: dict[tuple[str, str], KeyState] = {}
+        for location, text in (rows or {}).items():
+            table, _, key = location.partition("\n")
+            value, _, version = text.partition(" = ")
+            self._known[table, key] = KeyState(decode_version(version), int(value))
+
+    def forgotten(
+        self, table: str, key: str, version: Version | None, node: str, value: Any
+    ) -> tuple[str, str | None] | None:
+        """Record this node's increments to a key that it is about to drop.
+
+        Returns the system row to store (or to delete, if its value is None), or None if nothing
+        changes.
+        """
+        mine = None if version is None or not version.added else version.added.get(node)
+        if version is not None and mine is not None and value.__class__ is int:
+            retained = Version(version.stamp, {node: mine})
+            alone = value - version.total + retained.total
+            self._known[table, key] = KeyState(retained, alone)
+            return f"{table}\n{key}", f"{alone} = {encode_version(retained)}"
+        if version is not None and self._known.pop((table, key), None) is not None:
+            return f"{table}\n{key}", None
+        return None
+
+    def joined(self, table: str, key: str, state: KeyState) -> KeyState:
+        """Return `state` merged with the increments this node made before it dropped the key.
+
+        If the key has not been received again, the result holds only those increments.
+        """
+        mine = self._known.get((table, key))
+        if mine is None:
+            return state
+        if state.value is ABSENT and state.version == NEVER.version:
+            return mine
+        same = is_same_write(mine.version, state.version) and state.value.__class__ is int
+        return merge(state, mine) if same else state

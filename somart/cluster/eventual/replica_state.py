@@ -1,0 +1,583 @@
+"""A node's replicated data, its key versions, and the merging of remote writes.
+
+The replica decides what changes, and the backend applies it (`ReplicaStore.apply`). Entries and
+versions change atomically in memory and are stored in one commit. Nothing here blocks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from sys import intern
+from typing import NamedTuple, Protocol
+
+from ...core.backends.placement import Placement
+from ...core.backends.tables.table import Table
+from ...core.base import limits
+from ...core.protocols.conflict_resolution import BEGINNING, HlcTimestamp, tick
+from ...core.protocols.key_versions import (
+    ABSENT,
+    NEVER,
+    KeyState,
+    Version,
+    encode_version,
+    is_same_write,
+    merge,
+    retimed,
+    write_stamp,
+)
+from ...core.protocols.record_keys import carry_counter_overflow
+from ...core.protocols.ring_hash import segment_of
+from ...core.protocols.wire.clocks import Clock
+from ...core.protocols.wire.messages import VersionWire, Write, size_of
+from ...core.storage.index_ranges import IndexRange, IndexUnusable
+from ...core.storage.lifetime import Lifetime
+from ...core.storage.rows import Item, TableEntry, is_reserved_key
+from ...core.storage.value_codec import decode, encode
+from ...core.values import Value
+from ..ids.system_rows import SystemRows as SystemRows
+from .shard_search import Position, ShardQuery, search
+from .version_table import VersionsInMemory, VersionTable
+
+DRIFT_MS = 3_600_000
+"""Timestamps further ahead of the local clock than this are rejected, so that one wrong clock
+cannot win every conflict for years.
+"""
+EXPIRED_MS = 60_000
+"""How long the version of an expired entry is retained. This must exceed the clock skew between
+nodes.
+"""
+COLLECTED = 1_000
+"""The maximum number of tombstones that one call of `collect` discards."""
+
+NODE = "node"
+"""The system table that holds a node's own metadata."""
+
+Deletion = tuple[str, str, HlcTimestamp]
+"""A tombstone: its table, key and timestamp."""
+
+
+class KeyChange(NamedTuple):
+    """The new state of one key. If `version` is None, the key is removed without a tombstone."""
+
+    table: Table
+    versions: VersionTable
+    key: str
+    entry: TableEntry | None
+    version: Version | None
+    expires: int
+
+
+class ReplicaStore(Protocol):
+    """The interface that the replica needs to the backend."""
+
+    def replicated(self, name: str) -> tuple[Table, VersionTable] | None:
+        """Return the named table, loaded, and its versions; None if it is not replicated."""
+
+    def apply(self, changes: Sequence[KeyChange], rows: SystemRows) -> int:
+        """Apply `changes` in memory immediately, and store them in one commit with `rows`.
+
+        Returns the commit's ticket.
+        """
+
+
+class OriginProvider(Protocol):
+    """Chooses the origin under which a node writes (`cluster/replication/stale_restore.py`)."""
+
+    def claim(self) -> None:
+        """Prepare to timestamp a local write. This may change `Replica.origin`."""
+
+
+@dataclass(slots=True)
+class MergeResult:
+    """The result of merging another node's writes."""
+
+    ticket: int = 0
+    """The ticket to wait for before acknowledging the writes, or 0 if there is none."""
+    applied: int = 0
+    """The number of keys that changed."""
+    conflicts: int = 0
+    """The number of keys whose different value was replaced."""
+    stale: list[tuple[str, str]] | None = None
+    """The (table, key) pairs for which the sender lacks changes that this node has."""
+    lacking: list[tuple[str, str]] = field(default_factory=list)
+    """The (table, key) pairs of entities whose earlier transitions have not arrived here."""
+    unknown: int = 0
+    """The number of writes to tables that this program does not have."""
+    refused: str = ""
+    """If all writes were rejected, the reason, for the log. The sender must retain them."""
+
+
+class Replica:
+    """The replicated data of one node. Not thread-safe."""
+
+    def __init__(
+        self,
+        placements: Mapping[str, Placement],
+        clock: Clock,
+        store: ReplicaStore,
+        origin: str = "",
+    ) -> None:
+        self.placements = placements
+        self.clock = clock
+        self.origin = origin
+        """The name under which this node writes timestamps and increments. It differs for each
+        epoch of the data directory, and is set before the first write.
+        """
+        self.last = BEGINNING
+        self.floor = BEGINNING
+        """Tombstones older than this have been or are about to be collected, so incoming ones are
+        ignored.
+        """
+        self.lifetimes: dict[str, Lifetime] = {}
+        """The lifetime of each slot's tables. Incoming rows may predate it."""
+        self._store = store
+        self._namer: OriginProvider | None = None
+
+    # --- queries ----------------------------------------------------------------------------------
+
+    @property
+    def tables(self) -> list[str]:
+        """The names of the program's replicated tables, sorted."""
+        return sorted(self.placements)
+
+    def copies(self, table: str) -> int | None:
+        """Return the number of replicas of each key in a table, or None for all members."""
+        return self.placements[table].copies
+
+    def consistency(self, table: str) -> str:
+        """Return the consistency level of a table's cell: `eventual` or `causal`."""
+        return self.placements[table].consistency
+
+    def digests(self, table: str) -> Mapping[int, int]:
+        """Return a digest of the keys and versions of each non-empty segment."""
+        return self._versions(table).digests
+
+    def present(self, table: str) -> Mapping[int, int]:
+        """Return a digest of the keys and versions of each segment, excluding tombstones."""
+        return self._versions(table).present
+
+    def segments(self, table: str) -> list[int]:
+        """Return the segments in which this node holds any key, sorted."""
+        return self._versions(table).segments()
+
+    def size(self, table: str, segment: int) -> int:
+        """Return the number of keys that this node holds in a segment, including tombstones."""
+        return self._versions(table).size(segment)
+
+    def keys_of(self, table: str, segment: int) -> list[str]:
+        """Return the sorted keys of a segment, including tombstones."""
+        return self._versions(table).keys_of(segment)
+
+    def summary(self, table: str, segment: int) -> list[tuple[str, VersionWire]]:
+        """Return the sorted keys of a segment with their versions, including tombstones."""
+        items = self._versions(table).items_of(segment)
+        return [(key, to_wire(version)) for key, version in items]
+
+    def version(self, table: str, key: str) -> Version | None:
+        """Return the local version of a key, or None if the key is unknown."""
+        return self._versions(table).get(key)
+
+    def knows(self, table: str, key: str, version: VersionWire) -> bool:
+        """Return whether the local version covers `version`, making a merge a no-op."""
+        held = self._versions(table).get(key)
+        return held is not None and covers(held, from_wire(version))
+
+    def write_of(self, table: str, key: str) -> Write | None:
+        """Return the local state of a key as a `Write`, or None if the key is unknown."""
+        found = self._tables(table)
+        return None if found is None else _write_of(*found, key)
+
+    def writes_of(self, table: str, keys: Iterable[str]) -> list[Write]:
+        """Return the local state of several keys as writes, omitting unknown keys."""
+        found = self._tables(table)
+        if found is None:
+            return []
+        return [write for key in keys if (write := _write_of(*found, key)) is not None]
+
+    def states_of(self, table: str, keys: Iterable[str], values: bool) -> list[Write]:
+        """Return the same as `writes_of`, but with values only if `values` is set."""
+        if values:
+            return self.writes_of(table, keys)
+        versions = self._versions(table)
+        return [
+            Write(
+                table, key, to_wire(info.version), "" if info.present else None, "", 0, info.expires
+            )
+            for key in keys
+            if (info := versions.held(key)) is not None
+        ]
+
+    def index_range(self, table: str, text: str, low: bytes, high: bytes) -> IndexRange:
+        """Return a range of an index that a peer names. Raises IndexUnusable if it is unknown."""
+        found = self._tables(table)
+        if found is None or found[0].indexes is None or text not in found[0].indexes:
+            raise IndexUnusable
+        return IndexRange(found[0].indexes[text].index, low, high)
+
+    def search(
+        self,
+        table: str,
+        query: ShardQuery,
+        after: Position | None,
+        most: int,
+        room: int,
+        segments: Container[int] | None = None,
+    ) -> tuple[list[Write], Position | None, int]:
+        """Examine up to `most` positions after `after`, for about `room` bytes of matching rows.
+
+        Returns the rows, only those of `segments` if given; the last position examined, or None if
+        there are no more; and the type flags of the index. Raises IndexUnusable.
+        """
+        found = self._tables(table)
+        if found is None or most <= 0:
+            return [], None, 0
+        positions, flags = search(found[0], query, after, most)
+        writes: list[Write] = []
+        for position in positions:
+            key = position[1]
+            if segments is not None and segment_of(key) not in segments:
+                continue
+            for write in self.states_of(table, (key,), query.values):
+                writes.append(write)
+                room -= size_of(write)
+            if room <= 0:
+                return writes, position, flags
+        return writes, positions[-1] if len(positions) == most else None, flags
+
+    def count(self, table: str, segment: int) -> int:
+        """Return the number of keys in a segment that have an entry, excluding reserved keys."""
+        return sum(1 for _ in self.visible(table, segment))
+
+    def visible(self, table: str, segment: int) -> Iterator[str]:
+        """Yield, in order, the keys of a segment that a slot's `keys` would list."""
+        found = self._tables(table)
+        if found is not None:
+            held = found[0]
+            keys = found[1].keys_of(segment)
+            yield from (key for key in keys if held.has(key) and key[:2] != "__")
+
+    def shows(self, table: str, key: str) -> bool:
+        """Return whether a key has an entry."""
+        found = self._tables(table)
+        return found is not None and found[0].has(key)
+
+    def contents(self, table: str) -> dict[str, tuple[Version | None, Value]]:
+        """Return the version and value of every entry, for the simulator's checks."""
+        found = self._tables(table)
+        if found is None:
+            return {}
+        return {key: (found[1].get(key), entry.value) for key, entry in found[0].scan()}
+
+    def _tables(self, name: str) -> tuple[Table, VersionTable] | None:
+        return self._store.replicated(name)
+
+    def _versions(self, name: str) -> VersionTable:
+        found = self._store.replicated(name)
+        return VersionsInMemory(name) if found is None else found[1]
+
+    # --- timestamps -------------------------------------------------------------------------------
+
+    def doubt(self, namer: OriginProvider) -> None:
+        """Consult `namer` before each write from now on.
+
+        Used when `origin` may have written more than the local data records.
+        """
+        self._namer = namer
+
+    def tick(self, after: HlcTimestamp = BEGINNING) -> HlcTimestamp:
+        """Return a timestamp for a local write, later than `after` and all timestamps seen."""
+        if self._namer is not None:
+            self._namer.claim()
+        return self.now(after)
+
+    def now(self, after: HlcTimestamp = BEGINNING) -> HlcTimestamp:
+        """Return a timestamp later than `after` and all timestamps seen. Not for writes."""
+        self.last = carry_counter_overflow(
+            tick(max(self.last, after), self.clock.wall(), self.origin)
+        )
+        return self.last
+
+    def rejected_for_ms(self) -> int:
+        """Return for how many more milliseconds peers will reject this node's writes, or 0.
+
+        Timestamps never decrease, so after the clock was far ahead they stay ahead until the peers'
+        clocks come close.
+        """
+        ahead = self.last.physical - self.clock.wall()
+        return max(0, ahead - DRIFT_MS) if self.placements else 0
+
+    def observe(self, stamp: HlcTimestamp) -> bool:
+        """Advance the HLC so that all future timestamps are later than `stamp`.
+
+        Returns False, and does nothing, if `stamp` is too far in the future.
+        """
+        if stamp.physical - self.clock.wall() > DRIFT_MS:
+            return False
+        if stamp > self.last:
+            self.last = stamp
+        return True
+
+    # --- merging ---------------------------------------------------------------------------------
+
+    def merge(self, writes: Sequence[Write], rows: SystemRows | None = None) -> MergeResult:
+        """Merge another node's writes, and store `rows` in the same commit. This is idempotent.
+
+        No handlers or invariants run. Running transactions that have read a changed key will be
+        retried.
+        """
+        latest = max((write.version.stamp for write in writes), default=BEGINNING)
+        if not self.observe(HlcTimestamp(*latest)):
+            ahead = latest[0] - self.clock.wall()
+            return MergeResult(
+                refused=(
+                    f"writes of '{latest[2]}' are {ahead // 1000} s ahead of this node's clock: "
+                    f"they will be accepted in {(ahead - DRIFT_MS) // 1000} s, or once this clock "
+                    "is corrected"
+                )
+            )
+        result = MergeResult(stale=[])
+        changes: dict[tuple[str, str], KeyChange] = {}
+        for write in writes:
+            found = self._tables(write.table)
+            if found is None:
+                result.unknown += 1
+            else:
+                self._merge(write, *found, changes, result)
+        result.applied = len(changes)
+        if changes or rows:
+            result.ticket = self._store.apply(list(changes.values()), rows or {})
+        return result
+
+    def _merge(
+        self,
+        write: Write,
+        table: Table,
+        versions: VersionTable,
+        changes: dict[tuple[str, str], KeyChange],
+        result: MergeResult,
+    ) -> None:
+        row_id = (write.table, write.key)
+        pending = changes.get(row_id)
+        held = versions.get(write.key) if pending is None else pending.version
+        theirs = from_wire(write.version)
+        if held is None and 0 < write.expires < self.clock.wall() - EXPIRED_MS:
+            return  # already discarded here, as it will be on the sender
+        if self._is_collected_tombstone(write, held, theirs):
+            return
+        if write.past and table.beside is not None:
+            table.beside.hear(write.past)  # even a superseded transition happened
+            if write.after > version_ordinal(held):
+                result.lacking.append(row_id)
+        if held is not None and covers(held, theirs):
+            if held != theirs and result.stale is not None:
+                result.stale.append(row_id)
+            return
+        entry = table.entry(write.key) if pending is None else pending.entry
+        mine = NEVER if held is None else state_of(held, entry)
+        merged = merge(mine, _state_of_write(write, theirs))
+        if merged.version != theirs and result.stale is not None:
+            result.stale.append(row_id)
+        if entry is not None and merged.version.stamp != mine.version.stamp and held is not None:
+            result.conflicts += merged.value is ABSENT or merged.value != entry.value
+        written, expires = write.written, write.expires
+        if mine.stamp > theirs.stamp and (own := pending or versions.held(write.key)):
+            # Only its increments are new: this node has changed the expiry time since.
+            written, expires = 0 if entry is None else entry.written, own.expires
+        after = None if merged.value is ABSENT else TableEntry(merged.value, written, expires)
+        change = KeyChange(table, versions, write.key, after, merged.version, expires)
+        if (expires or table.timed) and write.table in self.lifetimes:
+            change = _with_lifetime(change, self.lifetimes[write.table], self.clock.wall())
+        changes[row_id] = change
+
+    def _is_collected_tombstone(self, write: Write, held: Version | None, theirs: Version) -> bool:
+        """Return whether a write is a tombstone that all members saw and that may be collected.
+
+        Such a write must not delete increments that this node has made since.
+        """
+        return (
+            write.kind is None
+            and not write.expires
+            and theirs.stamp < self.floor
+            and (held is None or write_stamp(held.stamp) == BEGINNING)
+        )
+
+    def hear(self, write: Write) -> None:
+        """Take only the history lines from a write. They are stored with the next commit."""
+        found = self._tables(write.table)
+        if found is not None and found[0].beside is not None:
+            found[0].beside.hear(write.past)
+
+    # --- a changed `ttl` --------------------------------------------------------------------------
+
+    def page(self, table: str, after: str | None) -> list[Item]:
+        """Return the next rows of a table that this node holds, in key order."""
+        found = self._tables(table)
+        return [] if found is None else found[0].items(after, limits.VALIDATION_ROWS)
+
+    def retime(self, table: str, page: list[Item], lifetime: Lifetime, time: int) -> bool:
+        """Apply a lifetime to a page that was just read, and return whether any row changed.
+
+        Nothing is sent: every node does the same, and anti-entropy settles the differences.
+        """
+        found = self._tables(table)
+        assert found is not None
+        rows = (KeyChange(*found, key, row, found[1].get(key), row.expires) for key, row in page)
+        changes = [new for old in rows if (new := _with_lifetime(old, lifetime, time)) is not old]
+        if changes:
+            self._store.apply(changes, {})
+        return bool(changes)
+
+    # --- garbage collection -----------------------------------------------------------------------
+
+    def forget(self, table: str, keys: Iterable[str], rows: SystemRows | None = None) -> int:
+        """Remove keys that other nodes hold, without leaving tombstones. Returns the ticket."""
+        found = self._tables(table)
+        if found is None:
+            return 0
+        held, versions = found
+        gone = [
+            KeyChange(held, versions, key, None, None, 0)
+            for key in keys
+            if versions.get(key) is not None
+        ]
+        return self._store.apply(gone, rows or {}) if gone or rows else 0
+
+    def collect(
+        self, before: HlcTimestamp, note: Callable[[list[Deletion]], SystemRows] = lambda gone: {}
+    ) -> int:
+        """Discard up to COLLECTED tombstones older than `before`, and return how many.
+
+        All members must already have these tombstones. The rows that `note` builds from them are
+        stored in the same commit.
+        """
+        gone: list[KeyChange] = []
+        deletions: list[Deletion] = []
+        for name in self.tables:
+            found = self._tables(name)
+            if found is not None:
+                taken = found[1].take_deleted(before, COLLECTED - len(gone))
+                for key in taken:
+                    version = found[1].get(key)
+                    if not found[0].has(key) and version is not None:
+                        gone.append(KeyChange(*found, key, None, None, 0))
+                        deletions.append((name, key, version.stamp))
+        rows = dict(note(deletions))
+        if before > self.floor:
+            self.floor = before
+            rows[NODE, "floor"] = encode_version(Version(before))
+        if gone or rows:
+            self._store.apply(gone, rows)
+        return len(gone)
+
+    def expire(self) -> int:
+        """Discard the versions of entries that expired over EXPIRED_MS ago, and return how many.
+
+        Every node does this at about the same time, without coordination.
+        """
+        before = self.clock.wall() - EXPIRED_MS
+        gone: list[KeyChange] = []
+        for name in self.tables:
+            found = self._tables(name)
+            if found is not None:
+                keys = list(found[1].take_expired(before))
+                if found[0].rules.ttl is None:  # removed, so the remaining rows stay
+                    keys = [key for key in keys if not found[0].has(key)]
+                gone += [KeyChange(*found, key, None, None, 0) for key in keys]
+        if gone:
+            self._store.apply(gone, {})
+        return len(gone)
+
+
+def _with_lifetime(row: KeyChange, lifetime: Lifetime, time: int) -> KeyChange:
+    """Return a key's state after a change of `ttl` at `time`, or `row` if it is unaffected."""
+    if row.entry is None or row.version is None or is_reserved_key(row.key):
+        return row
+    entry = lifetime.applied(row.entry, time)
+    if entry is row.entry:
+        return row
+    if entry is None:
+        return row._replace(entry=None)
+    version = retimed(row.version, entry.expires)
+    return row._replace(entry=entry, version=version, expires=entry.expires)
+
+
+# --- versions and entries on the wire ------------------------------------------------------------
+
+
+def to_wire(version: Version) -> VersionWire:
+    """Convert a version to its wire format."""
+    return VersionWire((*version.stamp,), dict(version.added) if version.added else None)
+
+
+def from_wire(wire: VersionWire) -> Version:
+    """Convert a version from its wire format."""
+    physical, logical, node = wire.stamp
+    return Version(HlcTimestamp(physical, logical, intern(node)), wire.added or None)
+
+
+def covers(mine: Version, other: Version) -> bool:
+    """Return whether `mine` includes every change in `other`."""
+    if mine.stamp < other.stamp:
+        return False
+    if not (other.added and is_same_write(mine, other)):
+        return True
+    known = mine.added or {}
+    return all(
+        known.get(node, (0, 0))[0] >= count for node, (count, _) in (other.added or {}).items()
+    )
+
+
+def state_of(version: Version, entry: TableEntry | None) -> KeyState:
+    """Return the state of a key, for `key_versions.merge`."""
+    return KeyState(version, ABSENT if entry is None else entry.value)
+
+
+def entry_of_write(write: Write) -> TableEntry | None:
+    """Return the entry that a write stores, or None for a deletion.
+
+    Raises SomaError if the value cannot be decoded.
+    """
+    if write.kind is None:
+        return None
+    return TableEntry(decode(write.kind, write.value), write.written, write.expires)
+
+
+def _state_of_write(write: Write, version: Version) -> KeyState:
+    value = ABSENT if write.kind is None else decode(write.kind, write.value)
+    return KeyState(version, value)
+
+
+def write_from(
+    table: str,
+    key: str,
+    version: Version,
+    entry: TableEntry | None,
+    expires: int = 0,
+    past: str = "",
+) -> Write:
+    """Return the `Write` for an entry, including its entity's history, if any.
+
+    Raises SomaError if the value cannot be encoded.
+    """
+    if entry is None:
+        return Write(table, key, to_wire(version), None, "", 0, expires, past)
+    kind, text = encode(entry.value)
+    return Write(table, key, to_wire(version), kind, text, entry.written, entry.expires, past)
+
+
+def version_ordinal(version: Version | None) -> int:
+    """Return a number that increases with the causal order of versions, or 0 for None."""
+    if version is None:
+        return 0
+    physical, logical, _ = version.stamp
+    return (physical << 20) + min(logical, 1 << 20)
+
+
+def _write_of(table: Table, versions: VersionTable, key: str) -> Write | None:
+    held = versions.held(key)
+    if held is None:
+        return None
+    entry = table.entry(key)
+    past = "" if table.beside is None else table.beside.lines(key)
+    return write_from(table.name, key, held.version, entry, held.expires, past)

@@ -1,0 +1,1 @@
+"""Cluster-wide unique ids for `next_id`, without I/O."""

@@ -1,0 +1,80 @@
+"""What a deploy needs from a member of an embedded cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+import trio
+
+from ..core.base import limits
+from ..core.executor.admin.error_stats import NodeReport, decode_report
+from ..core.executor.deploy_link import Peer
+from ..core.schema.check import identify
+from ..core.storage.hints import yield_to_requests
+from .membership.member_table import DEAD, LEFT
+
+if TYPE_CHECKING:
+    from ..core.executor.app import App
+    from ..core.http.dashboard.peer_reports import QueryPeer
+    from .bootstrap import ClusterNode
+
+
+class MemberDeploy:
+    """Fills in the `DeployLink` of an app. Create it before any peer can ask for the version."""
+
+    def __init__(self, app: App, node: ClusterNode, query: QueryPeer) -> None:
+        self._app, self._node, self._query = app, node, query
+        identify(app)
+        app.deploy.census, app.deploy.build_indexes = self._census, self._build_indexes
+
+    def _others(self) -> list[dict[str, str]]:
+        members: Any = self._node.status()["members"]
+        return [member for member in members if member["id"] != self._node.id]
+
+    async def _reports(self) -> dict[str, NodeReport]:
+        reports = {}
+
+        async def ask(name: str, address: str) -> None:
+            if report := decode_report(await self._query(name, address) or ""):
+                reports[name] = report
+
+        with trio.move_on_after(limits.DEPLOY_GAP_SECONDS / 2):
+            async with trio.open_nursery() as nursery:
+                for member in self._others():
+                    if member["status"] not in (DEAD, LEFT):
+                        nursery.start_soon(ask, member["id"], member["address"])
+        return reports
+
+    async def _census(self) -> list[Peer] | None:
+        """A live member that does not respond counts as one of another version."""
+        versions = {name: report.version for name, report in (await self._reports()).items()}
+        members = self._others()
+        peers = [
+            Peer(member["id"], versions.get(member["id"], ""), member["status"] != DEAD)
+            for member in members
+            if member["status"] != LEFT
+        ]
+        return peers if members else None
+
+    async def _build_indexes(self, report: Callable[[str], None]) -> None:
+        """A node without peers scans instead, as nobody else could take its requests."""
+        began, has_peers = trio.current_time(), bool(self._others())
+        while has_peers and self._node.engine.index_some():
+            if trio.current_time() - began > limits.DEPLOY_POLL_SECONDS:
+                report("indexes are being built")
+            await yield_to_requests()
+
+    async def leave_timers_to_others(self, scope: trio.CancelScope) -> None:
+        """Pass on the leadership whenever this node cannot serve and another can."""
+        app, node = self._app, self._node
+        with scope:
+            while True:
+                await trio.sleep(limits.DEPLOY_POLL_SECONDS)
+                if (app.deploy.is_working and app.is_capable) or node.driver is None:
+                    continue
+                if node.status()["leader"] == node.id:
+                    reports = (await self._reports()).items()
+                    node.driver.stand_aside(
+                        [name for name, report in reports if report.unready is None]
+                    )

@@ -1,0 +1,60 @@
+"""Automatic membership changes: the leader chooses the voters, one change at a time.
+
+Members beyond the declared number of replicas remain learners, which hold all data and forward
+writes to the leader.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Set
+from typing import NamedTuple
+
+from ...core.protocols.wire.raft_messages import Configuration
+
+
+class DesiredConfiguration(NamedTuple):
+    """The configuration that the leader should propose."""
+
+    voters: tuple[str, ...]
+    learners: tuple[str, ...]
+
+
+def next_change(
+    configuration: Configuration,
+    present: Mapping[str, str],
+    gone: Set[str],
+    member_of: Callable[[str], str],
+    caught_up: Callable[[str], bool],
+    replicas: int,
+    leaving: str = "",
+) -> DesiredConfiguration | None:
+    """Return the next configuration change, or None if none is needed.
+
+    `present` maps each reachable member to the identity of its data directory; `gone` holds
+    permanently removed members. A member that returns with a new identity has lost its data, so its
+    old identity must not count toward any quorum. A member that is merely unreachable is kept.
+
+    `leaving` is a member that wants to leave. It is demoted to learner, after a replacement has
+    been promoted if one is available. The last voter is never removed.
+    """
+    voters, learners = list(configuration.voters), list(configuration.learners)
+    for identity in configuration.members():
+        member = member_of(identity)
+        wiped = present.get(member, identity) != identity
+        if wiped or member in gone:
+            left = tuple(v for v in voters if v != identity)
+            if left:
+                return DesiredConfiguration(left, tuple(one for one in learners if one != identity))
+    staying = [identity for identity in voters if member_of(identity) != leaving]
+    if len(staying) < replicas:
+        for identity in learners:
+            member = member_of(identity)
+            if member != leaving and present.get(member) == identity and caught_up(identity):
+                rest = tuple(one for one in learners if one != identity)
+                return DesiredConfiguration((*voters, identity), rest)
+    if staying and len(staying) < len(voters):
+        resigned = tuple(identity for identity in voters if identity not in staying)
+        return DesiredConfiguration(tuple(staying), (*learners, *resigned))
+    known = configuration.members()
+    fresh = tuple(one for _, one in sorted(present.items()) if one not in known)
+    return DesiredConfiguration(tuple(voters), (*learners, *fresh)) if fresh else None

@@ -1,0 +1,207 @@
+"""A transaction between its commit on this node and the decision of consensus."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+
+from ...core.backends.tables.log_tables import NEW_RECORDS
+from ...core.backends.tables.read_set import ReadSet
+from ...core.backends.tables.table import Table
+from ...core.base import limits
+from ...core.base.timer_ticks import Tick
+from ...core.storage.legacy_index_keys import ROUGH, index_key
+from ...core.storage.range_reads import RangeRead
+from ...core.storage.rows import Key, Move, TransitionEntry
+from ...core.storage.table_writes import TableWrites
+from ..raft.keepalive import with_keepalive
+from ..raft.proposal import (
+    APPENDED,
+    Emitted,
+    Proposal,
+    RangeProposal,
+    Row,
+    Steps,
+    TransactionId,
+)
+from ..raft.replicated_state import WINDOW, WINDOW_KEYS, RevisionChange
+from .order_interface import Make, Sequencer
+from .tables import row_of
+from .tickets import Outcome, too_many_rows
+
+FEW_WRITES = WINDOW_KEYS // WINDOW
+"""Proposals that write no more keys never fill the window of changes."""
+
+RowKey = tuple[str, Key]
+"""A table's name and a key."""
+
+
+class PendingTransaction:
+    """A transaction's reads and writes, with those of strong memory in the form of a proposal.
+
+    * `at`: the revision up to which its reads are known to be valid.
+    * `sources`: the pending transactions whose writes it may have read.
+    * `after`: those that must be decided before it, or be in its group. It includes `sources`.
+    * `proposals`: how often it has been sent to the sequencer.
+    * `in_doubt`: it stands for local writes whose strong half may or may not be committed.
+    """
+
+    __slots__ = (
+        "after",
+        "at",
+        "events",
+        "in_doubt",
+        "keys",
+        "outcome",
+        "proposals",
+        "reads",
+        "rows",
+        "shapes",
+        "size",
+        "sources",
+        "spans",
+        "steps",
+        "tick",
+        "wholes",
+        "writes",
+    )
+
+    def __init__(self, reads: ReadSet, writes: Mapping[Table, TableWrites], at: int) -> None:
+        self.reads = reads
+        self.writes = writes
+        self.at = at
+        self.outcome = Outcome()
+        self.tick: Tick | None = None
+        self.events: tuple[Emitted, ...] = ()
+        self.keys: dict[RowKey, None] = {}
+        self.shapes: tuple[str, ...] = ()
+        self.wholes: tuple[str, ...] = ()
+        self.spans: list[RangeRead] = []
+        self.rows: dict[RowKey, Row | None] = {}
+        self.steps: list[Steps] = []
+        self.size = 0
+        self.sources: dict[PendingTransaction, None] = {}
+        self.after: dict[PendingTransaction, None] = {}
+        self.proposals = 0
+        self.in_doubt = False
+
+    @property
+    def proposes(self) -> bool:
+        """Whether it changes strong memory."""
+        return bool(self.rows) or self.tick is not None
+
+    @property
+    def needs_quorum(self) -> bool:
+        """Whether it changes or has read strong memory."""
+        return bool(self.keys or self.shapes or self.spans) or self.proposes
+
+    @property
+    def has_local_writes(self) -> bool:
+        """Whether it writes any memory that is not strong."""
+        return not all(table.strong for table in self.writes)
+
+    def encode_reads(self, with_ranges: bool) -> None:
+        """List the strong reads. A range that cannot be listed counts as a read of its tables."""
+        reads, room = self.reads, limits.SPAN_KEYS if with_ranges else -1
+        for part in reads.parts:
+            if not (strong := [table for table in part.tables if table.strong]):
+                continue
+            span = part.span()
+            fits = len(self.spans) < limits.SPANS and len(strong) == len(part.tables)
+            if span and fits and len(span.seen) <= room and _has_small_bounds(span):
+                self.spans.append(span)
+                room -= len(span.seen)
+            else:
+                for table in strong:
+                    reads.add_table(table, span is None or span.values)
+        self.keys = {(table.name, key): None for table, key in reads.keys if table.strong}
+        if reads.shapes:
+            self.shapes = tuple(table.name for table in reads.shapes if table.strong)
+            self.wholes = tuple(table.name for table in reads.wholes if table.strong)
+
+    def encode_writes(self, order: Sequencer) -> None:
+        """Encode the strong writes. Raises SomaError for a bad value or too many rows."""
+        strong = [(table, pending.data) for table, pending in self.writes.items() if table.strong]
+        if (count := sum(len(data) for _, data in strong)) > limits.STRONG_ROWS:
+            raise too_many_rows(f"{count:,} rows")
+        rows, size = self.rows, 0
+        for table, data in strong:
+            name, transitions = table.name, list[Move]()
+            for key, entry in with_keepalive(sorted(data.items()), order.send_keepalives):
+                if entry is not None:
+                    row = rows[name, key] = row_of(entry)
+                    size += len(row[0])
+                    if entry.__class__ is TransitionEntry:
+                        transitions += entry.transitions
+                elif not _is_provisional(key):
+                    rows[name, key] = None
+                    if table.beside is not None:
+                        transitions.append(table.beside.ending(key))
+            if transitions and table.beside is not None:
+                self.steps.append(
+                    (name, table.beside.encode_transitions(transitions), table.beside.mark)
+                )
+        self.size = size + sum([len(key) for _, key in (*rows, *self.keys) if key.__class__ is str])
+
+    def changed_table(self, change: RevisionChange, tables: Mapping[str, Table]) -> str | None:
+        """Return a table in which an applied change invalidates a read, or None."""
+        for name in change.shapes:
+            if name in self.shapes:
+                return name
+        if not (self.wholes or self.spans) and self.keys.keys().isdisjoint(change.keys):
+            return None
+        for name, key in change.keys:
+            if (name, key) in self.keys or name in self.wholes:
+                return name
+            for span in self.spans:
+                if name == span.table or name == span.machine:
+                    state = tables[span.machine].entry(key) if span.machine else None
+                    if span.conflicts_with(key, tables[span.table].entry(key), state):
+                        return span.table
+        return None
+
+
+def merged_proposal(
+    group: Sequence[PendingTransaction], order: Sequencer, marker: tuple[RowKey, Row] | None = None
+) -> Make:
+    """Return one proposal with the effect of a group's transactions in their order.
+
+    Their reads must be valid at the current revision. `marker` is one more row to read and write.
+    """
+    keys: dict[RowKey, None] = {}
+    rows: dict[RowKey, Row | None] = {}
+    for member in group:
+        keys.update(member.keys)
+        rows.update(member.rows)
+    if marker is not None:
+        keys[marker[0]], rows[marker[0]] = None, marker[1]
+    writes = tuple(
+        (name, APPENDED if _is_provisional(key) else key, row) for (name, key), row in rows.items()
+    )
+    shapes = _distinct(name for member in group for name in member.shapes)
+    wholes = _distinct(name for member in group for name in member.wholes)
+    spans = tuple(span for member in group for span in member.spans)
+    steps = tuple(step for member in group for step in member.steps)
+    events = tuple(event for member in group for event in member.events)
+    parts = order.revision, tuple(keys), shapes, wholes, writes, group[0].tick, events
+    ranged = bool(spans) or (len(writes) > FEW_WRITES and order.supports_range_reads())
+
+    def make(given: TransactionId, oldest: int) -> Proposal:
+        if ranged:
+            return RangeProposal(given, oldest, *parts, spans, steps=steps)
+        return Proposal(given, oldest, *parts, steps=steps)
+
+    return make
+
+
+def _distinct(names: Iterable[str]) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(names))
+
+
+def _is_provisional(key: Key) -> bool:
+    return key.__class__ is int and key >= NEW_RECORDS
+
+
+def _has_small_bounds(span: RangeRead) -> bool:
+    """Return whether the key at which a range begins, which callers choose, fits into a message."""
+    after = span.after
+    return after is None or (type(after) in (str, int) and not index_key(after)[1] & ROUGH)

@@ -1,0 +1,342 @@
+"""The embedded Raft log as the sequencer of strong memory. It performs Raft's writes and sends."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Protocol
+
+from ...core.backends.history.write_buffer import BUCKETS
+from ...core.backends.sqlite.engine import StandaloneEngine
+from ...core.backends.tables.table import Table
+from ...core.base import limits
+from ...core.model.slot_properties import SlotRules
+from ...core.protocols.wire.clocks import Clock
+from ...core.protocols.wire.raft_messages import ServiceMessage
+from ...core.storage.rows import TableEntry
+from ..eventual.replicated_memory import ReplicatedStore
+from ..raft.keepalive import PART
+from ..raft.log_storage import TABLES, is_slow_write
+from ..raft.proposal import Key, Row, TurnRequest
+from ..raft.replicated_state import RevisionChange
+from ..raft.service import ConsensusService, Done, Ready
+from .order_interface import EngineHost, Make, ScheduleFence
+from .tables import StrongTables
+from .tickets import too_many_rows
+
+if TYPE_CHECKING:
+    from ...core.backends.sqlite.database import Changes
+    from ...core.backends.sqlite.database import Row as StoredRow
+    from ...core.backends.tables.disk_table import RowStore
+
+KEPT = "kept"
+"""The system table that lists the strong tables of all builds that have run on this node."""
+
+RETRY_STORE_MS = 1_000
+LONG_STORE_MS = 10_000
+"""How long a node keeps sending heartbeats during a large write. The limit prevents a stalled disk
+from keeping a leader in office.
+"""
+APPLY_MS = 5_000
+"""The additional time for applying a large write."""
+FEW = 2
+"""Up to this many pending proposals, a leader stores them without waiting for more."""
+
+FAR = 1 << 60
+SWEPT = 1_000
+"""The maximum number of expired entries that one proposal deletes."""
+
+
+class QuorumStatus(Protocol):
+    """A node's status relative to the other voters."""
+
+    rejection: str
+    """The reason why it currently rejects writes to strong memory, or ""."""
+
+
+class RaftSequencer:
+    """This node's member of the Raft group, as a `Sequencer`. `start` gives it its group."""
+
+    carries_events = groups_commits = True
+
+    def __init__(
+        self, local: StandaloneEngine, shared: ReplicatedStore, clock: Clock, shell: EngineHost
+    ) -> None:
+        self._local = local
+        self._shared = shared
+        self._clock = clock
+        self._shell = shell
+        self.tables = StrongTables(self)
+        self.stores = False
+        self.service: ConsensusService | None = None
+        self._standing: QuorumStatus | None = None
+        self._halted = ""
+        self.before_poll: Callable[[], None] | None = None
+        """Called before the group is polled, as the last chance to join its next entry."""
+        self.is_paused = False
+        """Whether the group waits for the commits that have bypassed the log."""
+        self.on_turn: Callable[[str, TurnRequest], None] | None = None
+        self.outbox: list[tuple[str, ServiceMessage]] = []
+        self._unstored: Changes | None = None
+        """The ticket of the commit that writes `_unstored`."""
+        self.queued = False
+        """Whether `store` has work to do."""
+        self._storing = False
+        self.retry_at = FAR
+        """The time at which `drive` should retry a failed write."""
+        self._long_until = 0
+        """The time until which heartbeats are sent although a write is in progress."""
+
+    def start(self, service: ConsensusService, standing: QuorumStatus) -> None:
+        """Make this node a member of a Raft group."""
+        self.service, self._standing = service, standing
+        service.on_turn = self.on_turn
+
+    def halt(self, reason: str) -> None:
+        """Take no further part in the group until the node restarts."""
+        self._halted, self.retry_at = reason, FAR
+        self.outbox.clear()
+        if self.service is not None:
+            self.service.abandon(reason)
+
+    # --- Sequencer interface ----------------------------------------------------------------------
+
+    @property
+    def revision(self) -> int:
+        """The revision of the replicated state."""
+        return self._local.revision if self.service is None else self.service.state.revision
+
+    def fence(self) -> ScheduleFence | None:
+        """Return the fence for the timers of strong cells, or None before `start`."""
+        if (service := self.service) is None:
+            return None
+        raft = service.raft
+        return ScheduleFence(
+            service.state.ticks, service.is_ready_leader, raft.term, raft.leader or ""
+        )
+
+    def absent(self) -> str:
+        """See `Sequencer.absent`."""
+        return (
+            "this node is not a member of a cluster yet" if self.service is None else self._halted
+        )
+
+    def rejection(self) -> str:
+        """See `Sequencer.rejection`."""
+        if self.service is None or self._standing is None or self._halted:
+            return self.absent()
+        why = self.stalled() or self._standing.rejection
+        return f"no quorum: {why}" if why else ""
+
+    def has_unscoped_members(self) -> bool:
+        """Return whether a member of version 0.1.0 may look up idempotency records."""
+        if (service := self.service) is None:
+            return False
+        return any(member in service.unscoped for member in service.raft.configuration.members())
+
+    def supports_range_reads(self) -> bool:
+        """Return whether all members can apply range reads. During an upgrade some cannot."""
+        if (service := self.service) is None:
+            return False
+        members = service.raft.configuration.members()
+        return bool(members) and all(member in service.spanning for member in members)
+
+    def propose(self, make: Make, done: Done) -> None:
+        """See `Sequencer.propose`."""
+        assert self.service is not None
+        self.service.propose(make, done, self._clock.monotonic())
+
+    def read(self, ready: Ready) -> None:
+        """See `Sequencer.read`."""
+        assert self.service is not None
+        self.service.read(ready, self._clock.monotonic())
+
+    def changes_since(self, revision: int) -> list[RevisionChange] | None:
+        """See `Sequencer.changes_since`."""
+        return [] if self.service is None else self.service.state.changes_since(revision)
+
+    def overdue(self, table: Table) -> list[Key]:
+        """Return the expired keys to delete; none unless this node is the leader."""
+        if self.service is None or not self.service.leads or table.rules.ttl is None:
+            return []
+        table.ready()
+        return table.overdue(self._clock.wall(), SWEPT)
+
+    # --- tables ----------------------------------------------------------------------------------
+
+    def table(self, local: StandaloneEngine, name: str, rules: SlotRules, log: bool) -> Table:
+        """Declare a strong table. It is always durable, since a Raft member must not lose data."""
+        table = local.table(name, replace(rules, persistent=True), log, ahead=self)
+        self.tables.add(table)
+        table.many, table.on_many = PART, self._check_row_limit
+        return table
+
+    def unflushed_keys(self) -> Iterable[tuple[str, Key]]:
+        """Return the keys whose applied changes have not been stored yet."""
+        return (*self.tables.waiting(), *(self._unstored or ()))
+
+    def _check_row_limit(self, count: int) -> None:
+        """Fail a handler as soon as it has written too many rows, rather than at its commit."""
+        if count % PART == 0:
+            self.send_keepalives()
+        if count > limits.STRONG_ROWS:
+            raise too_many_rows(f"{count:,} rows so far")
+
+    def open(self) -> None:
+        """Create the Raft tables in the open data directory."""
+        if (database := self._local.database) is not None:
+            database.prepare(map(_raft_table, TABLES))
+            database.on_wait = self.send_keepalives
+            self.stores = True
+            self._register_tables(
+                {name: str(kind) for name, kind in self._shared.stored_rows(KEPT)}
+            )
+
+    def stored_rows(self, table: str) -> list[tuple[Any, ...]]:
+        """See `RaftDatabase.stored_rows`."""
+        assert self._local.database is not None
+        return self._local.database.rows(_raft_table(table))
+
+    def _register_tables(self, known: dict[str, str]) -> None:
+        """Open the strong tables of other builds, and record those of this build."""
+        own = {name: table.log for name, table in self.tables.tables.items() if table.durable}
+        fresh = [name for name in sorted(own) if name not in known]
+        if fresh:
+            self._shared.record({(KEPT, name): _table_type(own[name]) for name in fresh})
+        for name, kind in known.items():
+            # An older version keeps the histories of a snapshot as a table that it does not know.
+            if name not in own and not name.endswith(BUCKETS):
+                self._register_table(name, kind == _table_type(log=True))
+
+    def unknown(self, name: str, log: bool) -> Table | None:
+        """Create a table of a newer build, which another node is already running."""
+        if self.service is None:
+            return None
+        self._shared.record({(KEPT, name): _table_type(log)})
+        return self._register_table(name, log)
+
+    def _register_table(self, name: str, log: bool) -> Table:
+        table = self._local.table(name, SlotRules(persistent=True), log, ahead=self)
+        self.tables.add(table)
+        self._local.open_late(table)
+        return table
+
+    def successor(self, table: Table) -> RowStore | None:
+        """See `StrongTableStorage.successor`."""
+        assert self._local.database is not None
+        return self._local.database.rows_of(table, successor=True)
+
+    def stored_form(self, table: Table, key: Key, entry: TableEntry, row: Row) -> StoredRow:
+        """See `StrongTableStorage.stored_form`."""
+        if table.rules.encrypted:
+            return self._local.row(table, key, entry)
+        return (key, row[0], row[1], row[2], row[3])
+
+    def store_now(self, changes: Changes) -> None:
+        """Store rows synchronously. Raises SomaError on failure."""
+        if self.stores:
+            ticket = self._local.enqueue(changes, [])
+            self._local.flush()
+            self._local.check(ticket)
+
+    # --- driving ---------------------------------------------------------------------------------
+
+    def drive(self, now: int) -> None:
+        """Poll the service, adding its messages to `outbox` and queueing its rows for the disk.
+
+        Call `store` once the messages have been sent.
+        """
+        service = self.service
+        if service is None or self._halted:
+            return
+        if self.before_poll is not None:
+            self.before_poll()
+        if self.is_paused:
+            return
+        if self._unstored is not None:
+            if now < self.retry_at:
+                if now < self._long_until:
+                    self.outbox += service.take_heartbeats()
+                return
+            self._store(self._unstored)
+            return
+        turn = service.poll(now)
+        self.outbox += turn.sends
+        if turn.write is not None:
+            self._store(turn.write)
+
+    def send_keepalives(self) -> None:
+        """Send keepalives during work that blocks the event loop.
+
+        Otherwise the peers would elect another leader or consider this node dead.
+        """
+        if (service := self.service) and (
+            signs := service.keepalive_messages(self._clock.monotonic())
+        ):
+            self._shell.send_immediately(signs)
+
+    def stalled(self) -> str:
+        """Return why the log cannot currently be stored on this node, or ""."""
+        return "this node cannot write to its disk" if self.retry_at != FAR else ""
+
+    def store(self) -> bool:
+        """Write what `drive` has queued, and return whether `drive` may have more work.
+
+        The write is synchronous if the disk is fast and idle. Otherwise it is left to the
+        background flush, as it is on a leader with many proposals in flight, so that more of them
+        share the sync.
+        """
+        service, disk, commits = self.service, self._local.disk, self._local.commits
+        if not self.queued or service is None:
+            return False
+        self.queued = False
+        if len(service.pending) <= FEW or not service.leads:
+            self._storing = True
+            try:
+                if disk.flush_if_fast(commits):
+                    return self._unstored is None
+            finally:
+                self._storing = False
+        disk.queued(commits)
+        return False
+
+    def _store(self, changes: Changes) -> None:
+        self._unstored = changes
+        if self.service is not None and is_slow_write(changes):
+            self._long_until = self._clock.monotonic() + LONG_STORE_MS
+            self.service.stores_until = self._long_until
+        if not self.stores:
+            self._stored(stored=True)
+            return
+        ticket = self._local.enqueue(changes, [], unnoticed=True)
+        self.queued = True
+        if self._long_until:
+            self._local.commits.large = ticket
+        self.retry_at = FAR
+        self._local.commits.on_durable(ticket, self._stored)
+
+    def _stored(self, stored: bool) -> None:
+        """Handle the outcome of a write. A failed one is retried, as nothing was acknowledged
+        yet."""
+        service = self.service
+        if service is None or self._halted:
+            return
+        now = self._clock.monotonic()
+        if self._long_until:  # allow time to apply the write and notify its waiters
+            self._long_until, service.stores_until = 0, now + APPLY_MS
+        if not stored:
+            self.retry_at = now + RETRY_STORE_MS
+            return
+        self._unstored = None
+        # Votes and acknowledgements are released only here, once a crash cannot undo them.
+        service.written(now)
+        if not self._storing:  # the caller of `store` calls `drive` again
+            self._shell.wake()
+
+
+def _raft_table(name: str) -> Table:
+    return Table(name, SlotRules(persistent=True), log=TABLES[name])
+
+
+def _table_type(log: bool) -> str:
+    return "log" if log else "map"

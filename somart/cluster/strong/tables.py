@@ -1,0 +1,267 @@
+"""The tables of strong cells, which only log entries change and which all replicas share."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import chain
+from typing import TYPE_CHECKING, Protocol
+
+from ...core.backends.history.write_buffer import BUCKETS
+from ...core.backends.sqlite.staging_tables import NEXT, STEPS, staging_step
+from ...core.backends.tables.durable_table import StoredTable
+from ...core.backends.tables.table import Table
+from ...core.storage.rows import TableEntry
+from ...core.storage.value_codec import decode, encode
+from ..raft.keepalive import with_keepalive
+from ..raft.log_storage import Changes
+from ..raft.proposal import Key, Row
+from ..raft.snapshot_chunks import Placed
+
+if TYPE_CHECKING:
+    from ...core.backends.sqlite.database import Row as StoredRow
+    from ...core.backends.tables.disk_table import RowStore
+
+
+class StrongTableStorage(Protocol):
+    """Stores strong tables on this node's disk; implemented by the Raft log."""
+
+    @property
+    def stores(self) -> bool:
+        """Whether the node has a data directory."""
+
+    def stored_form(self, table: Table, key: Key, entry: TableEntry, row: Row) -> StoredRow:
+        """Return the database row for an entry, encrypted if its slot is."""
+
+    def successor(self, table: Table) -> RowStore | None:
+        """Return the rows of a table's staging table."""
+
+    def unknown(self, name: str, log: bool) -> Table | None:
+        """Create a table that only a newer build of the program has, or return None to skip it.
+
+        This node needs its rows after an upgrade, and for the snapshots that it sends.
+        """
+
+    def send_keepalives(self) -> None:
+        """Called periodically while a snapshot is installed."""
+
+
+class StrongTables:
+    """Strong tables by name. Without `storage`, nothing is stored and other tables are skipped."""
+
+    def __init__(self, storage: StrongTableStorage | None = None) -> None:
+        self.tables: dict[str, Table] = {}
+        self._storage = storage
+        self._rows: Changes = {}
+        self._staged: list[Placed] = []
+        """The staged rows of a snapshot, if there is no disk."""
+        self._begun: dict[str, None] = {}
+        """The names of the tables that have a staging table."""
+
+    def __contains__(self, table: Table) -> bool:
+        return self.tables.get(table.name) is table
+
+    def add(self, table: Table) -> None:
+        table.strong = True
+        self.tables[table.name] = table
+
+    def _unknown(self, name: str, log: bool) -> Table | None:
+        return None if self._storage is None else self._storage.unknown(name, log)
+
+    def _durable_storage(self) -> StrongTableStorage | None:
+        return self._storage if self._storage is not None and self._storage.stores else None
+
+    def _keepalive(self) -> None:
+        if self._storage is not None:
+            self._storage.send_keepalives()
+
+    # --- for the replicated state -----------------------------------------------------------------
+
+    def has(self, table: str, key: Key) -> bool:
+        """Return whether a key exists, even if expired: replicas must not decide by their
+        clocks."""
+        found = self.tables.get(table)
+        if found is None:
+            return False
+        if found.loading:
+            found.ready()
+        return found.has(key)
+
+    def entry(self, table: str, key: Key) -> TableEntry | None:
+        """Return the entry of a key, even if it has expired."""
+        found = self.tables.get(table)
+        if found is None:
+            return None
+        found.ready()
+        return found.entry(key)
+
+    def next_key(self, table: str) -> Key:
+        """Return the number of a log's next record."""
+        found = self.tables.get(table) or self._unknown(table, True)
+        if found is None:
+            return 1
+        found.ready()
+        number: int = found.next_key
+        return number
+
+    def expect(self, tables: set[str]) -> None:
+        """Prepare these tables for a bulk write."""
+        for name in tables & self.tables.keys():
+            self.tables[name].invalidate_key_order()
+
+    def write(self, table: str, key: Key, row: Row | None, revision: int) -> None:
+        """Write a row, or delete the key if `row` is None."""
+        found = self.tables.get(table) or self._unknown(table, isinstance(key, int))
+        if found is None:
+            return
+        storage = self._durable_storage()
+        if found.loading:
+            found.ready()
+        if row is None:
+            found.drop(key)
+            if storage is not None:
+                self._rows[table, key] = None
+            return
+        text, kind, written, expires = row
+        entry = TableEntry(decode(kind, text), written, expires, revision)
+        found.put(key, entry)
+        if found.log and isinstance(key, int):
+            found.next_key = max(found.next_key, key + 1)
+        if storage is not None:
+            self._rows[table, key] = storage.stored_form(found, key, entry, row)
+
+    def add_history(self, table: str, lines: str, mark: int) -> None:
+        """Add lines to the histories of a table's entities, if this build has its state machine."""
+        found = self.tables.get(table)
+        if found is not None and found.beside is not None:
+            found.beside.agree(lines, mark)
+
+    # --- for the service --------------------------------------------------------------------------
+
+    def take_rows(self) -> Changes:
+        """Return the rows changed since the last call, and queue the histories for the same
+        write."""
+        for table in self.tables.values():
+            if table.beside is not None:
+                table.beside.release()
+        rows, self._rows = self._rows, {}
+        return rows
+
+    def waiting(self) -> Iterable[tuple[str, Key]]:
+        """Return the tables and keys of the rows that `take_rows` will return."""
+        return self._rows
+
+    # --- snapshots -------------------------------------------------------------------------------
+
+    def moment(self) -> tuple[int, Iterator[Placed]]:
+        """Return the row count and an iterator over a point-in-time view of all rows."""
+        tables = [self.tables[name] for name in sorted(self.tables)]
+        for table in tables:
+            table.ready()
+        moments = [_snapshot_rows(table.name, table.moment()) for table in tables]
+        number = sum(table.total() for table in tables)
+        for beside in (table.beside for table in tables if table.beside is not None):
+            more, rows = beside.copy()
+            moments.append(_snapshot_rows(beside.buckets.name, rows))
+            number += more
+        return number, chain.from_iterable(moments)
+
+    def stage(self, rows: Iterable[Placed], begin: bool) -> Changes:
+        """Stage snapshot rows alongside the current ones, and return the changes to store.
+
+        `begin` marks the first rows of a snapshot.
+        """
+        rows = [placed for placed in rows if not self._merge_histories(placed)]
+        if (storage := self._durable_storage()) is None:
+            self._staged = [*rows] if begin else [*self._staged, *rows]
+            return {}
+        changes: Changes = {}
+        if begin:
+            self._begun = {}
+            for table in self.tables.values():
+                self._begin(table, changes)
+        for name, key, row in rows:
+            found = self.tables.get(name) or self._unknown(name, isinstance(key, int))
+            if found is not None:
+                if name not in self._begun:
+                    self._begin(found, changes)
+                entry = TableEntry(decode(row[1], row[0]), row[2], row[3])
+                changes[name + NEXT, key] = storage.stored_form(found, key, entry, row)
+        return changes
+
+    def _merge_histories(self, placed: Placed) -> bool:
+        """Merge a snapshot row at once if it belongs to a history, and return whether it does.
+
+        Histories only grow, so they need no staging.
+        """
+        name, _, row = placed
+        if not name.endswith(BUCKETS):
+            return False
+        found = self.tables.get(name.removesuffix(BUCKETS))
+        if found is not None and found.beside is not None:
+            found.beside.hear(row[0])
+        return True
+
+    def _begin(self, table: Table, changes: Changes) -> None:
+        self._begun[table.name] = None
+        changes[STEPS, table.name] = staging_step(table.name, "begin log" if table.log else "begin")
+
+    def give_up(self) -> Changes:
+        """Discard the staged rows, and return the changes to store."""
+        self._staged, begun, self._begun = [], self._begun, {}
+        return {(STEPS, name): staging_step(name, "give up") for name in begun}
+
+    def install(self, revision: int) -> Changes:
+        """Replace all rows with the staged ones, which must already be stored.
+
+        Returns the changes to store together with the snapshot's state.
+        """
+        if (storage := self._durable_storage()) is None:
+            staged, self._staged = self._staged, []
+            self.replace(staged, revision)
+            return {}
+        self._rows, begun, self._begun = {}, self._begun, {}
+        for name, table in self.tables.items():
+            if name not in begun:  # created since, so it is empty in the snapshot
+                self._drop_all_but({}, table, revision)
+                continue
+            rows = storage.successor(table)
+            assert isinstance(table, StoredTable)
+            assert rows is not None, "the staging table must exist"
+            table.replace(rows, revision, self._keepalive)
+        return {(STEPS, name): staging_step(name, "take") for name in begun}
+
+    def _drop_all_but(self, retained: Mapping[Key, Row], table: Table, revision: int) -> None:
+        table.ready()
+        for key in [key for key, _ in table.scan() if key not in retained]:
+            self.write(table.name, key, None, revision)
+
+    def dump(self) -> Iterable[tuple[str, Key, Row]]:
+        """Yield all rows of all tables, ordered by table name."""
+        for name in sorted(self.tables):
+            table = self.tables[name]
+            table.ready()
+            for key, entry in table.scan():
+                yield name, key, row_of(entry)
+
+    def replace(self, rows: Iterable[tuple[str, Key, Row]], revision: int) -> None:
+        """Replace all rows with those of a snapshot."""
+        retained: dict[str, dict[Key, Row]] = {}
+        for name, key, row in rows:
+            retained.setdefault(name, {})[key] = row
+        for name, table in self.tables.items():
+            self._drop_all_but(retained.get(name, {}), table, revision)
+        self.expect(set(retained))
+        for name, wanted in retained.items():
+            for key, row in with_keepalive(wanted.items(), self._keepalive):
+                self.write(name, key, row, revision)
+
+
+def _snapshot_rows(name: str, entries: Iterable[tuple[Key, TableEntry]]) -> Iterator[Placed]:
+    for key, entry in entries:
+        yield name, key, row_of(entry)
+
+
+def row_of(entry: TableEntry) -> Row:
+    """Encode an entry as a row of a proposal. Raises SomaError if it cannot be stored."""
+    kind, text = encode(entry.value)
+    return text, kind, entry.written, entry.expires

@@ -1,0 +1,800 @@
+"""The application behind the servers, which turns every request into a response."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import nullcontext
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from time import perf_counter
+from typing import TYPE_CHECKING, Any, Protocol
+
+import trio
+
+from .. import parts
+from ..base.log_escaping import printable
+from ..context import trace_context
+from ..context.call_context import call_scope
+from ..errors import UNAVAILABLE, SomaError, as_soma_error
+from ..executor import reentrant_calls
+from ..executor.call_queue import CallQueue, Overloaded, Permit
+from ..executor.job_switch import JOBS
+from ..executor.transaction_loop import memory_only
+from ..model import parameter_sources
+from ..model.error_location import callers, locate
+from ..model.program_spec import HandlerInfo, HttpRoute
+from ..txn.call_metrics import is_rejection
+from ..txn.cell import handler_info
+from ..txn.program import served_cell as served_cell
+from ..txn.sessions import CURRENT_SESSIONS
+from ..txn.transaction import Transaction
+from ..validation.dispatcher import Dispatcher
+from ..validation.handler_signature import CATCH_ALL, ValidationError
+from ..values import Value, text
+from .access_log import HIDDEN, SECRET_NAME, ServerLog
+from .admission import Admission, with_confirmation
+from .auth.credentials import Credentials, credentials_of
+from .authenticator import NOBODY, Caller
+from .cors import CorsPolicy
+from .dashboard.routes import Dashboard
+from .disclosure import Disclosure
+from .dry_run import with_rollback
+from .error_handler import shape_error
+from .idempotency import HEADER, REUSED_KEY, IdempotencyStore, RequestIdentity, identify_request
+from .limits import DEFAULT_LIMITS, ServeLimits
+from .message import Request, RequestRejected, Response
+from .oauth import is_token_endpoint
+from .prometheus import MetricFamily, metrics, queue_metrics
+from .request_head_cache import FastPath
+from .response_builder import error_reply, rejection_reply, reply, validation_reply
+from .result_encoding import encoding_result
+from .route_parameters import RouteParameters
+from .route_table import Endpoint, RouteTable
+from .routing import GuardedRoute, HandlerCall, Router, StaticFile, SystemPage
+from .static_files import StaticFolder
+from .stream_guard import StreamGuard
+from .system_pages import ApiDocs, SystemPages
+from .trusted_proxies import TrustedProxies
+
+if TYPE_CHECKING:
+    from ..executor.app import App, BoundHandler
+    from ..executor.transaction_loop import Body, Ended
+    from ..txn.cell import Cell
+
+
+_CALLS = (HandlerCall, GuardedRoute)
+
+JOIN_SECONDS = 5.0
+"""How long requests, timers and `on init` wait for the node to join its cluster."""
+
+_ONLY_JOBS = "this node only runs jobs (--role jobs): send requests to another node"
+_NOT_ONE = (
+    "an Idempotency-Key covers one transaction, but this handler uses `each`, which runs several:"
+    " omit the header, and after an error resume from the `stored` count in the response"
+)
+_CALL_HEADER = reentrant_calls.HEADER.lower().encode()
+_TRACE_HEADER = trace_context.HEADER.encode()
+TOKEN_HEADER = "Soma-Token"
+_TOKEN = TOKEN_HEADER.lower().encode()
+
+Postpone = Callable[["BoundHandler", Sequence["Value"], Caller | None], bool]
+InlineCall = tuple["BoundHandler", list[Value], str, Caller | None]
+"""A handler, its arguments, and its caller's name and identity."""
+
+
+class NodeStatusSource(Protocol):
+    """The interface through which a site queries its cluster node."""
+
+    @property
+    def causal(self) -> bool:
+        """Whether clients carry a token between nodes in order to read their own writes."""
+
+    def unready(self) -> str:
+        """Return why the node should receive no requests now, or "" if it is ready."""
+
+    def outside(self) -> str:
+        """Return why the node cannot run handlers yet, or "" once it has joined its cluster."""
+
+    def status(self) -> dict[str, object]:
+        """Return the data for `/__soma/cluster`."""
+
+    def token(self) -> str:
+        """Return a causal token for the writes that this node has seen."""
+
+    async def seen(self, token: str) -> None:
+        """Wait until this node has seen the writes in `token`. Raises SomaError on timeout."""
+
+
+class Forwarding(Protocol):
+    """Moves contended calls between the nodes of a database (`postgres/peers/forwarder.py`)."""
+
+    def is_remote(self, ready: BoundHandler, args: Sequence[Value], permit: Permit) -> bool:
+        """Return whether another node owns a call. Its conflicts are observed from now on."""
+
+    async def run(
+        self,
+        request: Request,
+        sender: str,
+        ready: BoundHandler,
+        args: Sequence[Value],
+        run_here: Callable[[], Awaitable[Response]],
+    ) -> Response:
+        """Return the response of the call's owner, or else that of `run_here`."""
+
+    def with_receipt(self, request: Request, body: Body) -> Body:
+        """Wrap the body of a forwarded request, so that its commit stores its response."""
+
+    def failed(self, request: Request, error: Exception) -> None:
+        """Hand a forwarded request back if its error is this node's and not the call's."""
+
+    def metrics(self) -> list[MetricFamily]: ...
+
+
+@dataclass(frozen=True, slots=True)
+class SiteOptions:
+    """A site's configuration.
+
+    `cors` lists the allowed origins, or `*` for all. The dashboard is only served to this machine
+    unless `page_everywhere` is set.
+    """
+
+    static_root: Path | None = None
+    cors: tuple[str, ...] = ()
+    page_everywhere: bool = False
+    limits: ServeLimits = DEFAULT_LIMITS
+    credentials: Credentials | None = None
+    """If None, callers are identified only by sessions, which end with the process."""
+
+
+class Site:
+    """Routes requests to the handlers of the served cell.
+
+    Requests that arrive before `open` wait. After `stop`, the site reports that it is not ready.
+    """
+
+    def __init__(
+        self,
+        app: App,
+        cell: type[Cell],
+        options: SiteOptions,
+        log: ServerLog,
+        node: NodeStatusSource | None = None,
+        idempotency_store: IdempotencyStore | None = None,
+    ) -> None:
+        self.app = app
+        self.cell = cell.soma_name
+        dispatcher = Dispatcher(app.spec, self.cell, app.codecs)
+        self.has_socket = (self.cell, "ws") in dispatcher.handlers and app.job_switch.role != JOBS
+        self.limits = options.limits
+        self.queue = CallQueue(app, self.limits.running_calls)
+        self.forwarding: Forwarding | None = None
+        self.log = log
+        if app.policies is not None:
+            app.policies.log.send_to(log.line, log.verbose)
+        self.ready = False
+        self._only_jobs = app.job_switch.role == JOBS
+        self._node = node
+        self._idempotency = idempotency_store
+        self._causal = node if node is not None and node.causal else None
+        self._opened = trio.Event()
+        self._options = options
+        self.origins = CorsPolicy(options.cors)
+        self._cors = bool(options.cors)
+        self._handlers = {
+            (c.soma_name, name): app.lookup(c.soma_name, name)[0]
+            for c in app.spec.live
+            for name in c.soma_handlers
+        }
+        self._contracts = dispatcher.contracts
+        self._bound: dict[tuple[str, str], BoundHandler] = {}
+        self.disclosure = Disclosure(app.spec, log)
+        self._routes = self._make_route_table()
+        self._router = self._make_router(dispatcher.handlers)
+        shaping = (handler_id for handler_id, info in self._handlers.items() if info.error_handler)
+        self._error_handler = next(shaping, None)
+        credentials = options.credentials or credentials_of(app.spec)
+        self.proxies = TrustedProxies(app.spec.manifest.serve.proxies)
+        self._admission = Admission(
+            app, credentials, self.origins, self.proxies, self._wait_until_open, self.queue
+        )
+        self.gate = self._admission.gate
+        self.streams = StreamGuard(
+            app, self.cell, self._handlers, self._contracts, self._router, self._admission, log
+        )
+        self._secret = credentials.secret
+        if credentials.tokens is not None and credentials.tokens.issuer is not None:
+            app.sessions.issue_token = credentials.tokens.issuer.issue
+        self._static = StaticFolder(options.static_root)
+        self.dashboard = self._make_dashboard()
+        self.pages = self._make_pages()
+        if credentials.logins:
+            logins = parts.load("login").LoginPages(app, credentials, self._admission, self.proxies)
+            self.pages.logins, self._router.login_paths = logins, logins.paths
+
+    def _make_pages(self) -> SystemPages:
+        docs = ApiDocs(self.app, self.cell, self._handlers, self._contracts, self._router)
+        return SystemPages(
+            self.app,
+            self.dashboard,
+            docs,
+            self.disclosure,
+            self._status,
+            self.unready_reason,
+            self.metrics,
+            self._options.page_everywhere,
+        )
+
+    def _make_dashboard(self) -> Dashboard:
+        return Dashboard(
+            self.app,
+            self.cell,
+            self.gate,
+            self.disclosure,
+            self._status,
+            self.unready_reason,
+            self._admission.authenticate_operator,
+            self.log,
+            self._options.page_everywhere,
+        )
+
+    def _make_route_table(self) -> RouteTable | None:
+        endpoints, token_paths = [], set()
+        for (cell, _), info in self._handlers.items():
+            if info.route is not None:
+                endpoints.append(Endpoint(info.route, cell, RouteParameters(info, self._contracts)))
+                if is_token_endpoint(info, self._contracts):
+                    token_paths.add(info.route.path)
+        return RouteTable(endpoints, token_paths) if endpoints else None
+
+    def _make_router(self, infos: dict[tuple[str, str], HandlerInfo]) -> Router:
+        guarded = {
+            handler_id: bool(info.requests)
+            for handler_id, info in infos.items()
+            if info.identifies_caller or info.access
+        }
+        signed = {
+            handler_id for handler_id, info in infos.items() if info.access and info.access.signed
+        }
+        if self._routes is not None:
+            infos = {
+                handler_id: info for handler_id, info in infos.items() if info.name == CATCH_ALL
+            }
+        own = [info.given for (cell, _), info in infos.items() if cell == self.cell]
+        others = [(cell, info.given) for (cell, _), info in infos.items()]
+        codecs, loose = self._contracts.codecs, self._contracts.loose
+        return Router(self.cell, own, codecs, loose, others, guarded, signed, self._routes)
+
+    def _served(self, cell: str, handler: str) -> BoundHandler:
+        """Return a handler whose result is ready to be sent. An empty `cell` is the served one."""
+        key = cell or self.cell, handler
+        if (found := self._bound.get(key)) is None:
+            ready = self.app.ready(*key)
+            method = encoding_result(ready.method, ready.info, self.app.codecs)
+            if self._admission.may_confirm(ready.info):
+                method = with_confirmation(method)
+            found = self._bound[key] = self.app.with_method(ready, method)
+        return found
+
+    def open(self) -> None:
+        """Start serving requests. Called after `on init` has run."""
+        self.dashboard.prepare()
+        self.ready = True
+        self._opened.set()
+
+    def stop(self) -> None:
+        """Report the site as not ready, and release the requests that are waiting for `open`."""
+        self.ready = False
+        self.dashboard.stopping = True
+        self._opened.set()
+
+    async def respond(
+        self, request: Request, local: bool, sender: str = "", permit: Permit | None = None
+    ) -> Response:
+        """Return the response to a request. Client and program errors never raise.
+
+        `sender` is the peer's address, and `local` is whether it is on this machine.
+        """
+        request.local, request.permit = local, permit or Permit(self.limits.queue_seconds)
+        self._trace(request)
+        try:
+            reentrant_calls.accept_call_chain(request.headers.get(_CALL_HEADER))
+            self.origins.check(request)
+            if self._only_jobs and request.path.split("/")[:2] != ["", "__soma"]:
+                raise RequestRejected(503, _ONLY_JOBS, closes=False)
+            known = request.route
+            route = known if isinstance(known, _CALLS) else self._router.route(request)
+            request.route = route
+            if isinstance(route, HandlerCall | GuardedRoute):
+                self.origins.check(request, self._mutating_handler(route))
+            if isinstance(route, HandlerCall):
+                response = await self._call(route, request, sender)
+            elif isinstance(route, GuardedRoute):
+                response = await self._call_guarded(route, request, sender)
+            elif isinstance(route, SystemPage):
+                response = await self.pages.respond(route.name, request, local, sender)
+            elif isinstance(route, StaticFile):
+                response = self._static.respond(route.name, request)
+            elif route.status == 404 and self._error_handler is not None:
+                raise RequestRejected(404, f"no handler for '{request.target}'", closes=False)
+            else:
+                response = route
+        except Overloaded as error:  # the error handler would add to the load
+            response = error_reply(self._count_rejection(error))
+        except Exception as error:  # from the client, the program or the runtime
+            if request.is_forwarded and self.forwarding is not None:
+                self.forwarding.failed(request, error)
+            return await self._failure(request, error, local)
+        finally:
+            self.queue.release(request.permit)
+        if response.error == REUSED_KEY and self._error_handler is not None:
+            reused = RequestRejected(response.status, REUSED_KEY)
+            response = await self._shape_error(self._error_handler, request, reused, response, {})
+        return self._finish(request, response)
+
+    def _count_rejection(self, error: Overloaded) -> SomaError:
+        self.queue.rejected[error.reason] += 1
+        return SomaError(str(error), UNAVAILABLE)
+
+    async def _failure(self, request: Request, error: Exception, local: bool) -> Response:
+        """Return the finished response to an error, which the program's error handler may shape."""
+        response, shown = self._error_response(error, request, local)
+        if self._error_handler is not None and not request.path.startswith("/__soma"):
+            trace_context.CURRENT.set(request.trace)
+            response = await self._shape_error(self._error_handler, request, error, response, shown)
+        return self._finish(request, response)
+
+    async def _shape_error(
+        self,
+        handler_id: tuple[str, str],
+        request: Request,
+        error: Exception,
+        default: Response,
+        shown: dict[str, Value],
+    ) -> Response:
+        """Return the error handler's response. If that fails, log it and return `default`."""
+        cell, name = handler_id
+        try:
+            return await shape_error(
+                lambda value: self.invoke(name, [value], cell), request, error, default, shown
+            )
+        except Exception as failure:
+            self.log.line(f"error: error handler '{name}' failed: {printable(str(failure))}")
+            return default
+
+    def _finish(self, request: Request, response: Response) -> Response:
+        """Count a response for its route, and add the CORS headers."""
+        if request.is_forwarded:  # the client's node does both
+            return response
+        if self._routes is not None and (route := self.route_of(request)) is not None:
+            self._routes.finish(route, response)
+        self.allow_origin(request, response)
+        return response
+
+    def route_of(self, request: Request) -> HttpRoute | None:
+        """Return the declared route that a request has matched, or None."""
+        call = request.route
+        if self._routes is None or not isinstance(call, _CALLS):
+            return None
+        return self._handlers[call.cell or self.cell, call.handler].route
+
+    def success_status(self, request: Request) -> int:
+        route = None if self._routes is None else self.route_of(request)
+        return 200 if route is None else route.status
+
+    def _trace(self, request: Request) -> None:
+        """Continue the request's trace. Start one only if spans are recorded or logs are JSON."""
+        if request.trace is None:
+            if _TRACE_HEADER in request.headers:
+                request.trace = trace_context.trace_of(request.headers)
+            if trace_context.recorder is not None and not request.path.startswith("/__soma"):
+                request.span = trace_context.recorder.begin(trace_context.SERVER, request.trace)
+                request.trace = request.span.trace
+            elif request.trace is None and self.log.structured:
+                request.trace = trace_context.begin()
+        trace_context.CURRENT.set(request.trace)
+
+    def handler_of(self, request: Request) -> str | None:
+        """Return the request's handler as `Cell.handler`, or None for pages and files."""
+        route = request.route
+        if isinstance(route, FastPath) and route.contract is not None:
+            return f"{self.cell}.{route.contract.name}"
+        if not isinstance(route, HandlerCall | GuardedRoute):
+            return None
+        return f"{route.cell or self.cell}.{route.handler}"
+
+    def _mutating_handler(self, route: HandlerCall | GuardedRoute) -> str:
+        """Return the handler's name if it may write regardless of the HTTP method, otherwise "".
+
+        `on request` is exempt. It receives the method and decides what a GET does, and it serves a
+        whole site whose pages other sites link to.
+        """
+        info = self._handlers[route.cell or self.cell, route.handler]
+        return info.name if info.writes_on_get and info.name != CATCH_ALL else ""
+
+    async def _call_guarded(self, route: GuardedRoute, request: Request, sender: str) -> Response:
+        """Call a handler that has an access policy or takes the request."""
+        info = self._handlers[route.cell or self.cell, route.handler]
+        request.user, request.unconfirmed, request.revoked = None, None, True  # after an `attempt`
+        is_plain = request.method != "HEAD" and HEADER not in request.headers
+        is_deferred = is_plain and await self._admission.defers_session(info, request, sender)
+        if is_deferred and (served := await self._call_unconfirmed(route, info, request, sender)):
+            return served
+        request.user = request.unconfirmed = None
+        await self._admission.authenticate_call(info, request, sender)
+        call, caller = self._admission.admit_call(route, info, request, sender)
+        response = await self._call(call, request, sender, caller)
+        return self._secured(info, caller, sender, request, response)
+
+    async def _call_unconfirmed(
+        self, route: GuardedRoute, info: HandlerInfo, request: Request, sender: str
+    ) -> Response | None:
+        """Call a read-only handler as if its session were valid. None: confirm that first."""
+        if (admitted := self._admission.admit_unconfirmed(route, info, request, sender)) is None:
+            return None
+        call, caller = admitted
+        response = await self._call(call, request, sender, caller)
+        # It is still unconfirmed if it was forwarded to a node that has authenticated it again.
+        if request.revoked and request.unconfirmed is None:
+            return None
+        return self._secured(info, caller, sender, request, response)
+
+    def _secured(
+        self, info: HandlerInfo, caller: Caller, sender: str, request: Request, response: Response
+    ) -> Response:
+        """Tie a guarded handler's response, and any stream that follows it, to its caller."""
+        if response.stream is not None:
+            response.is_authorized = self.streams.access_check(info, request, sender)
+        return self.gate.renew_session(response, caller, request, sender)
+
+    async def _call(
+        self, call: HandlerCall, request: Request, sender: str, caller: Caller | None = None
+    ) -> Response:
+        node = self._causal
+        if node is None:
+            return await self._run(call, request, sender, caller)
+        if (token := request.headers.get(_TOKEN)) is not None:
+            await _wait_for_token(node, token.decode("latin-1"))
+        return _with_token(await self._run(call, request, sender, caller), node)
+
+    async def _run(
+        self, call: HandlerCall, request: Request, sender: str, caller: Caller | None
+    ) -> Response:
+        """Run the handler. `caller` is None for a handler that anybody may call."""
+        await self._wait_and_log(call.handler, call.args, call.cell)
+        ready = self._served(call.cell, call.handler)
+        run_here = partial(self._run_here, ready, call, request, sender, caller)
+        if self.app.calls.caller() is not None:  # it must not queue behind its own caller
+            request.permit.began = perf_counter()
+            return await run_here()
+        await self.queue.acquire(request.permit, ready, len(request.body))
+        if self.forwarding is None or _CALL_HEADER in request.headers:
+            return await run_here()
+        return await self.forwarding.run(request, sender, ready, call.args, run_here)
+
+    async def _run_here(
+        self,
+        ready: BoundHandler,
+        call: HandlerCall,
+        request: Request,
+        sender: str,
+        caller: Caller | None,
+    ) -> Response:
+        owner, info, body, _, _ = ready
+        is_async = info.is_async
+        confirming = self._admission.confirming(request) if request.unconfirmed else nullcontext()
+        if request.method == "HEAD":
+            is_async, body = True, with_rollback(body)
+        elif self._idempotency is not None and HEADER in request.headers:
+            if caller is None:
+                await self._admission.fetch_session(request, sender)
+            identity = self._identify_request(info, request, sender, caller)
+            is_async, body = True, self._idempotency.idempotent(
+                body, identity, self.success_status(request), self.app.policies
+            )
+        if info.memory_only or not info.is_async:
+            body = body if handler_info(body) else memory_only(body)
+        if request.is_forwarded and self.forwarding is not None:
+            body = self.forwarding.with_receipt(request, body)
+        by = (caller and caller.user) or self.gate.address(request, sender)
+        may_sign_out = self.app.sessions.table is not None
+        sessions = await self.gate.revocable(request, sender) if may_sign_out else ()
+        previous = CURRENT_SESSIONS.set(sessions)
+        try:
+            with confirming, call_scope(owner.soma_path, info.name, by, caller) as request.call:
+                transaction, value = await self._run_to_completion(
+                    owner, is_async, body, call, request
+                )
+        finally:
+            CURRENT_SESSIONS.reset(previous)
+        if may_sign_out:
+            await self._admission.outlast_revocation(transaction)
+        return self.reply(request, transaction, value, sender)
+
+    def _identify_request(
+        self, info: HandlerInfo, request: Request, sender: str, caller: Caller | None
+    ) -> RequestIdentity:
+        if info.steps:
+            raise RequestRejected(400, _NOT_ONE)
+        cookies = self.gate.other_cookies(request, sender)
+        caller = caller or self.gate.identify(info, request, sender)
+        return identify_request(request, info, caller, cookies, self._secret)
+
+    async def _run_to_completion(
+        self,
+        owner: Cell,
+        is_async: bool,
+        body: Callable[..., Any],
+        call: HandlerCall,
+        request: Request,
+    ) -> tuple[Transaction, Value]:
+        """Run a handler until it is durable and its `each` steps are done."""
+        ended = await self.app.settled(owner, is_async, body, call.args, request.permit)
+        transaction = ended[0]
+        request.entity = transaction.entity
+        try:
+            return transaction, await self.app.finish(owner, ended)
+        finally:
+            del ended  # an error in it would form a reference cycle with this frame
+
+    def reply(
+        self, request: Request, transaction: Transaction, value: Value, sender: str
+    ) -> Response:
+        """Return the response to a committed call, with the cookie for any sign-in or sign-out."""
+        response = value if type(value) is Response else reply(value, self.success_status(request))
+        if response.stream is not None:
+            cell, _, handler = (self.handler_of(request) or "").partition(".")
+            self.streams.restrict(response, (cell, handler), transaction, request, sender)
+        session = transaction.session
+        if session is not None:
+            self.gate.sign(response, session.data, request, sender)
+        return response
+
+    def attempt(
+        self, request: Request, sender: str = "", postpone: Postpone | None = None
+    ) -> Ended | None:
+        """Run a request's handler up to its commit, if that requires no waiting.
+
+        Once the commit is durable, `finish_attempt` builds the response. If the result is None, use
+        `respond` instead, unless `postpone` has returned True: then attempt it again later.
+        """
+        if not self._opened.is_set() or self.log.verbose:
+            return None
+        known = request.fast_path
+        try:
+            if not known.is_open and not self._allows_fast_path(known, request, sender):
+                return None
+            if (call := request.postponed or self._inline_call(known, request, sender)) is None:
+                return None
+            if known.is_revocable and call[0].info.changes:  # it may sign out
+                return None
+            if request.unconfirmed is None:
+                return self._start(request, call, postpone)
+            with self._admission.confirming(request, is_inline=True):
+                return self._start(request, call, postpone)
+        except (RequestRejected, ValidationError, SomaError):
+            return None
+        finally:  # the next callback in this context serves another request
+            if request.trace is not None:
+                trace_context.CURRENT.set(None)
+
+    def _start(self, request: Request, call: InlineCall, postpone: Postpone | None) -> Ended | None:
+        ready, args, by, caller = request.postponed = call
+        known, ended = request.fast_path, None
+        if postpone is None or not postpone(ready, args, caller):
+            request.postponed = None
+            if known.is_traced or self._is_tracing():
+                self._trace(request)
+            ended = self.app.start(ready, args, by, caller)
+        if ended is None and request.route is known:  # it need not be parsed again
+            request.route = HandlerCall(ready.info.name, args)
+        return ended
+
+    def _inline_call(self, known: FastPath, request: Request, sender: str) -> InlineCall | None:
+        """Route and authorize a request, or return None if that may have to wait."""
+        if known.ready is not None and isinstance(request.route, HandlerCall):
+            return known.ready, request.route.args, known.by, None
+        if known.contract is not None and known.ready is not None:
+            args = self._router.arguments(known.contract, (), request)
+            request.route = known
+            return known.ready, args, known.by, None
+        route = request.route = self._router.route(request)
+        if isinstance(route, GuardedRoute):
+            if not route.is_open:
+                return self._guarded_inline(route, request, sender)
+            route = request.route = route.call()
+        if not isinstance(route, HandlerCall):
+            return None
+        return self._served(route.cell, route.handler), route.args, known.by, None
+
+    def _guarded_inline(
+        self, route: GuardedRoute, request: Request, sender: str
+    ) -> InlineCall | None:
+        """Admit a caller whose credential is known. A retry in `respond` is authorized anew."""
+        ready = self._served(route.cell, route.handler)
+        info = ready.info
+        if not self.app.may_start(ready) or (request.fast_path.is_revocable and info.changes):
+            return None
+        if (admitted := self._admission.admit_inline(route, info, request, sender)) is None:
+            return None
+        call, caller = admitted
+        request.secured = partial(self._secured, info, caller, sender)
+        return ready, call.args, caller.user or request.fast_path.by, caller
+
+    def _is_tracing(self) -> bool:
+        """Return whether all requests are traced, or a previous trace is still set in this task."""
+        if self.log.structured or trace_context.recorder is not None:
+            return True
+        return trace_context.CURRENT.get() is not None
+
+    def _allows_fast_path(self, fast_path: FastPath, request: Request, sender: str) -> bool:
+        """Return whether the request's head allows the fast path, caching what it determines."""
+        if fast_path.is_open is None:
+            headers = request.headers
+            fast_path.is_open = not (
+                request.method == "HEAD"
+                or self._only_jobs
+                or self.origins.is_cross_origin(request)
+                or _CALL_HEADER in headers
+                or HEADER in headers
+                or (self._causal is not None and _TOKEN in headers)
+            )
+            revokes = self.app.sessions.table is not None
+            fast_path.is_revocable = revokes and self.gate.may_be_revoked(request)
+            fast_path.is_traced = _TRACE_HEADER in headers
+            fast_path.by = self.gate.address(request, sender)
+            contract = fast_path.contract = self._router.direct(request)
+            if contract is not None:
+                fast_path.ready = self._served(self.cell, contract.name)
+        return fast_path.is_open
+
+    def finish_attempt(
+        self,
+        request: Request,
+        ended: Ended,
+        failure: Exception | None = None,
+        sender: str = "",
+        local: bool = False,
+    ) -> Response:
+        """Return the response to a call started by `attempt`. `failure` is its commit error."""
+        request.entity, request.call = ended[0].entity, ended[0].cause
+        try:
+            if failure is not None:
+                self.app.call_metrics.count(ended[0].cause, as_soma_error(failure))
+                raise failure
+            response = self.reply(request, ended[0], self.app.end(ended), sender)
+            if self._causal is not None:
+                _with_token(response, self._causal)
+            if request.secured is not None:
+                response = request.secured(request, response)
+        except Exception as error:  # from the program or the runtime; sent to the client
+            if self._error_handler is not None:  # it may wait, so the connection's task runs it
+                return Response(500, shaped=partial(self._failure, request, error, local))
+            response, _ = self._error_response(error, request, local)
+        return self._finish(request, response)
+
+    async def invoke(
+        self, handler: str, args: Sequence[Value], cell: str = "", by: str = ""
+    ) -> Value:
+        """Run a handler of `cell` (default: the served cell) for the caller `by`.
+
+        Raises SomaError.
+        """
+        await self._wait_and_log(handler, args, cell)
+        return await self.app.invoke_ready(self._served(cell, handler), args, by)
+
+    async def invoke_queued(
+        self, handler: str, args: Sequence[Value], by: str, size: int, caller: Caller = NOBODY
+    ) -> Value:
+        """Do what `invoke` does for a client's message of `size` bytes, which may be shed."""
+        await self._wait_and_log(handler, args, "")
+        owner, info, body, _, _ = ready = self._served("", handler)
+        app, permit = self.app, Permit(self.limits.queue_seconds)
+        try:
+            await self.queue.acquire(permit, ready, size)
+            with call_scope(owner.soma_path, info.name, by, caller):
+                run = app.settled(owner, info.is_async, body, args, permit)
+                return await app.finish(owner, await run)
+        except Overloaded as error:
+            raise self._count_rejection(error) from None
+        finally:
+            self.queue.release(permit)
+
+    async def _wait_and_log(self, handler: str, args: Sequence[Value], cell: str) -> None:
+        """Wait until the site is open, then log the call if verbose."""
+        await self._wait_until_open()
+        if self.log.verbose:
+            self.log.detail("signal", handler)
+            self.log.detail(
+                "args", ", ".join(_loggable_args(self._handlers[cell or self.cell, handler], args))
+            )
+
+    async def _wait_until_open(self) -> None:
+        """Wait until the site is open.
+
+        Raises SomaError if the node cannot join its cluster, since its responses would not reflect
+        the cluster's data.
+        """
+        while not self._opened.is_set() and self.app.calls.caller() is None:
+            with trio.move_on_after(JOIN_SECONDS):
+                await self._opened.wait()
+            outside = "" if self._node is None else self._node.outside()
+            if outside:
+                raise SomaError(f"cluster: this node has not joined yet ({outside})", UNAVAILABLE)
+            if self.app.start_failure and not self._opened.is_set():
+                raise SomaError(self.app.start_failure, UNAVAILABLE)
+
+    def _error_response(
+        self, error: Exception, request: Request, local: bool
+    ) -> tuple[Response, dict[str, Value]]:
+        """Return the response to an error, and the fields that replace its message there."""
+        if isinstance(error, RequestRejected):
+            self.log.denial(request.path, error.detail)
+            return rejection_reply(error.status, error.reason, error.closes, error.headers), {}
+        if isinstance(error, ValidationError):
+            return validation_reply(error), {}
+        if isinstance(error, reentrant_calls.CallDepthExceeded):
+            return rejection_reply(508, "too many nested requests to this server"), {}
+        failure = as_soma_error(error)
+        shown = self.disclosure.error_fields(failure, request, local)
+        response = error_reply(failure, shown, self.app.spec.to_wire)
+        if shown:  # also as a header, which survives an error handler
+            response.headers += (("Soma-Request-Id", shown["request_id"]),)
+        response.location = self.error_location(failure)
+        return response, shown
+
+    def error_location(self, error: SomaError) -> str | None:
+        """Return an error's location for the log. A failure has one more line for each caller."""
+        location = locate(error, self.app.spec.source_map)
+        if location is None:
+            return None
+        chain = () if is_rejection(error) else callers(error, self.app.spec.source_map)
+        return "\n".join([str(location), *chain])
+
+    def _status(self) -> dict[str, object]:
+        return {} if self._node is None else self._node.status()
+
+    async def metrics(self) -> list[MetricFamily]:
+        """Return the node's metrics."""
+        found = await metrics(self.app, self.ready and not self.unready_reason(), self._status())
+        found += queue_metrics(self.queue)
+        found += self.forwarding.metrics() if self.forwarding else []
+        return found if self._routes is None else [*found, self._routes.metrics()]
+
+    def unready_reason(self) -> str | None:
+        """Return why the node is not ready for requests, or None if it is."""
+        reason = ("" if self._node is None else self._node.unready()) or self.app.loops.unready()
+        reason = reason or self.app.start_failure
+        return reason if reason or not self.ready else None
+
+    def allow_origin(self, request: Request, response: Response) -> None:
+        """Add the CORS headers, if `[serve] cors` lists any origin."""
+        if self._cors:
+            response.headers = self.origins.headers_for(request, response)
+
+
+def _loggable_args(info: HandlerInfo, args: Sequence[Value]) -> list[str]:
+    """Format arguments for the log, hiding requests, headers, cookies and secret-like names."""
+    private = (parameter_sources.HEADER, parameter_sources.COOKIE)
+    hidden = [*info.requests, *(name for name, sent in info.sources.items() if sent[0] in private)]
+    return [
+        HIDDEN if name in hidden or SECRET_NAME.search(name) else text(arg)
+        for name, arg in zip(info.params, args, strict=True)
+    ]
+
+
+def _with_token(response: Response, node: NodeStatusSource) -> Response:
+    """Add the node's causal token to the response, unless it is a stream."""
+    if response.stream is None and (token := node.token()):
+        response.headers = (*response.headers, (TOKEN_HEADER, token))
+    return response
+
+
+async def _wait_for_token(node: NodeStatusSource, token: str) -> None:
+    """Wait until the node has caught up with `token`. Raises RequestRejected if it is invalid."""
+    try:
+        await node.seen(token)
+    except SomaError as error:
+        if error.kind == UNAVAILABLE:
+            raise
+        raise RequestRejected(400, str(error)) from error

@@ -1,0 +1,189 @@
+"""The credentials that verify callers, loaded from `[auth]` and `[webhooks.NAME]` of soma.toml.
+
+A missing secret is reported when the node starts.
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from ... import parts
+from ...base.atomic_files import make_folder, write_atomic
+from ...model.program_spec import ManifestSpec
+from ...txn.program import ProgramSpec
+from ...txn.sessions import lifetimes_of
+from .api_keys import ApiKeyStore, keys_in_file, parse_keys
+from .secrets import SHORTEST, MissingSecret, environment_of, file_of, secret_of, signing_secret_of
+from .sessions import SessionSigner
+from .webhook_signatures import WINDOW, WebhookVerifier
+
+if TYPE_CHECKING:
+    from .token_interface import TokenVerifier
+
+SESSION_KEY = "session.key"
+"""The file in the data directory that holds the session secret if none is configured."""
+
+_SECRET_BYTES = 32
+
+
+@dataclass(frozen=True, slots=True)
+class Credentials:
+    """The verifiers for sessions, API keys, webhooks and bearer tokens.
+
+    `sessions` always exists, for `sign_in`. `secret` is `[auth] secret`, the only secret that is
+    the same on all nodes and not stored with the data.
+    """
+
+    sessions: SessionSigner
+    keys: ApiKeyStore | None = None
+    webhooks: Mapping[str, WebhookVerifier] = field(default_factory=dict)
+    secret: bytes = field(default=b"", repr=False)
+    tokens: TokenVerifier | None = None
+    logins: Mapping[str, Any] = field(default_factory=dict)
+    """The code flow of each provider, which only the `login` part uses."""
+    clock: Callable[[], float] | None = None
+    """The clock of a test, by which tokens expire."""
+
+
+def credentials_of(
+    spec: ProgramSpec,
+    data: Path | None = None,
+    shared: bytes | None = None,
+    environment: Mapping[str, str] | None = None,
+    log: Callable[[str], None] | None = None,
+) -> Credentials:
+    """Load the credentials of a program whose data directory is `data`.
+
+    `shared` is the secret that its nodes share. Raises MissingSecret with a suggested fix.
+    """
+    manifest = spec.manifest
+    environment = environment_of(spec) if environment is None else environment
+    secret = _session_secret(spec, data, shared, environment)
+    idle_hours, max_hours = lifetimes_of(spec)
+    return Credentials(
+        SessionSigner(secret, spec.name, idle_hours * 3_600, max_hours * 3_600),
+        _keys(manifest.auth.get("keys", ""), environment, log),
+        {
+            name: _webhook(name, section, environment)
+            for name, section in _used_webhooks(spec, manifest).items()
+        },
+        secret if manifest.auth.get("secret") else b"",
+        _tokens(spec, environment, log),
+        _logins(manifest, environment, log),
+    )
+
+
+def _logins(
+    manifest: ManifestSpec, environment: Mapping[str, str], log: Callable[[str], None] | None
+) -> dict[str, Any]:
+    if not (sections := manifest.login_providers):
+        return {}
+    try:
+        flow = parts.load("login").CodeFlow
+    except ModuleNotFoundError as error:
+        fix = "pip install 'soma-lang[login]'"
+        raise MissingSecret(f"[auth.login] in soma.toml needs Authlib ({error}): {fix}") from None
+    return {name: flow(name, section, environment, log) for name, section in sections.items()}
+
+
+def _tokens(
+    spec: ProgramSpec, environment: Mapping[str, str] | None, log: Callable[[str], None] | None
+) -> TokenVerifier | None:
+    if not spec.manifest.bearer_tokens:
+        return None
+    verifier: TokenVerifier = parts.load("tokens").load_tokens(spec, environment, log)
+    return verifier
+
+
+def _session_secret(
+    spec: ProgramSpec,
+    data: Path | None,
+    shared: bytes | None,
+    environment: Mapping[str, str] | None,
+) -> bytes:
+    named = spec.manifest.auth.get("secret", "")
+    if named:
+        return signing_secret_of(named, "[auth] secret", environment)
+    if shared is not None:
+        return shared
+    if data is None or not needs_sessions(spec):
+        return secrets.token_bytes(_SECRET_BYTES)
+    return _persistent_secret(data / SESSION_KEY)
+
+
+def needs_sessions(spec: ProgramSpec) -> bool:
+    """Return whether any handler could read a session."""
+    handlers = (info for cell in spec.live for info in cell.soma_handlers.values())
+    return any(info.access is not None or info.identifies_caller for info in handlers)
+
+
+def _persistent_secret(path: Path) -> bytes:
+    """Return the secret stored at `path`, first creating it, readable only by its owner."""
+    try:
+        if path.exists():
+            found = path.read_bytes()
+            if len(found) >= SHORTEST:
+                return found
+        made = secrets.token_bytes(_SECRET_BYTES)
+        make_folder(path.parent)
+        write_atomic(path, made)
+        return made
+    except OSError as error:
+        reason = f"cannot store the session secret in '{path}': {error.strerror}"
+        raise MissingSecret(f'{reason}; or name one: [auth] secret = "env:NAME"') from None
+
+
+def _keys(
+    reference: str, environment: Mapping[str, str] | None, log: Callable[[str], None] | None
+) -> ApiKeyStore | None:
+    if not reference:
+        return None
+    setting = "[auth] keys"
+    path = file_of(reference)
+    try:
+        if path is not None:
+            return ApiKeyStore(keys_in_file(path, log))
+        found = parse_keys(secret_of(reference, setting, environment), reference)
+    except FileNotFoundError:
+        hint = "`soma auth new NAME --keys FILE` creates a key and the file"
+        raise MissingSecret(f"{setting} in soma.toml: '{path}' does not exist: {hint}") from None
+    except (OSError, ValueError) as error:
+        raise MissingSecret(f"{setting} in soma.toml: {error}") from None
+    return ApiKeyStore(lambda: found)
+
+
+def _used_webhooks(spec: ProgramSpec, manifest: ManifestSpec) -> dict[str, Mapping[str, Any]]:
+    """Return the webhook sections that handlers use. Raises MissingSecret if one is missing."""
+    handlers = (info for cell in spec.live for info in cell.soma_handlers.values())
+    wanted = {
+        name: info.name
+        for info in handlers
+        if info.access
+        for group in info.access.signer_groups
+        for name in group
+    }
+    for name, handler in wanted.items():
+        if name not in manifest.webhooks:
+            raise MissingSecret(
+                f"handler '{handler}' is [signed({name})], but soma.toml has no "
+                f'[webhooks.{name}] with secret = "env:NAME"'
+            )
+    return {name: manifest.webhooks[name] for name in wanted}
+
+
+def _webhook(
+    name: str, section: Mapping[str, Any], environment: Mapping[str, str] | None
+) -> WebhookVerifier:
+    setting = f"[webhooks.{name}] secret"
+    secret = secret_of(section.get("secret", ""), setting, environment)
+    window = float(section.get("window", WINDOW))
+    try:
+        return WebhookVerifier(
+            section.get("scheme", name), secret, section.get("header", ""), window
+        )
+    except ValueError as error:
+        raise MissingSecret(f"[webhooks.{name}] in soma.toml: {error}") from None

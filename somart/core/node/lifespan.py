@@ -1,0 +1,131 @@
+"""Startup and shutdown of a program that is embedded in another application."""
+
+from __future__ import annotations
+
+import logging
+import os
+import socket
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import trio
+
+from .. import parts
+from ..backends.sqlite.engine import StandaloneEngine
+from ..base import limits
+from ..errors import SomaError
+from ..executor.app import App
+from ..executor.job_switch import JobSwitch
+from ..http.log_format import split_level
+from ..schema.start import check_schema_once
+from .options import database_of, key_file_of, limits_of, warn_of_empty_url
+from .startup import BackgroundWork, check_certificate, create_app
+
+if TYPE_CHECKING:
+    from ..txn.program import ProgramSpec
+    from .backend_interface import DatabaseStorage
+
+LOG = logging.getLogger("soma")
+"""Receives the messages that a node would write to stderr; the host application routes them."""
+
+
+def storage_of(
+    spec: ProgramSpec,
+    data: str | Path | None,
+    database: str | Sequence[str] | None = None,
+    key_file: str | Path | None = None,
+) -> StandaloneEngine | DatabaseStorage:
+    """Return the storage of an embedded program. Raises SomaError.
+
+    The database in the environment is the default, except for a program that is to run in memory.
+    """
+    cache = spec.manifest.cache or limits.CACHE_BYTES
+    try:
+        url = None if data is None and database is None else database_of(database)
+    except ValueError as error:
+        raise SomaError(str(error)) from None
+    if url is None:
+        if key_file is not None:
+            raise SomaError("`key_file` needs `database`; otherwise the key is soma.key in `data`")
+        if data is None:
+            return StandaloneEngine(cache=cache)
+        warn_of_empty_url(log_line)
+        engine: StandaloneEngine = parts.load("standalone").open_data_directory(data, cache)
+        return engine
+    folder = None if data is None else Path(data)
+    name = f"{os.environ.get('SOMA_NODE_ID') or socket.gethostname()}-{os.getpid()}"
+    postgres = parts.load("postgres")
+    settings = postgres.DatabaseSettings(url, folder, key_file_of(key_file), cache)
+    storage: DatabaseStorage = postgres.open_storage(spec, settings, log_line, name)
+    return storage
+
+
+def log_line(line: str) -> None:
+    level, text = split_level(line)
+    LOG.log(logging.getLevelNamesMapping()[level.upper()], "%s", text)
+
+
+@asynccontextmanager
+async def app_lifespan(
+    spec: ProgramSpec, storage: StandaloneEngine | DatabaseStorage, timers: bool
+) -> AsyncIterator[App]:
+    """Start an app as a node would: load its data, call `on init`, and optionally run timers.
+
+    Raises SomaError if the data cannot be used.
+    """
+    policy = None if isinstance(storage, StandaloneEngine) else storage.policy
+    async with loaded_app(spec, storage, timers) as (app, work):
+        if timers:
+            await work.start(limits_of(spec.manifest.serve).grace_seconds, policy, LOG.error)
+        else:
+            await work.start_passive()
+        yield app
+
+
+@asynccontextmanager
+async def loaded_app(
+    spec: ProgramSpec, storage: StandaloneEngine | DatabaseStorage, timers: bool
+) -> AsyncIterator[tuple[App, BackgroundWork]]:
+    """Load an app's data, and leave it to the caller to start its work."""
+    if spec.folder is not None:
+        unverified = os.environ.get("SOMA_UNVERIFIED") == "1"
+        check_certificate(spec, unverified, "set SOMA_UNVERIFIED=1", log_line)
+    async with _open_app(spec, storage, timers) as app:
+        deploy = await check_schema_once(app, log_line)
+        if timers and app.outboxes:
+            _apply_job_switch(app)
+        async with trio.open_nursery() as nursery:
+            work = BackgroundWork(app, log_line, LOG.error, nursery)
+            work.deploy = deploy
+            yield app, work
+            work.stop()
+
+
+@asynccontextmanager
+async def _open_app(
+    spec: ProgramSpec, storage: StandaloneEngine | DatabaseStorage, timers: bool
+) -> AsyncIterator[App]:
+    if not isinstance(storage, StandaloneEngine):
+        with create_app(spec, storage.store) as app:
+            async with storage.running(app, is_member=timers):
+                yield app
+        return
+    if spec.manifest.etcd is not None and storage.data_dir is not None:
+        raise SomaError(
+            "this program stores its data in etcd: start it as a node and call it over HTTP"
+        )
+    storage.notify = log_line
+    with create_app(spec, storage) as app:
+        await storage.load()
+        yield app
+
+
+def _apply_job_switch(app: App) -> None:
+    try:
+        JobSwitch.of(os.environ).apply(app)
+    except ValueError as error:
+        raise SomaError(str(error)) from None
+    if not app.runs_jobs:
+        LOG.warning("%s", app.job_switch.idle_reason)

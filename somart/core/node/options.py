@@ -1,0 +1,362 @@
+"""Server options, shared by `soma serve` and generated packages."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import re
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import TypeVar
+
+from ..base import limits, system
+from ..base.byte_sizes import EXAMPLE, bytes_of
+from ..base.log_escaping import printable
+from ..executor.job_switch import ALL, ROLES, JobSwitch
+from ..http.limits import DEFAULT_LIMITS, ServeLimits
+from ..http.log_format import FORMATS, TEXT
+from ..model.program_spec import ManifestSpec, ServeSpec
+from ..protocols.wire.cluster_options import (
+    ClusterOptions,
+    add_cluster_arguments,
+    cluster_options_of,
+)
+from .database_url import VARIABLE, DatabaseUrl
+from .etcd_options import EtcdOptions, etcd_options_of
+
+T = TypeVar("T")
+
+DEFAULT_PORT = 8080
+DEFAULT_HOST = "127.0.0.1"
+DEFAULT_DATA = ".soma_data"
+MAX_PORT = 65_535
+MAX_WORKERS = 256
+KEY_FILE_VARIABLE = "SOMA_KEY_FILE"
+PEER_VARIABLE = "SOMA_PEER_LISTEN"
+NODE_ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}")
+_BUS_OPTIONS = ("join", "merge", "discard_local", "dead_after", "insecure")
+
+
+@dataclass(frozen=True, slots=True)
+class ServeOptions:
+    """A node's settings. Port 0 picks a free port; `static_root` is the `static/` directory."""
+
+    port: int = DEFAULT_PORT
+    host: str = DEFAULT_HOST
+    data: Path = Path(DEFAULT_DATA)
+    cache: int = limits.CACHE_BYTES
+    node_id: str | None = None
+    verbose: bool = False
+    log_requests: bool = True
+    static_root: Path | None = None
+    dashboard_everywhere: bool = False
+    limits: ServeLimits = field(default=DEFAULT_LIMITS)
+    cluster: ClusterOptions = field(default_factory=ClusterOptions)
+    etcd: EtcdOptions | None = None
+    log_format: str = TEXT
+    log_file: Path | None = None
+    database: DatabaseUrl | None = None
+    key_file: Path | None = None
+    """The key of the [encrypted] slots in `database`."""
+    workers: int = 1
+    peer_address: tuple[str, int] | None = (DEFAULT_HOST, 0)
+    """Where it listens for the other nodes of `database`, or None if it has no links to them."""
+    fresh: bool = False
+    jobs: JobSwitch = field(default_factory=JobSwitch, compare=False)
+
+
+def _port(word: str) -> int:
+    if not word.isascii() or not word.isdigit() or len(word) > 6 or int(word) > MAX_PORT:
+        raise argparse.ArgumentTypeError(f"'{word}' is not a port from 0 to {MAX_PORT}")
+    return int(word)
+
+
+def _cache(word: str) -> int:
+    size = bytes_of(word)
+    if size is None or size < limits.CACHE_LEAST:
+        least = f"{limits.CACHE_LEAST >> 20}MiB"
+        raise argparse.ArgumentTypeError(
+            f"'{word}' is not a valid size of at least {least}, like {EXAMPLE}"
+        )
+    return size
+
+
+def _workers(word: str) -> int:
+    if not re.fullmatch("[0-9]{1,3}", word) or not 1 <= int(word) <= MAX_WORKERS:
+        raise argparse.ArgumentTypeError(f"'{word}' is not a number from 1 to {MAX_WORKERS}")
+    if int(word) > 1 and not system.IS_UNIX:
+        raise argparse.ArgumentTypeError(system.NEEDS_UNIX)
+    return int(word)
+
+
+def make_parser(prog: str | None = None, description: str | None = None) -> argparse.ArgumentParser:
+    """Return the argument parser, to which the caller may add arguments."""
+    parser = argparse.ArgumentParser(prog=prog, description=description, allow_abbrev=False)
+    add = parser.add_argument
+    add(
+        "-p",
+        "--port",
+        type=_port,
+        metavar="PORT",
+        help=f"HTTP port, WebSocket is the next one; 0 picks free ones (default {DEFAULT_PORT})",
+    )
+    add("--host", help=f"address to listen on (default {DEFAULT_HOST})")
+    add(
+        "--data",
+        type=Path,
+        default=Path(DEFAULT_DATA),
+        metavar="DIR",
+        help=f"data directory for persistent slots (default {DEFAULT_DATA})",
+    )
+    add(
+        "--cache",
+        type=_cache,
+        metavar="SIZE",
+        help="memory for persistent slots; larger ones are read from disk on demand "
+        f"(default {limits.CACHE_BYTES >> 20}MiB)",
+    )
+    add(
+        "--fresh",
+        action="store_true",
+        help="in development: move the stored data to a subdirectory, and start without it",
+    )
+    add("--node-id", metavar="ID", help="the name of this node")
+    add("--verbose", action="store_true", help="log the arguments and response of each request")
+    add(
+        "--dashboard-everywhere",
+        action="store_true",
+        help="allow other machines to view the dashboard at /__soma/",
+    )
+    logs = parser.add_mutually_exclusive_group()
+    logs.add_argument(
+        "--log-requests",
+        action="store_true",
+        default=True,
+        dest="log_requests",
+        help="one line per request on stderr (the default)",
+    )
+    logs.add_argument(
+        "--quiet", action="store_false", dest="log_requests", help="do not log requests"
+    )
+    add("--log-format", choices=FORMATS, help=f"log format (default {TEXT})")
+    add(
+        "--log-file",
+        type=Path,
+        metavar="FILE",
+        help="log to FILE instead of stderr; SIGHUP and SIGUSR1 reopen it",
+    )
+    _add_job_arguments(parser)
+    _add_database_arguments(parser)
+    add_cluster_arguments(parser)
+    return parser
+
+
+def _add_job_arguments(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument_group("Background jobs").add_argument
+    add(
+        "--role",
+        choices=ROLES,
+        help=f"web runs no jobs, and jobs serves only /__soma/ (default $SOMA_ROLE, or {ALL})",
+    )
+    add(
+        "--pause-jobs",
+        action="store_true",
+        help="start no jobs until `soma calls resume` (also SOMA_PAUSE_JOBS=1)",
+    )
+
+
+def _add_database_arguments(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument_group("PostgreSQL").add_argument
+    add(
+        "--database",
+        action="append",
+        metavar="URL",
+        help="store the program's shared memory in PostgreSQL; repeat it to spread the slots "
+        f"in `shard` over several databases (default ${VARIABLE})",
+    )
+    add(
+        "--key-file",
+        type=Path,
+        metavar="FILE",
+        help=f"the 32-byte key of [encrypted] slots in the database (default ${KEY_FILE_VARIABLE})",
+    )
+    add(
+        "--workers",
+        type=_workers,
+        default=1,
+        metavar="N",
+        help="run N nodes behind one port; more than 1 needs --database (default 1)",
+    )
+    add(
+        "--peer-listen",
+        metavar="[HOST:]PORT",
+        help="where other nodes send contended calls, or `off`; workers take consecutive ports "
+        f"(default ${PEER_VARIABLE}, or a free port on --host)",
+    )
+
+
+def options_of(
+    parser: argparse.ArgumentParser,
+    found: argparse.Namespace,
+    static_root: Path | None = None,
+    manifest: ManifestSpec | None = None,
+) -> ServeOptions:
+    """Build the options from parsed arguments, with defaults from the manifest.
+
+    Exits with status 2 on a usage error.
+    """
+    manifest = manifest or ManifestSpec()
+    defaults, seeds, node_id = manifest.serve, manifest.seeds, manifest.node_id
+    port = _first(found.port, defaults.port, DEFAULT_PORT)
+    database = _database(parser, found, manifest)
+    if database is not None:
+        seeds = ()  # the same package may also run as a cluster of embedded nodes
+    options = ServeOptions(
+        port=port,
+        host=_first(found.host, defaults.host, DEFAULT_HOST),
+        data=found.data,
+        cache=_first(found.cache, manifest.cache, limits.CACHE_BYTES),
+        node_id=_node_id(parser, found.node_id or os.environ.get("SOMA_NODE_ID") or node_id),
+        verbose=found.verbose,
+        log_requests=found.log_requests or found.verbose,
+        static_root=static_root,
+        dashboard_everywhere=found.dashboard_everywhere,
+        limits=limits_of(defaults),
+        cluster=cluster_options_of(parser, found, os.environ, seeds, port, manifest.intervals),
+        etcd=_etcd(parser, manifest),
+        log_format=_first(found.log_format, defaults.log_format, TEXT),
+        log_file=found.log_file,
+        database=database,
+        key_file=None if database is None else key_file_of(found.key_file),
+        workers=found.workers,
+        fresh=found.fresh,
+        jobs=_job_switch(parser, found),
+    )
+    if options.fresh and (database or options.etcd or options.cluster.join):
+        parser.error(
+            "--fresh is for a single node: other nodes share a database's or cluster's data"
+        )
+    if database is None:
+        return options
+    try:
+        given = found.peer_listen or os.environ.get(PEER_VARIABLE)
+        return replace(options, peer_address=peer_address_of(given, options.host, found.workers))
+    except ValueError as error:
+        parser.error(f"{'--peer-listen' if found.peer_listen else PEER_VARIABLE}: {error}")
+
+
+def peer_address_of(given: str | None, host: str, workers: int = 1) -> tuple[str, int] | None:
+    """Parse a value of `--peer-listen`. Raises ValueError."""
+    if given == "off":
+        return None
+    named, _, port = (given or "0").rpartition(":")
+    highest = MAX_PORT + 1 - workers
+    if not re.fullmatch("[0-9]{1,5}", port) or int(port) > highest:
+        raise ValueError(f"expected `off`, or [HOST:]PORT with a port from 0 to {highest}")
+    return named.strip("[]") or host, int(port)
+
+
+def database_of(given: str | Sequence[str] | None) -> DatabaseUrl | None:
+    """Return the given databases, or else those in the environment. Raises ValueError."""
+    if given is not None:  # an empty string is an error: it is usually an unset shell variable
+        return DatabaseUrl.of(given)
+    if not os.environ.get(VARIABLE):
+        return None
+    try:
+        return DatabaseUrl.of(os.environ[VARIABLE])
+    except ValueError as error:
+        raise ValueError(f"{VARIABLE}: {error}") from None
+
+
+def warn_of_empty_url(log: Callable[[str], None]) -> None:
+    """Warn before using the local disk. Some scripts intend that, but a secret may be missing."""
+    if os.environ.get(VARIABLE) == "":
+        log(
+            f"warning: {VARIABLE} is set but empty, so data is stored on the local disk and not in "
+            "PostgreSQL: set it to the database's URL, or unset it"
+        )
+
+
+def key_file_of(given: str | os.PathLike[str] | None) -> Path | None:
+    """Return the given key file, or else the one in the environment."""
+    name = given or os.environ.get(KEY_FILE_VARIABLE)
+    return Path(name) if name else None
+
+
+def _database(
+    parser: argparse.ArgumentParser, found: argparse.Namespace, manifest: ManifestSpec
+) -> DatabaseUrl | None:
+    """Return the database, and reject the options that contradict its presence or absence."""
+    try:
+        database = database_of(found.database)
+    except ValueError as error:
+        parser.error(str(error))
+    if database is None:
+        if found.workers > 1:
+            parser.error("--workers needs --database URL: workers share their memory through it")
+        if found.peer_listen is not None:
+            parser.error("--peer-listen needs --database URL; other clusters use the bus")
+        if found.key_file is not None:
+            parser.error("--key-file needs --database URL; otherwise the key is soma.key in --data")
+        return None
+    source = VARIABLE if found.database is None else "--database"
+    unusable = [f"--{name.replace('_', '-')}" for name in _BUS_OPTIONS if getattr(found, name)]
+    if os.environ.get("SOMA_SEEDS"):
+        unusable.append("SOMA_SEEDS")
+    if unusable:
+        parser.error(
+            f"{unusable[0]} cannot be combined with {source}: nodes on PostgreSQL have no bus, "
+            "and all that use the same database form one cluster"
+        )
+    if manifest.etcd is not None:
+        parser.error(
+            f"{source} cannot be combined with etcd: remove it from [cluster] in soma.toml"
+        )
+    return database
+
+
+def _job_switch(parser: argparse.ArgumentParser, found: argparse.Namespace) -> JobSwitch:
+    try:
+        return JobSwitch.of(os.environ, found.role, found.pause_jobs)
+    except ValueError as error:
+        parser.error(str(error))
+
+
+def _etcd(parser: argparse.ArgumentParser, manifest: ManifestSpec) -> EtcdOptions | None:
+    try:
+        return None if manifest.etcd is None else etcd_options_of(manifest.etcd, os.environ)
+    except ValueError as error:
+        parser.error(f"[cluster] in soma.toml: {error}")
+
+
+def _node_id(parser: argparse.ArgumentParser, given: str | None) -> str | None:
+    if given is not None and not NODE_ID.fullmatch(given):
+        parser.error(
+            f"'{printable(given)}' is not a valid node id: at most 128 of A-Z a-z 0-9 . _ : - , "
+            "starting with a letter or a digit"
+        )
+    return given
+
+
+def _first(given: T | None, declared: T | None, default: T) -> T:
+    if given is not None:
+        return given
+    return default if declared is None else declared
+
+
+def limits_of(declared: ServeSpec) -> ServeLimits:
+    """Return the default server limits, overridden by those in the manifest."""
+    found = replace(DEFAULT_LIMITS, running_calls=declared.max_running)
+    if declared.queue_timeout is not None:
+        found = replace(found, queue_seconds=declared.queue_timeout)
+    if declared.max_streams is not None:
+        found = replace(found, streams=declared.max_streams)
+    if declared.max_body is not None:
+        found = replace(found, body_bytes=declared.max_body)
+    if declared.timeout is not None:
+        seconds = declared.timeout
+        found = replace(found, request_seconds=seconds, send_seconds=seconds)
+    if declared.grace is not None:
+        found = replace(found, grace_seconds=declared.grace)
+    return found

@@ -1,0 +1,93 @@
+"""The node's side of `soma purge` (design/schemas.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterator
+from functools import partial
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from ..backends.sqlite.file_rewrite import rewrite_files, size_on_disk
+from ..base import limits
+from ..errors import SomaError
+from ..executor.transaction_loop import memory_only
+from ..http.idempotency import IdempotencyStore, purged_record
+from ..protocols.wire.messages import PURGE_STEPS, Command, Done
+from ..storage.interface import KeyRange, TableHandle
+from ..storage.rows import Key, TableEntry
+from ..txn.job_status import purged_status
+from ..txn.progress_log import purged_event
+from ..txn.transaction import CURRENT, fetched
+
+if TYPE_CHECKING:
+    from ..backends.sqlite.engine import StandaloneEngine
+    from ..executor.app import App
+
+Blank = Callable[[Any], Any]
+"""Returns a row's value without the program's data, or None if the row is to be deleted."""
+
+
+class Replication(NamedTuple):
+    """What a cluster member adds to a purge: a wait after the rows, and its logs."""
+
+    await_replication: Callable[[], Awaitable[None]]
+    purge_logs: Callable[[], Awaitable[None]]
+
+
+async def run_purge(
+    app: App,
+    step: Command,
+    idempotency_store: IdempotencyStore,
+    local: StandaloneEngine,
+    replication: Replication | None = None,
+) -> Done:
+    """Run one of `PURGE_STEPS`. The last returns the size of the files, before and after."""
+    try:
+        if step.name == PURGE_STEPS[0]:
+            for table, blank in _copies(app, idempotency_store):
+                await _blank_table(app, table, blank)
+            if replication is not None:
+                await replication.await_replication()
+            return Done("")
+        before = size_on_disk(local)
+        if replication is not None:
+            await replication.purge_logs()
+        await rewrite_files(local)
+        app.node_events.notify("deleted data was purged")
+        return Done(f"{before} {size_on_disk(local)}")
+    except (SomaError, OSError) as error:
+        return Done(str(error)[: limits.STORED_ERROR], True)
+
+
+def _copies(app: App, idempotency_store: IdempotencyStore) -> Iterator[tuple[TableHandle, Blank]]:
+    """Yield the runtime's tables that may quote deleted data."""
+    yield from ((table, purged_record) for table in idempotency_store.tables)
+    yield from ((table, purged_status) for table in app.status_tables.values())
+    yield from ((table, purged_event) for table in (app.progress.tables if app.progress else ()))
+    for cell in app.cells.values():
+        for decl in cell.soma_slots.values():
+            bound = getattr(cell, decl.attribute)
+            if (versions := getattr(bound, "local", bound).versions) is not None:
+                yield versions, partial(_version_if_live, bound.table)
+
+
+def _version_if_live(slot: TableHandle, version: dict[str, Any]) -> dict[str, Any] | None:
+    return None if CURRENT.get().get(slot, version["key"]) is None else version
+
+
+async def _blank_table(app: App, table: TableHandle, blank: Blank) -> None:
+    def blank_row(key: Key) -> None:
+        transaction = CURRENT.get()
+        old = transaction.get(table, key)
+        if old is not None and (value := blank(old.value)) != old.value:
+            new = None if value is None else TableEntry(value, old.written, old.expires)
+            transaction.write(table, key, new)
+
+    @memory_only
+    async def blank_page(*keys: Key) -> None:
+        for key in keys:
+            await fetched(blank_row, key)
+
+    page = KeyRange(limit=limits.KEYS_AT_ONCE)
+    while keys := await fetched(app.engine.hints().keys, table, page):
+        await app.run(app.top_level[0], True, blank_page, keys)
+        page = page._replace(after=keys[-1])

@@ -1,0 +1,206 @@
+"""The standard library under its Soma names, such as `std.push(xs, a)`; only `with_` differs.
+
+Arguments are positional, and extra ones are ignored. See docs/reference/builtins.md.
+"""
+
+# Every imported name is offered.
+# mypy: implicit-reexport=True
+# ruff: noqa: F401
+
+from __future__ import annotations
+
+from ..model import row_expression
+from ..storage import index_expressions
+from .aggregates import aggregated, aggregated_async
+from .authentication import check_password, hash_password, sign_in, sign_out
+from .bits import (
+    band,
+    bit_clr,
+    bit_len,
+    bit_next,
+    bit_set,
+    bit_test,
+    bnot,
+    bor,
+    bxor,
+    gcd,
+    pow_mod,
+    shl,
+    shr,
+    sqrt_int,
+)
+from .clock import format_date, now, now_ms, sleep, today
+from .connections import link, subscribe, ws_connect, ws_send
+from .conversions import decimal, from_json, is_type, to_float, to_int, to_json, to_string, type_of
+from .conversions import print_ as print
+from .csv_format import from_csv, to_csv, typed_from_csv
+from .dates import (
+    add_days,
+    add_months,
+    add_time,
+    date_parts,
+    days_between,
+    time_between,
+    to_uuid,
+    utc_now,
+)
+from .dates import date_ as date
+from .dates import datetime_ as datetime
+from .digests import base64_decode, base64_encode, hmac, md5, sha1, sha256, sha512
+from .digests import bytes_ as bytes
+from .environment import env
+from .files import read_csv, read_file, read_files, typed_read_csv, write_csv, write_file
+from .higher_order import all_ as all
+from .higher_order import (
+    all_async,
+    any_async,
+    count,
+    count_async,
+    filter_async,
+    find,
+    find_async,
+    items,
+    map_async,
+    reduce,
+    reduce_async,
+)
+from .higher_order import any_ as any
+from .higher_order import filter_ as filter
+from .higher_order import map_ as map
+from .job_key import call_key
+from .lists import (
+    append,
+    bottom,
+    distinct,
+    drop,
+    first,
+    flatten,
+    last,
+    nth,
+    push,
+    reverse,
+    sort,
+    take,
+    top,
+)
+from .lists import enumerate_ as enumerate
+from .lists import list_ as list
+from .lists import range_ as range
+from .lists import slice_ as slice
+from .lists import zip_ as zip
+from .maps import merge, with_, without
+from .markup import (
+    in_address,
+    in_attribute,
+    in_path,
+    in_query,
+    in_style,
+    in_text,
+    markup,
+)
+from .numeric import abs_ as abs
+from .numeric import ceil, clamp, exp, floor, idiv, log, log10, round_places, sqrt
+from .numeric import max_ as max
+from .numeric import min_ as min
+from .numeric import pow_ as pow
+from .numeric import round_ as round
+from .numeric import sum_ as sum
+from .part_builtins import http_get, http_post, http_request
+from .planned_reads import planned, planned_async
+from .queries import query
+from .query_conditions import unrecorded
+from .randomness import random, uuid
+from .regular_expressions import (
+    regex_count,
+    regex_find,
+    regex_find_all,
+    regex_match,
+    regex_replace,
+    regex_split,
+    regex_test,
+)
+from .responses import html, redirect, response, sse
+from .row_queries import (
+    agg,
+    avg_by,
+    count_by,
+    filter_by,
+    group_by,
+    inner_join,
+    join,
+    left_join,
+    max_by,
+    min_by,
+    pluck,
+    select,
+    sort_by,
+    sum_by,
+)
+from .row_streams import stream_csv, stream_jsonl
+from .sorting import Order, extreme_by, extreme_by_async, sort_by_keys, sort_by_keys_async
+from .strings import (
+    concat,
+    contains,
+    ends_with,
+    escape_html,
+    index_of,
+    lowercase,
+    replace,
+    split,
+    starts_with,
+    str_at,
+    str_eq,
+    str_len,
+    substring,
+    trim,
+    uppercase,
+)
+from .strings import len_ as len
+from .templates import load_template, render, render_each
+from .text_format import format_number, normalize
+from .time_format import format_time, parse_time
+from .tokens import issue_token
+from .typed_json import typed_from_json
+from .unsupported import (
+    approve,
+    clean_covariance,
+    clear_context,
+    clear_trace,
+    cols,
+    diag,
+    drop_sampled,
+    expected_shortfall_historical,
+    eye,
+    impact_sqrt,
+    importance_sample_rows,
+    mat,
+    matrix,
+    ones,
+    quantile,
+    recall,
+    regress_sgd,
+    remember,
+    rows,
+    sample_row,
+    set_budget,
+    svd_lowrank,
+    think,
+    think_json,
+    to_sampled,
+    tokens_remaining,
+    tokens_used,
+    trace,
+    var_gaussian,
+    var_historical,
+    zeros,
+)
+from .url_encoding import url_decode, url_encode
+from .word_count import par_word_count, word_count
+
+# Aliases.
+is_a = is_type
+ln = log
+load = include = load_template
+par_read_files = read_files
+
+index_expressions.FUNCTIONS.update((name, globals()[name]) for name in row_expression.BUILTINS)

@@ -1,0 +1,107 @@
+"""Sessions and passwords: `sign_in`, `sign_out`, `hash_password` and `check_password`.
+
+A session starts with the response to a request, so `sign_in` has no effect in a test or on the
+command line. Password hashes are slow on purpose and run in a thread.
+"""
+
+from __future__ import annotations
+
+import os
+from base64 import b64decode, b64encode
+from collections.abc import Callable
+from typing import TypeVar
+
+from .. import parts
+from ..errors import SomaError, type_error
+from ..executor.app import current_app
+from ..http.auth import passwords
+from ..storage.rows import TableEntry
+from ..txn.replay_recording import observe
+from ..txn.sessions import CURRENT_SESSIONS
+from ..txn.transaction import CURRENT
+from ..validation.claims import wire_claims
+from ..values.json_codec import to_json
+from ..values.value_types import Value
+from .randomness import generator
+
+T = TypeVar("T")
+
+
+def sign_in(*args: Value) -> None:
+    """Start a session with the response: `sign_in(user[, roles[, claims]])`."""
+    user, roles = user_and_roles("sign_in", args)
+    transaction, claims = CURRENT.get(), given_claims(args, {})
+    session = current_app().sessions.start(transaction, user, roles)
+    transaction.sign(TableEntry(session._replace(claims=to_json(claims) if claims else "")))
+
+
+def given_claims(args: tuple[Value, ...], own: dict[str, Value]) -> dict[str, Value]:
+    """Validate the claims that follow the user and the roles, and return them with `own`."""
+    app, claims = current_app(), args[2] if len(args) > 2 else {}
+    return wire_claims(app.spec, app.codecs, claims | own if type(claims) is dict else claims)
+
+
+def user_and_roles(builtin: str, args: tuple[Value, ...]) -> tuple[str, tuple[str, ...]]:
+    """Validate the arguments `(user[, roles])` of a builtin."""
+    user, roles = args[0], args[1] if len(args) > 1 else []
+    if type(user) is not str or not user:
+        raise type_error(f"{builtin}(user, roles) takes the name of a user as a String")
+    roles = [] if roles is None else [roles] if type(roles) is str else roles
+    if type(roles) is not list or any(type(role) is not str for role in roles):
+        raise type_error(f"{builtin}(user, roles) takes the roles as a List of Strings")
+    return user, tuple(roles)
+
+
+def sign_out(*args: Value) -> None:
+    """Revoke the caller's session or token (`sign_out()`), or all of a user (`sign_out(user)`)."""
+    transaction, sessions = CURRENT.get(), CURRENT_SESSIONS.get()
+    if args:
+        if type(args[0]) is not str or not args[0]:
+            raise type_error("sign_out(user) takes the name of a user as a String")
+        current_app().sessions.revoke_user(transaction, args[0])
+        if all(session.user != args[0] for session in sessions):
+            return
+    else:
+        for session in sessions:
+            current_app().sessions.revoke(transaction, session)
+    transaction.sign(None)
+
+
+async def hash_password(password: Value, *_: Value) -> str:
+    """Return a salted hash of a password, suitable for storage."""
+    _require_text(password, "hash_password(password)")
+    salt = b64decode(observe("hash_password", _salt))
+    return await _in_thread(passwords.make_password_hash, password, salt)
+
+
+async def check_password(password: Value, stored: Value, *_: Value) -> bool:
+    """Return whether a password matches a stored hash.
+
+    A hash of `()`, for an unknown user, takes just as long, so timing does not reveal which users
+    exist.
+    """
+    _require_text(password, "check_password(password, hash)")
+    if stored is not None and type(stored) is not str:
+        raise type_error("check_password(password, hash) takes the hash as a String, or ()")
+    try:
+        verify: Callable[[str, str], bool] = parts.load("password_hashes").verify_password
+        return await _in_thread(verify, password, stored or "")
+    except ValueError as error:
+        raise SomaError(f"check_password(): {error}") from None
+
+
+async def _in_thread(work: Callable[..., T], *args: object) -> T:
+    """Run slow work without blocking the event loop."""
+    if passwords.QUICK.get():
+        return work(*args)
+    return await current_app().run_in_thread(work, *args)
+
+
+def _require_text(value: Value, call: str) -> None:
+    if type(value) is not str:
+        raise type_error(f"{call} takes the password as a String")
+
+
+def _salt() -> str:
+    draw = generator.randbytes if passwords.QUICK.get() else os.urandom
+    return b64encode(draw(passwords.SALT_BYTES)).decode("ascii")

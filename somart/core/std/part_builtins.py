@@ -1,0 +1,36 @@
+"""The builtins that need a library of their own. Each loads its part on first use."""
+
+from __future__ import annotations
+
+from .. import parts
+from ..values import Value
+
+
+async def http_get(*args: Value) -> Value:
+    """Return the body at a URL, parsed if it is a JSON Map or List."""
+    return await parts.load("http_client").http_get(*args)
+
+
+async def http_post(*args: Value) -> Value:
+    """Send a body as JSON and return the response body, parsed if it is JSON."""
+    return await parts.load("http_client").http_post(*args)
+
+
+async def http_request(*args: Value) -> Value:
+    """Send a request and return the whole response."""
+    return await parts.load("http_client").http_request(*args)
+
+
+def regex_count(s: str, pattern: str) -> int:
+    """Count the non-overlapping matches of `pattern`, in a `[native]` handler."""
+    return int(parts.load("native_regex").regex_count(s, pattern))
+
+
+def regex_match(s: str, pattern: str) -> int:
+    """Return 1 if `pattern` matches anywhere, else 0, in a `[native]` handler."""
+    return int(parts.load("native_regex").regex_match(s, pattern))
+
+
+def regex_replace(s: str, pattern: str, new: str) -> str:
+    """Replace all matches of `pattern`, in a `[native]` handler."""
+    return str(parts.load("native_regex").regex_replace(s, pattern, new))

@@ -1,0 +1,238 @@
+"""The node's side of `soma eval`: runs an operator's code as one transaction (design/schemas.md).
+
+The only Python that this executes is what the node's own compiler has generated.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from importlib.util import find_spec
+from inspect import isawaitable
+from pathlib import Path
+from time import monotonic
+from types import FunctionType, MethodType, ModuleType
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+import trio
+
+from ..core.base import limits
+from ..core.base.generated_modules import execute_module
+from ..core.base.log_escaping import printable
+from ..core.context.call_context import BY_HAND, SYSTEM, call_scope
+from ..core.errors import SomaError
+from ..core.executor.awaited_jobs import missing_job_warnings
+from ..core.model.wire_form import WireForm
+from ..core.model.workflow_spec import is_generated
+from ..core.parts import RUNTIME
+from ..core.protocols.wire.messages import Command, Done, Status
+from ..core.storage.value_codec import decode, encode, storable
+from ..core.txn import preempt
+from ..core.txn.cell import Cell
+from ..core.txn.transaction import CURRENT
+from ..core.values import Value, text
+from ..core.values.json_codec import to_json
+
+if TYPE_CHECKING:
+    from ..core.executor.app import App
+
+COMPILER = "_compiler"
+"""The directory of a package to which `soma build --eval` copies the compiler."""
+
+_HANDLER = "_soma_eval"
+
+
+class EvalRequest(msgspec.Struct):
+    """The payload of the command. `variables` are a REPL's, as a stored Map's tag and string."""
+
+    code: str
+    by: str = ""
+    cell: str = ""
+    write: bool = False
+    json: bool = False
+    variables: tuple[str, str] | None = None
+    skip_rules: bool = False
+
+
+async def evaluate(app: App, command: Command, log: Callable[[str], None]) -> Done | Status:
+    """Run the code in a command, and record who ran it and with what outcome."""
+    try:
+        request = msgspec.json.decode(command.payload, type=EvalRequest)
+    except msgspec.MsgspecError as error:
+        return Done(f"invalid request: {error}"[: limits.STORED_ERROR], True)
+    if len(request.code) > limits.EVAL_CODE_CHARS:
+        return Done(f"the code has more than {limits.EVAL_CODE_CHARS} characters", True)
+    request.by = printable(request.by)[:100] or "operator"
+    action = f"eval{' --write' if request.write else ''} by {request.by}"
+    log(f"audit: {action}: {printable(request.code)}")
+    result: Done | Status
+    try:
+        response = await _run(app, request)
+        rows = response["rows"]
+        outcome = f"wrote {rows} row{'s' * (rows != 1)}" if request.write else "succeeded"
+        result = Status(json.dumps(response))
+    except SomaError as error:
+        result = Done(f"{error}{_hint(app, error)}"[: limits.STORED_ERROR], True)
+        outcome = "failed" if error.definite is not False else "may have committed"
+    log(f"audit: {action} {outcome}")
+    app.node_events.notify(f"{action} {outcome}")  # without the code: not all viewers are operators
+    return result
+
+
+def _hint(app: App, error: SomaError) -> str:
+    if not error.message.startswith("undefined variable"):
+        return ""
+    names = (name for cell in app.cells.values() for name in cell.soma_slots)
+    slots = dict.fromkeys(name for name in names if not is_generated(name))
+    return f" (read a slot with `.get(key)`, `.keys` or `.values`; slots: {', '.join(slots)})"
+
+
+async def _run(app: App, request: EvalRequest) -> dict[str, Any]:
+    variables = {} if request.variables is None else decode(*request.variables)
+    if not isinstance(variables, dict):
+        raise SomaError("invalid request: the variables are not a Map")
+    clock = _Deadline()
+    cell, method = _bind(app, await _compile(app, request, list(variables)), clock)
+    end = app.new_key()
+
+    async def body() -> dict[str, Any]:
+        transaction = CURRENT.get()
+        transaction.trial = not request.write
+        try:
+            value = method(end, *variables.values())
+            value = await value if isawaitable(value) else value
+        except _TimedOut:
+            raise SomaError(f"the code ran for more than {limits.EVAL_SECONDS:g} s") from None
+        rows = sum(len(pending.data) for pending in transaction.writes.values())
+        if transaction.has_effects and not request.write:
+            raise SomaError("the code changes data, so nothing was stored: pass --write")
+        if rows > limits.EVAL_ROWS:
+            raise SomaError(f"the code writes {rows} rows, and the limit is {limits.EVAL_ROWS}")
+        if rows and app.rules is not None:
+            if not request.skip_rules:
+                await app.rules.check_unenforced(transaction, "--skip-rules")
+            app.rules.forget_unenforced(transaction)
+        ended = isinstance(value, list) and value[:1] == [end]
+        return {
+            "rows": rows,
+            "warnings": missing_job_warnings(app, transaction),
+            **_shown(request, app.spec.to_wire, *(value[1:] if ended else (value, variables))),
+        }
+
+    app.enable_time_slicing(always=True)
+    clock.start()
+    with call_scope(cell.soma_path, BY_HAND, request.by, SYSTEM):
+        response: dict[str, Any] = await app.run(cell, True, body)
+    return response
+
+
+def _shown(
+    request: EvalRequest, to_wire: WireForm, value: Value, variables: Value
+) -> dict[str, Any]:
+    shown = to_json(to_wire(value)) if request.json else None if value is None else text(value)
+    encoded = None if request.variables is None else encode(storable(variables))
+    if len(shown or "") + len(encoded[1] if encoded else "") > limits.EVAL_RESULT_CHARS:
+        raise SomaError(
+            f"the result has more than {limits.EVAL_RESULT_CHARS} characters: "
+            "narrow it with `take`, or use `soma export`"
+        )
+    return {"result": shown, "variables": encoded}
+
+
+async def _compile(app: App, request: EvalRequest, variables: list[str]) -> str:
+    """Return the generated module. A process keeps the compiler off the event loop and the heap."""
+    spec = app.spec
+    job = {
+        "code": request.code,
+        "cell": request.cell,
+        "write": request.write,
+        "variables": variables,
+        "sources": dict(spec.source_map.sources),
+        "cells": [cell.soma_name for cell in spec.cells],
+        "edition": getattr(spec, "edition", None),
+        "runtime": RUNTIME,
+    }
+    with trio.move_on_after(limits.EVAL_COMPILE_SECONDS):
+        try:
+            done = await trio.run_process(
+                [sys.executable, "-P", "-m", "somac.eval_compiler"],
+                stdin=json.dumps(job).encode(),
+                capture_stdout=True,
+                capture_stderr=True,
+                check=False,
+                env={**os.environ, "PYTHONPATH": _compiler_path(spec.folder)},
+            )
+        except OSError as error:
+            raise SomaError(f"cannot start the compiler: {error}") from None
+        if done.returncode:
+            reason = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+            raise SomaError(f"the compiler failed: {reason}")
+        response: dict[str, str] = json.loads(done.stdout)
+        if "error" in response:
+            raise SomaError(response["error"])
+        return response["python"]
+    raise SomaError(f"compiling took more than {limits.EVAL_COMPILE_SECONDS:g} s")
+
+
+def _compiler_path(package: Path | None) -> str:
+    """Return the search path with the compiler that belongs to this runtime first."""
+    found = find_spec("somac") if RUNTIME == "somart" else None
+    home = (
+        Path(found.origin).parents[1] if found and found.origin else (package or Path()) / COMPILER
+    )
+    return os.pathsep.join(filter(None, [str(home), os.environ.get("PYTHONPATH")]))
+
+
+def _bind(app: App, python: str, clock: _Deadline) -> tuple[Cell, Callable[..., Any]]:
+    """Return the running cell that the module adds a handler to, and that handler bound to it."""
+    module = ModuleType("soma_eval")
+    module.__file__ = "<soma eval>"
+    module.__package__ = app.spec.package  # it may import the program's types
+    execute_module(module, python)
+    namespace = vars(module)
+    namespace["preempt"] = clock
+    classes = (one for one in namespace.values() if isinstance(one, type) and issubclass(one, Cell))
+    compiled = next(one for one in classes if _HANDLER in one.soma_handlers)
+    cell = app.cells[compiled.soma_path]
+    return cell, getattr(_Extended(cell, compiled), compiled.soma_handlers[_HANDLER].method)
+
+
+class _Extended:
+    """A running cell with the additional methods of a recompiled class."""
+
+    def __init__(self, cell: Cell, compiled: type[Cell]) -> None:
+        self._soma_cell = cell
+        for name, member in vars(compiled).items():
+            if isinstance(member, FunctionType) and not hasattr(type(cell), name):
+                setattr(self, name, MethodType(member, self))
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._soma_cell, name)
+
+
+class _TimedOut(BaseException):
+    """This is not an `Exception`, so that the code cannot catch it."""
+
+
+class _Deadline:
+    """Stands in for the module `preempt` in the code, and ends it after `EVAL_SECONDS`."""
+
+    due = True
+    _end = 0.0
+
+    def start(self) -> None:
+        self._end = monotonic() + limits.EVAL_SECONDS
+
+    def poll(self) -> None:
+        if monotonic() > self._end:
+            raise _TimedOut
+        if preempt.due:
+            preempt.poll()
+
+    def paced(self, items: Iterable[Value]) -> Iterator[Value]:
+        for item in items:
+            self.poll()
+            yield item

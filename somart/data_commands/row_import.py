@@ -1,0 +1,296 @@
+"""The node's side of `soma import`: stores decoded rows in ordinary transactions.
+
+See design/schemas.md.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING, Any, Literal
+
+import msgspec
+import trio
+
+from ..core.base import limits
+from ..core.base.log_escaping import printable
+from ..core.context.call_context import BY_HAND, SYSTEM, call_scope
+from ..core.errors import CONFLICT, NO_QUORUM, UNAVAILABLE, UNKNOWN, SomaError, invalid_value
+from ..core.executor.awaited_jobs import missing_job_warnings
+from ..core.executor.imported_ids import reserve_ids
+from ..core.executor.transaction_loop import memory_only
+from ..core.model.program_spec import IN_VALUES
+from ..core.model.stored_types import StoredTypes
+from ..core.protocols.id_ranges import RESTORED_LAST
+from ..core.protocols.wire.messages import Command, Status
+from ..core.storage.interface import KeyRange, TableHandle
+from ..core.storage.rows import Key
+from ..core.storage.value_codec import decode, encode
+from ..core.txn.entity_state_machine import Machine
+from ..core.txn.read_ahead import KeyCollector, rows_of
+from ..core.txn.slot import Slot
+from ..core.txn.transaction import CURRENT, Mark, Transaction, fetched, prefetch
+from ..core.values import Value, equal, text
+from ..core.values.row_digest import row_digest
+from ..core.values.string_format import excerpt
+
+if TYPE_CHECKING:
+    from ..core.executor.app import App
+
+Write = tuple[str, Value, Value]
+"""The name of a target, a key (None to append), and a value or state."""
+
+_OUTAGES = (CONFLICT, NO_QUORUM, UNAVAILABLE, UNKNOWN)
+_DIGEST_ROWS = 4 * limits.IMPORT_ROWS
+_OVERRIDE = "--defer-rules"
+_ID = re.compile(r"(?:\D*|.*[/:])([0-9]{1,16})")
+
+
+class Target(msgspec.Struct):
+    """A slot, as `Cell.slot`, or a state machine, which has no `type`."""
+
+    name: str
+    type: str = ""
+    has_id_keys: bool = False
+    records_ids: bool = False
+    """Whether "advance" works before the program draws ids for it."""
+    is_comparable: bool = False
+    """Whether "digest" sees every row that was stored."""
+
+
+class ImportRequest(msgspec.Struct):
+    """The payload of the command. Each of `rows` is an encoded List of writes."""
+
+    step: Literal["begin", "store", "list", "digest", "advance", "end"]
+    by: str = ""
+    rows: list[str] = []
+    replace: bool = False
+    defer_rules: bool = False
+    target: str = ""
+    after: int | str | None = None
+
+
+class ImportResponse(msgspec.Struct):
+    """The result of a step. `rejected` has positions, reasons, and whether a retry may help."""
+
+    targets: list[Target] = []
+    types: StoredTypes | None = None
+    max_body: int | None = None
+    unchanged: int = 0
+    rejected: list[tuple[int, str, bool]] = []
+    records: list[tuple[int | str, str]] = []
+    warnings: list[str] = []
+    digests: bytes = b""
+    last: int | str | None = None
+
+
+async def import_rows(app: App, command: Command, log: Callable[[str], None]) -> Status:
+    """Run one step of an import. Raises SomaError."""
+    try:
+        request = msgspec.json.decode(command.payload, type=ImportRequest)
+        rows = [[(str(a), b, c) for a, b, c in decode("json", row)] for row in request.rows]
+    except (msgspec.MsgspecError, ValueError, TypeError, LookupError) as error:
+        raise SomaError(f"invalid request: {error}"[: limits.STORED_ERROR]) from None
+    request.by = printable(request.by)[:100] or "operator"
+    step = _Step(app, request)
+    if request.step in ("begin", "end"):
+        log(f"audit: import by {request.by} {request.step}s")
+        app.node_events.notify(f"import by {request.by} {request.step}s")
+        step.describe()
+    elif request.step == "store":
+        for start in range(0, len(rows), limits.IMPORT_ROWS):
+            await step.store(rows[start : start + limits.IMPORT_ROWS], start)
+    else:
+        bodies = {"list": step.list_log, "digest": step.digest, "advance": step.advance}
+        await step.run(request.target, bodies[request.step])
+    return Status(msgspec.json.encode(step.response).decode())
+
+
+class _Step:
+    def __init__(self, app: App, request: ImportRequest) -> None:
+        self._app, self._request = app, request
+        self.response = ImportResponse()
+        self._targets: dict[str, Slot | Machine] = {}
+        self._row_types: dict[str, str] = {}
+        self._declared: list[Target] = []
+        self._cells, self._logs = {}, set[str]()
+        for cell in (app.cells[kind.soma_path] for kind in app.spec.all_cells):
+            prefix = ".".join([*cell.soma_path.split(".")[:-1], cell.soma_name, ""])
+            for decl in cell.soma_slots.values():
+                slot, name = getattr(cell, decl.attribute), prefix + decl.name
+                self._targets[name], self._cells[name] = getattr(slot, "local", slot), cell
+                has_ids = decl.table in app.spec.storage.id_sources
+                self._row_types[name] = decl.declared.row.text
+                scale, rules = cell.soma_scale, self._targets[name].table.rules
+                is_spread = scale and scale.shard and scale.consistency != "strong"
+                keeps_all = not (is_spread or rules.ttl or rules.evict)
+                self._declared.append(Target(name, decl.declared.text, has_ids, True, keeps_all))
+                if decl.declared.name in ("List", "Log"):
+                    self._logs.add(name)
+            for machine in cell.soma_bound:
+                name = prefix + machine.decl.name
+                name += "#machine" * (name in self._targets)
+                self._targets[name], self._cells[name] = machine, cell
+                self._declared.append(Target(name))
+
+    def describe(self) -> None:
+        spec = self._app.spec
+        self.response = ImportResponse(self._declared, spec.types, spec.manifest.serve.max_body)
+
+    def _target(self, name: str) -> Slot | Machine:
+        if name not in self._targets:
+            raise SomaError(f"the program has no slot or state machine {excerpt(name)}")
+        return self._targets[name]
+
+    async def run(self, target: str, body: Callable[..., Any], *args: Any) -> Any:
+        """Run a transaction in the cell of a target."""
+        self._target(target)
+        with call_scope(self._cells[target].soma_path, BY_HAND, self._request.by, SYSTEM):
+            return await self._app.run(self._cells[target], True, body, args)
+
+    async def list_log(self) -> None:
+        slot, wanted = self._target(self._request.target), KeyRange(limit=limits.IMPORT_ROWS)
+        CURRENT.get().row_limit = 0
+        if isinstance(slot, Slot):
+            wanted = wanted._replace(after=self._request.after)
+            page = await fetched(slot.view().scan, slot.log, wanted)
+            self.response.records = [(key, encode([entry.value])[1]) for key, entry in page]
+
+    async def digest(self) -> None:
+        """Return the digests of a page of stored rows."""
+        name, CURRENT.get().row_limit = self._request.target, 0
+        if isinstance(slot := self._target(name), Slot):
+            wanted, is_log = KeyRange(self._request.after, limit=_DIGEST_ROWS), name in self._logs
+            page = await fetched(slot.view().scan, slot.log if is_log else slot.table, wanted)
+            self.response.last = page[-1][0] if page else None
+            self.response.digests = b"".join(
+                row_digest(None if is_log else slot.visible_key(key), entry.value)
+                for key, entry in page
+            )
+
+    async def advance(self) -> None:
+        name, last = self._request.target, self._request.after
+        if type(last) is not int or not 0 < last < RESTORED_LAST:
+            raise SomaError(f"the last id must be between 1 and {RESTORED_LAST}")
+        await fetched(self._raise_floors, [(name, last, None)])
+
+    async def store(self, rows: Sequence[list[Write]], start: int, each: bool = False) -> None:
+        """Commit rows. If that is rejected, check the rules after `each`, and then halve them."""
+        await trio.lowlevel.checkpoint()
+        try:
+            target = rows[0][0][0] if rows[0] else ""
+            done = await self.run(target, self._write_all, rows, start, each)
+        except SomaError as error:
+            if error.kind in _OUTAGES or error.definite is False:
+                raise
+            if not each:
+                await self.store(rows, start, each=True)
+                return
+            if half := len(rows) // 2:
+                await self.store(rows[:half], start, each)
+                await self.store(rows[half:], start + half, each)
+                return
+            done = ImportResponse(rejected=[(start, _reason(error), True)])
+        self.response.unchanged += done.unchanged
+        self.response.rejected += done.rejected
+        self.response.warnings += done.warnings
+
+    @memory_only
+    async def _write_all(
+        self, rows: Sequence[list[Write]], start: int, each: bool
+    ) -> ImportResponse:
+        transaction, unchanged, rejected = CURRENT.get(), 0, []
+        transaction.row_limit, transaction.unchecked = 0, self._request.defer_rules
+        writes, rules = [write for row in rows for write in row], self._app.rules
+        if transaction.may_batch:
+            await fetched(lambda: prefetch(self._rows_of(writes)))
+        # Rejected rows count too, so that their ids are still free once they are corrected.
+        await fetched(self._raise_floors, writes)
+        for position, row in enumerate(rows, start):
+            mark, is_written = transaction.savepoint(), False
+            try:
+                is_written = any([await fetched(self._write, *write) for write in row])
+                unchanged += not is_written
+                if each and rules is not None and not transaction.unchecked:
+                    await rules.check(transaction, changes := _written_since(transaction, mark))
+                    await rules.check_unenforced(transaction, _OVERRIDE, changes)
+            except SomaError as error:
+                if error.kind in _OUTAGES:
+                    raise
+                transaction.rollback(mark)
+                rejected.append((position, _reason(error), is_written))
+        if rules is not None and transaction.has_writes:
+            if not (each or transaction.unchecked):
+                await rules.check_unenforced(transaction, _OVERRIDE)
+            rules.forget_unenforced(transaction)
+        warnings = missing_job_warnings(self._app, transaction)
+        return ImportResponse(unchanged=unchanged, rejected=rejected, warnings=warnings)
+
+    def _rows_of(self, writes: Sequence[Write]) -> Iterator[tuple[Any, str]]:
+        for name, key, _ in writes:
+            with suppress(SomaError):  # the write reports it
+                if isinstance(target := self._target(name), Machine):
+                    yield from rows_of(KeyCollector.state, [(target.cell, key, True)])
+                elif key is not None:
+                    yield target.table, target.row_key(key)
+
+    def _write(self, name: str, key: Value, value: Value) -> bool:
+        """Apply a write, and return whether it changes anything. Raises SomaError."""
+        target, transaction = self._target(name), CURRENT.get()
+        if isinstance(target, Machine):
+            old = transaction.get(target.table, target.stored_key(transaction, text(key)))
+            stored, put = target.decl.state_of(old), partial(target.place, key)
+        else:
+            if self._app.spec.has.checked_writes:
+                value = self._app.codecs.checked(value, target.name, self._row_types[name])
+            if key is None:
+                target.append(value)
+                return True
+            old = target.view().get(target.table, target.row_key(key))
+            stored, put = "" if old is None else old.value, partial(target.set, key)
+        if old is not None and (equal(stored, value) or encode(stored) == encode(value)):
+            return False
+        if old is not None and not self._request.replace:
+            raise invalid_value(
+                f"{name} has another value for the key {excerpt(key)} (see --existing replace)"
+            )
+        put(value)
+        return True
+
+    def _raise_floors(self, writes: Sequence[Write]) -> None:
+        """Advance the counters past the ids in some writes."""
+        highest = dict[str, int]()
+        for name, key, value in writes:
+            is_id = self._target(name).table.name + IN_VALUES in self._app.spec.storage.id_sources
+            own = ids_in(value) if is_id else ()
+            highest[name] = max(highest.get(name, 0), highest_id(key, value), *own)
+        for name, used in highest.items():
+            reserve_ids(self._app, self._target(name).table.name, used)
+
+
+def _written_since(transaction: Transaction, mark: Mark) -> dict[TableHandle, list[Key]]:
+    recent, writes = transaction.journal[mark[0] :], transaction.writes.items()
+    return {table: [key for of, key, _ in recent if of is own] for table, own in writes}
+
+
+def _reason(error: SomaError) -> str:
+    return error.message.removeprefix("require failed: ")
+
+
+def highest_id(key: Value, value: Value) -> int:
+    """Return the highest id in a row's key and in its field `id`, or 0."""
+    field = value.get("id", key) if type(value) is dict else key
+    if type(key) is int and field == key and key < RESTORED_LAST:
+        return key
+    return max((*ids_in(key), *ids_in(field)), default=0)
+
+
+def ids_in(key: Value) -> Iterator[int]:
+    """Yield the ids in a key such as 7, "u7", "ann/7" or ("ann", 7) that a counter could reach."""
+    for part in key if type(key) is list else [key]:
+        if type(part) is str and (found := _ID.fullmatch(part)):
+            part = int(found[1])
+        if type(part) is int and part < RESTORED_LAST:
+            yield part

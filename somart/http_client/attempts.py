@@ -1,0 +1,87 @@
+"""What the HTTP client takes from the running attempt of a job, and what it reports to it."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+
+from ..core.base import limits
+from ..core.context.job_context import ATTEMPT, Attempt
+from ..core.values.value_types import Value
+
+_MAX_DELAY_DIGITS = 10
+
+
+def default_timeout_ms() -> float:
+    """Return the timeout of a request that sets none. An attempt's deadline replaces it."""
+    return limits.HTTP_TIMEOUT_MS if _outside_attempt() is None else math.inf
+
+
+def _outside_attempt() -> Attempt | None:
+    """Return the attempt whose deadline applies to the running code, if there is one."""
+    import trio
+
+    attempt = ATTEMPT.get()
+    if attempt is None or attempt.scope.deadline == math.inf:
+        return None
+    return attempt if trio.current_effective_deadline() <= attempt.scope.deadline else None
+
+
+@contextmanager
+def interruptible() -> Iterator[None]:
+    """End the attempt at once if it is told to stop during the block, without a grace period."""
+    attempt = _outside_attempt()
+    if attempt is None:
+        yield
+        return
+    if attempt.stop_requested:
+        attempt.scope.cancel()
+    attempt.on_stop.append(attempt.scope.cancel)
+    try:
+        yield
+    finally:
+        attempt.on_stop.remove(attempt.scope.cancel)
+
+
+def note_status(status: int, headers: Mapping[str, str]) -> None:
+    """Pass the `Retry-After` of a failing response on to the attempt."""
+    attempt = ATTEMPT.get()
+    if attempt is not None and status >= 400:
+        attempt.retry_after = retry_after_ms(headers)
+
+
+def note_body(body: Value) -> Value:
+    """Return the body of a successful response, and tell the attempt that an `error` is data."""
+    attempt = ATTEMPT.get()
+    if attempt is not None and type(body) is dict and "error" in body:
+        attempt.response_bodies.append(body)
+        del attempt.response_bodies[: -limits.HTTP_BODIES_NOTED]
+    return body
+
+
+def retry_after_ms(headers: Mapping[str, str]) -> int:
+    """Return the delay in `Retry-After` (RFC 9110, 10.2.3), or 0 if it is absent or malformed.
+
+    A date is measured from the response's `Date`, so the two clocks need not agree.
+    """
+    value = headers.get("retry-after", "").strip()
+    if value.isascii() and value.isdigit():
+        return int(value) * 1000 if len(value) <= _MAX_DELAY_DIGITS else 0
+    until = _unix_seconds(value)
+    if until is None:
+        return 0
+    now = _unix_seconds(headers.get("date", "")) or time.time()
+    return max(0, math.ceil((until - now) * 1000))
+
+
+def _unix_seconds(http_date: str) -> float | None:
+    from datetime import UTC
+    from email.utils import parsedate_to_datetime
+
+    try:
+        parsed = parsedate_to_datetime(http_date)
+    except (ValueError, OverflowError):
+        return None
+    return parsed.replace(tzinfo=parsed.tzinfo or UTC).timestamp()

@@ -1,0 +1,251 @@
+"""The HTTP client behind `http_get`, `http_post` and `http_request`, with its limits."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping, Sequence
+from contextlib import AsyncExitStack
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from typing import TYPE_CHECKING, Any
+
+from ..core.base import limits
+from ..core.base.url_credentials import redacted, without_userinfo
+from ..core.context.external_effects import begin_effect, end_request, rule_out_effect
+from ..core.std.client_sockets import reason
+from ..core.txn.transaction import CURRENT, waiting
+from .attempts import default_timeout_ms, note_status
+from .connection_limits import connection_limits
+from .decoding import Decompressor, media_type
+from .multipart import Part
+from .pool import client, port_of, ready
+from .proxies import proxy_for
+from .response_body import BodySink, BodyTooLarge
+from .streaming import LambdaFailed, StreamSink
+from .tracing import client_span
+
+if TYPE_CHECKING:
+    import httpx
+    import trio
+
+_MAX_HEADER_BYTES = 64 * 1024
+_HEADERS_FOR_ANY_ORIGIN = frozenset(
+    {
+        *("accept", "accept-charset", "accept-encoding", "accept-language", "cache-control"),
+        *("connection", "content-encoding", "content-language", "content-length", "content-type"),
+        *("host", "if-modified-since", "if-none-match", "if-range", "range", "transfer-encoding"),
+        "user-agent",
+    }
+)
+"""Headers that are forwarded on a cross-origin redirect. Any other may be a credential."""
+
+
+@dataclass(frozen=True, slots=True)
+class ClientRequest:
+    method: str
+    url: str
+    headers: Sequence[tuple[bytes, bytes]] = ()
+    query: Sequence[tuple[str, str]] = ()
+    body: bytes | None = None
+    fields: Mapping[str, list[str]] = field(default_factory=dict)
+    files: Sequence[Part] = ()
+    timeout_ms: int | None = None
+    """None selects `default_timeout_ms`."""
+    connect_seconds: float | None = None
+    redirects: int = limits.HTTP_REDIRECTS
+    max_bytes: int = limits.HTTP_BODY
+    truncate: bool = False
+    """Whether a body longer than `max_bytes` is truncated instead of causing a failure."""
+    file: str | None = None
+    """The file that receives the body of a successful response, instead of memory."""
+    stream: StreamSink | None = None
+    """Receives the body of a successful response as it arrives, if it accepts its type."""
+
+
+@dataclass(frozen=True, slots=True)
+class ClientResponse:
+    status: int
+    headers: dict[str, str]
+    """The response headers, with lowercase names."""
+    url: str
+    """The final URL after redirects, without userinfo."""
+    redirected: bool
+    body: BodySink
+
+
+class Cause(Enum):
+    BAD_URL = auto()
+    SCHEME = auto()
+    CONNECT = auto()
+    TIMEOUT = auto()
+    REDIRECTS = auto()
+    TOO_LARGE = auto()
+    INCOMPLETE = auto()
+    HEADERS = auto()
+    NETWORK = auto()
+
+
+class HTTPFailure(Exception):
+    """No usable response arrived. The message never contains a credential."""
+
+    def __init__(self, cause: Cause, detail: str) -> None:
+        super().__init__(detail)
+        self.cause = cause
+
+
+async def send(request: ClientRequest) -> ClientResponse:
+    """Return the whole response, whatever its status, after redirects. Raises HTTPFailure."""
+    import trio
+
+    async with AsyncExitStack() if request.stream is None else request.stream.network_wait as wait:
+        await wait.enter_async_context(waiting())
+        await ready()
+        import httpx
+
+        timeout_ms = request.timeout_ms or default_timeout_ms()
+        try:
+            with trio.fail_after(timeout_ms / 1000) as timer:
+                return await _follow_redirects(request, timer)
+        except LambdaFailed as failed:
+            raise failed.error from None
+        except trio.TooSlowError:
+            raise HTTPFailure(Cause.TIMEOUT, f"no answer within {timeout_ms} ms") from None
+        except (httpx.HTTPError, httpx.InvalidURL, BodyTooLarge, OSError, ValueError) as error:
+            raise _failure(error) from None
+
+
+def _failure(error: Exception) -> HTTPFailure:
+    import httpx
+
+    below = error.__cause__  # httpcore's error, which wraps the operating system's
+    first = below.args[0] if below is not None and below.args else None
+    detail = reason(first if isinstance(first, Exception) else error) or type(error).__name__
+    if isinstance(error, BodyTooLarge):
+        return HTTPFailure(Cause.TOO_LARGE, detail)
+    if isinstance(error, httpx.ConnectTimeout):
+        return HTTPFailure(Cause.CONNECT, "timed out")
+    if isinstance(error, httpx.ConnectError):
+        return HTTPFailure(Cause.CONNECT, detail)
+    if isinstance(error, httpx.LocalProtocolError) and "header value" in detail:
+        return HTTPFailure(Cause.NETWORK, "a header value has a line end or an illegal character")
+    if isinstance(error, httpx.RemoteProtocolError):
+        if "closed connection" in detail or "disconnected" in str(error):
+            return HTTPFailure(Cause.INCOMPLETE, detail)
+        if "buffer too long" in detail:
+            return HTTPFailure(Cause.HEADERS, "response headers too large")
+    return HTTPFailure(Cause.NETWORK, detail)
+
+
+async def _follow_redirects(request: ClientRequest, timer: trio.CancelScope) -> ClientResponse:
+    import httpx
+
+    url = _parse_url(request.url)
+    if request.query:
+        url = url.copy_merge_params(tuple(request.query))
+    outgoing = client(None).build_request(
+        request.method,
+        url,
+        headers=request.headers,
+        content=request.body,
+        data=request.fields,
+        files=request.files,
+        timeout=httpx.Timeout(None, connect=request.connect_seconds),
+    )
+    for hops in range(request.redirects + 1):
+        url = outgoing.url
+        _check_target(url)
+        sender = _client_for(outgoing)
+        with client_span(outgoing, request.headers, hops) as note_response:
+            async with connection_limits().admit((url.host, port_of(url)), timer):
+                response = await _exchange(sender, outgoing)
+                try:
+                    note_response(response.status_code)
+                    if response.next_request is None or not request.redirects:
+                        return await _read_response(response, request, hops > 0)
+                    outgoing = response.next_request
+                finally:
+                    await response.aclose()
+        if not _keeps_credentials(url, outgoing.url):
+            for name in set(outgoing.headers) - _HEADERS_FOR_ANY_ORIGIN:
+                del outgoing.headers[name]
+    raise HTTPFailure(Cause.REDIRECTS, f"more than {request.redirects} redirects")
+
+
+async def _exchange(sender: httpx.AsyncClient, request: httpx.Request) -> httpx.Response:
+    """Send one request, and tell the running job whether it may have had an effect."""
+    import httpx
+
+    begin_effect()
+    try:
+        response = await sender.send(request, stream=True, follow_redirects=False)
+    except (httpx.ConnectError, httpx.ConnectTimeout):
+        rule_out_effect()
+        raise
+    end_request(request.method, response.status_code)
+    return response
+
+
+def _client_for(request: httpx.Request) -> httpx.AsyncClient:
+    transaction: Any = CURRENT.get(None)
+    doubles, url = transaction and transaction.app.doubles, request.url
+    stubbed = doubles and doubles.http_client(request)
+    return stubbed or client(proxy_for(url.scheme, url.host, port_of(url), os.environ))
+
+
+def _parse_url(url: str) -> httpx.URL:
+    import httpx
+
+    try:
+        return httpx.URL(url)
+    except (httpx.InvalidURL, ValueError) as error:
+        # The parser quotes what it took for the port, which may be a part of the password.
+        hint = "it is malformed; percent-encode special characters in credentials"
+        raise HTTPFailure(Cause.BAD_URL, str(error) if redacted(url) == url else hint) from None
+
+
+def _check_target(url: httpx.URL) -> None:
+    if url.scheme not in ("http", "https"):
+        raise HTTPFailure(Cause.SCHEME, f"'{url.scheme}'")
+    if not url.host:
+        raise HTTPFailure(Cause.BAD_URL, "no host")
+    if not 0 < port_of(url) < 2**16:
+        raise HTTPFailure(Cause.BAD_URL, "Port out of range 0-65535")
+
+
+def _keeps_credentials(before: httpx.URL, after: httpx.URL) -> bool:
+    """Return whether a redirect keeps the origin, or only upgrades it to HTTPS."""
+    old, new = (before.scheme, port_of(before)), (after.scheme, port_of(after))
+    return before.host == after.host and (
+        old == new or (old, new) == (("http", 80), ("https", 443))
+    )
+
+
+def _sink_for(response: httpx.Response, request: ClientRequest) -> BodySink:
+    stream, kind = request.stream, media_type(response.headers.get("content-type", ""))
+    if stream is not None and response.is_success and stream.accepts(kind):
+        return stream
+    path = request.file if response.is_success else None
+    return BodySink(request.max_bytes, path, request.truncate)
+
+
+async def _read_response(
+    response: httpx.Response, request: ClientRequest, redirected: bool
+) -> ClientResponse:
+    import trio
+
+    if sum(len(name) + len(value) for name, value in response.headers.raw) > _MAX_HEADER_BYTES:
+        raise HTTPFailure(Cause.HEADERS, "response headers too large")
+    headers = {name.lower(): value for name, value in response.headers.items()}
+    note_status(response.status_code, headers)
+    decompressor = Decompressor(headers.get("content-encoding", ""))
+    async with _sink_for(response, request) as body:
+        with trio.CancelScope() as reading:  # httpx closes its generators only if they raise
+            async for data in response.aiter_raw():
+                if not await body.take_all(decompressor.feed(data)):
+                    reading.cancel()
+        body.check()
+        if not body.truncated:
+            decompressor.finish()
+            await body.finish()
+    url = without_userinfo(str(response.url))
+    return ClientResponse(response.status_code, headers, url, redirected, body)

@@ -1,0 +1,119 @@
+"""The connection pools of the HTTP client: one for each event loop and proxy."""
+
+from __future__ import annotations
+
+from functools import cache
+from importlib import import_module
+from typing import TYPE_CHECKING
+from weakref import WeakKeyDictionary
+
+from ..core.base import limits
+from ..core.executor.reentrant_calls import HEADER, header_for
+from .decoding import ACCEPTED_ENCODINGS
+from .proxies import ProxyError
+
+if TYPE_CHECKING:
+    import ssl
+
+    import httpx
+    import trio
+
+_clients: WeakKeyDictionary[trio.lowlevel.TrioToken, dict[str | None, httpx.AsyncClient]] = (
+    WeakKeyDictionary()
+)
+
+
+async def ready() -> None:
+    """Load httpx and the trusted certificates in a thread, so that handlers keep running."""
+    import trio
+
+    if not _import_libraries.cache_info().currsize:
+        await trio.to_thread.run_sync(_import_libraries)
+
+
+@cache
+def _import_libraries() -> None:
+    import_module("httpx")
+    import_module("httpcore")
+    _ssl_context()
+
+
+def client(proxy: str | None) -> httpx.AsyncClient:
+    """Return the running event loop's client for a proxy. It is closed when the loop ends."""
+    import trio
+
+    known = _clients.setdefault(trio.lowlevel.current_trio_token(), {})
+    if proxy not in known:
+        known[proxy] = _new_client(proxy)
+        trio.lowlevel.spawn_system_task(_close_on_exit, known[proxy])
+    return known[proxy]
+
+
+def _new_client(proxy: str | None) -> httpx.AsyncClient:
+    from http.cookiejar import CookieJar, DefaultCookiePolicy
+
+    import httpx
+
+    nobody = DefaultCookiePolicy(allowed_domains=[])  # never share cookies between callers
+    return httpx.AsyncClient(
+        verify=_ssl_context(),
+        proxy=None if proxy is None else _parse_proxy(proxy),
+        trust_env=False,  # `http_proxies` reads the variables: httpx fails on networks in NO_PROXY
+        cookies=CookieJar(nobody),
+        timeout=None,  # `send` times the whole exchange
+        limits=httpx.Limits(
+            max_connections=None,  # see `http_connection_limits`
+            max_keepalive_connections=limits.HTTP_IDLE_CONNECTIONS,
+            keepalive_expiry=limits.HTTP_KEEPALIVE_SECONDS,
+        ),
+        headers={"User-Agent": "somart", "Accept-Encoding": ACCEPTED_ENCODINGS},
+        event_hooks={"request": [_add_caller_header]},
+    )
+
+
+def _parse_proxy(url: str) -> httpx.Proxy:
+    import httpx
+
+    try:
+        parsed = httpx.URL(url)
+        if parsed.host and 0 < port_of(parsed) < 2**16:
+            return httpx.Proxy(
+                parsed, ssl_context=_ssl_context() if parsed.scheme == "https" else None
+            )
+    except (httpx.InvalidURL, ValueError):
+        pass  # its message may quote the password
+    raise ProxyError("the proxy in HTTP_PROXY, HTTPS_PROXY or ALL_PROXY is not a valid URL")
+
+
+def port_of(url: httpx.URL) -> int:
+    return (443 if url.scheme == "https" else 80) if url.port is None else url.port
+
+
+@cache
+def _ssl_context() -> ssl.SSLContext:
+    """Return a TLS context that trusts the system's certificate authorities."""
+    import ssl
+
+    return ssl.create_default_context()
+
+
+async def _add_caller_header(request: httpx.Request) -> None:
+    """Add the reentrancy header if a handler is calling its own node.
+
+    Other hosts never receive it; see `executor/reentrant_calls.py`.
+    """
+    request.headers.pop(HEADER, None)
+    call = header_for(request.url.host, port_of(request.url))
+    if call is not None:
+        request.headers[HEADER] = call
+
+
+async def _close_on_exit(pooled: httpx.AsyncClient) -> None:
+    """Close the client's connections when the event loop ends."""
+    import trio
+
+    try:
+        await trio.sleep_forever()
+    finally:
+        with trio.CancelScope(shield=True):
+            await pooled.aclose()

@@ -1,0 +1,182 @@
+"""The builtin `http_request(method, url, options)`, which returns the whole response as a value.
+
+The response is a Map of `status`, `headers` (with lowercase names), `url` (after redirects) and
+`body`. If no response arrives, `status` is 0 and `error` gives the reason.
+"""
+
+from __future__ import annotations
+
+from base64 import b64encode
+from collections.abc import Mapping
+from contextlib import nullcontext
+from typing import Any
+
+from ..core.base import limits
+from ..core.base.url_credentials import redacted
+from ..core.context.external_effects import SAFE_METHODS
+from ..core.errors import type_error
+from ..core.std.argument_checks import is_function
+from ..core.txn.transaction import check_final
+from ..core.validation.codecs import current_codecs
+from ..core.values.byte_strings import TYPE as BINARY
+from ..core.values.json_codec import parse_if_json, to_json
+from ..core.values.string_format import text
+from ..core.values.value_types import Value
+from .attempts import interruptible, note_body
+from .client import Cause, ClientRequest, HTTPFailure, send
+from .decoding import body_text, media_type
+from .multipart import parts_of
+from .streaming import STREAM_OPTIONS, StreamSink
+
+CALL = "http_request(method, url, options)"
+OPTIONS = (
+    "headers",
+    "query",
+    "json",
+    "form",
+    "files",
+    "body",
+    "timeout",
+    "redirects",
+    "max_bytes",
+    "file",
+    *STREAM_OPTIONS,
+)
+_BODIES = {
+    "json": "application/json",
+    "form": "application/x-www-form-urlencoded",
+    "body": "text/plain; charset=utf-8",
+}
+_MESSAGES = {
+    Cause.CONNECT: "cannot connect: {}",
+    Cause.SCHEME: "the protocol {} is not supported: use http:// or https://",
+}
+
+
+async def http_request(*args: Value) -> Value:
+    """Send a request. Invalid arguments raise SomaError; external failures become values."""
+    method, url, given = (*args, None, None, None)[:3]
+    if type(method) is not str or type(url) is not str or not method.isalpha():
+        raise type_error(CALL)
+    request = client_request(method.upper(), url, {} if given is None else given)
+    if request.method not in SAFE_METHODS or request.file is not None:
+        check_final("http_request")
+    try:
+        with nullcontext() if request.stream is None else interruptible():
+            response = await send(request)
+    except HTTPFailure as failure:
+        why = _MESSAGES.get(failure.cause, "{}").format(failure)
+        return {"status": 0, "error": f"{redacted(url)}: {why}"}
+    body = response.body
+    head = {"status": response.status, "headers": response.headers, "url": response.url}
+    if isinstance(body, StreamSink):
+        return {**head, "body": body.results}
+    if body.path is not None:
+        return {**head, "body": None, "file": body.path, "bytes": body.size}
+    content = body_of(bytes(body.data), response.headers.get("content-type", ""))
+    if response.status < 400:
+        note_body(content["body"])
+    return {**head, **content}
+
+
+def body_of(data: bytes, content_type: str) -> dict[str, Value]:
+    """Return the `body` by its type: the value of JSON, or text. Binary data is in `base64`."""
+    content = body_text(data, content_type)
+    if content is None:
+        return {"body": None, "base64": b64encode(data).decode("ascii")}
+    kind = media_type(content_type)
+    is_json = kind == "application/json" or kind.endswith("+json")
+    return {"body": parse_if_json(content) if is_json else content}
+
+
+# --- building the request -------------------------------------------------------------------------
+
+
+def client_request(method: str, url: str, given: Value) -> ClientRequest:
+    """Return the request that the options `given` describe. Raises SomaError."""
+    if type(given) is not dict:
+        raise type_error(f"{CALL} takes the options as a Map")
+    for name in given:
+        if name not in OPTIONS:
+            raise type_error(f"{CALL}: unknown option `{name}`; there are {', '.join(OPTIONS)}")
+    files = parts_of(given["files"]) if given.get("files") else []
+    kinds = [name for name in _BODIES if name in given and not (files and name == "form")]
+    kinds += ["files"] if files else []
+    if len(kinds) > 1:
+        raise type_error(f"{CALL}: `{kinds[0]}` and `{kinds[1]}` are two bodies")
+    headers = [(k.encode(), v.encode()) for k, v in _pairs(given, "headers")]
+    if kinds and not files and not any(name.lower() == b"content-type" for name, _ in headers):
+        usual = BINARY if type(given[kinds[0]]) is bytes else _BODIES[kinds[0]]
+        headers.append((b"Content-Type", usual.encode()))
+    file = given.get("file")
+    if file is not None and type(file) is not str:
+        raise type_error(f"{CALL}: `file` is the name of a file")
+    most = limits.HTTP_BODY if file is None else limits.HTTP_FILE
+    return ClientRequest(
+        method,
+        url,
+        headers,
+        _pairs(given, "query"),
+        _body(given, kinds[0]) if kinds and not files else None,
+        _fields(given) if files else {},
+        files,
+        timeout_ms=_number(given, "timeout", 0, 1) if "timeout" in given else None,
+        redirects=_number(given, "redirects", limits.HTTP_REDIRECTS, 0),
+        max_bytes=_number(given, "max_bytes", most, 1),
+        file=file,
+        stream=_stream(given),
+    )
+
+
+def _stream(given: Mapping[str, Any]) -> StreamSink | None:
+    chosen = [name for name in (*STREAM_OPTIONS, "file") if given.get(name) is not None]
+    if not chosen or chosen == ["file"]:
+        return None
+    if len(chosen) > 1:
+        raise type_error(f"{CALL}: only one of `{chosen[0]}` and `{chosen[1]}` can read the body")
+    option, function = chosen[0], given[chosen[0]]
+    if not is_function(function):
+        raise type_error(f"{CALL}: `{option}` is a lambda, such as `x => print(x)`")
+    most = _number(given, "max_bytes", limits.HTTP_STREAM, 1)
+    return StreamSink(option, getattr(function, "fn", function), most)
+
+
+def _body(given: Mapping[str, Any], kind: str) -> bytes:
+    if kind == "json":
+        return to_json(current_codecs().to_wire(given["json"])).encode()
+    if kind == "form":
+        from urllib.parse import urlencode
+
+        return urlencode(_pairs(given, "form")).encode()
+    body = given["body"]
+    return body if type(body) is bytes else text(body).encode()
+
+
+def _fields(given: Mapping[str, Any]) -> dict[str, list[str]]:
+    """Return the fields of a multipart form other than its files."""
+    found: dict[str, list[str]] = {}
+    for name, value in _pairs(given, "form"):
+        found.setdefault(name, []).append(value)
+    return found
+
+
+def _pairs(given: Mapping[str, Any], name: str) -> list[tuple[str, str]]:
+    """Return the Map option `name` as pairs of strings. A List value repeats its key."""
+    entries = current_codecs().to_wire(given.get(name))
+    if entries is None:
+        return []
+    if type(entries) is not dict:
+        raise type_error(f"{CALL}: `{name}` is a Map")
+    return [
+        (key, text(value))
+        for key, values in entries.items()
+        for value in (values if type(values) is list else [values])
+        if value is not None
+    ]
+
+
+def _number(given: Mapping[str, Any], name: str, usual: int, least: int) -> int:
+    value = given.get(name, usual)
+    if type(value) is not int or value < least:
+        raise type_error(f"{CALL}: `{name}` is an Int of {least} or more")
+    return value

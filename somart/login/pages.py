@@ -1,0 +1,222 @@
+"""The pages `/auth/NAME/login` and `/auth/NAME/callback`, which end in a session.
+
+A login in progress is a signed cookie, so any node can finish it (design/identity.md).
+"""
+
+from __future__ import annotations
+
+import hmac
+import re
+import secrets
+import time
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING
+from urllib.parse import quote
+
+import jwt
+
+from ..core.base import limits
+from ..core.context.call_context import OPERATOR, SYSTEM, call_scope, fields_of
+from ..core.errors import type_error
+from ..core.executor.transaction_loop import awaits_only_memory, memory_only
+from ..core.http.admission import Admission
+from ..core.http.auth.credentials import Credentials
+from ..core.http.authenticator import claims_problem, cookie_header
+from ..core.http.body_parsing import parse_query
+from ..core.http.handler_authentication import caller_of
+from ..core.http.message import TEXT_TYPE, Caller, Headers, Request, Response, TokenIdentity
+from ..core.http.request_value import cookies_of
+from ..core.http.response_builder import reply
+from ..core.http.trusted_proxies import TrustedProxies
+from ..core.jobs.transactions import resolved
+from ..core.txn.caught_failures import unless_failed
+from ..core.txn.sessions import Session
+from ..core.txn.transaction import CURRENT, fetched
+from ..core.validation.claims import claims_codec, typed_claims, wire_claims
+from ..core.validation.declared_types import RecordType, Type
+from ..core.validation.mismatch import TypeMismatch
+from ..core.validation.results import is_response
+from ..core.values import Value
+from ..core.values.json_codec import to_json
+from .code_flow import CodeFlow, LoginAttempt, login_failed
+
+if TYPE_CHECKING:
+    from ..core.executor.app import App, BoundHandler
+
+_LOCAL_PATH = re.compile(r"/(?!/)[^\\\x00-\x1f\x7f]*")
+"""Browsers read `//host` and `/\\host` as another site, and skip control characters."""
+_HOST = re.compile(r"[\w.:\[\]-]{1,255}", re.ASCII)
+_URL_CHARACTERS = "%/:?#[]@!$&'()*+,;="
+_STATE_IN_NAME = 8
+"""Each attempt has its own cookie, so that logins in two tabs do not disturb each other."""
+
+
+class LoginPages:
+    """Serves the logins of all of a program's providers."""
+
+    def __init__(
+        self, app: App, credentials: Credentials, admission: Admission, proxies: TrustedProxies
+    ) -> None:
+        self._app = app
+        self._flows: Mapping[str, CodeFlow] = credentials.logins
+        self._signer = credentials.sessions
+        self._admission = admission
+        self._gate = admission.gate
+        self._proxies = proxies
+        self.paths = {
+            f"/auth/{name}/{step}" for name in self._flows for step in ("login", "callback")
+        }
+
+    async def respond(self, path: str, request: Request, sender: str) -> Response:
+        """Serve one of `paths`. Raises RequestRejected, or the SomaError of a login handler."""
+        if request.method != "GET":  # a link checker's HEAD must not use up the code
+            return Response(405, b"method not allowed", TEXT_TYPE, (("Allow", "GET"),))
+        provider, step = path.split("/")[2:]
+        query = dict(parse_query(request.query))
+        request.target = request.path  # keeps the code out of the access log
+        serve = self._begin if step == "login" else self._finish
+        location, cookies = await serve(provider, query, request, sender)
+        headers = (("Location", location), ("Cache-Control", "no-store"), *cookies)
+        return Response(303, b"", TEXT_TYPE, headers)
+
+    async def _begin(
+        self, provider: str, query: dict[str, str], request: Request, sender: str
+    ) -> tuple[str, Headers]:
+        flow = self._flows[provider]
+        attempt = LoginAttempt(
+            state=secrets.token_urlsafe(),
+            nonce=secrets.token_urlsafe(),
+            verifier=secrets.token_urlsafe(48),
+            redirect_uri=flow.redirect_uri or self._callback_url(provider, request, sender),
+            destination=self._destination(query.get("next") or f"{request.root}/"),
+            exp=int(time.time()) + limits.LOGIN_SECONDS,
+        )
+        prefix = self._cookie_prefix(request, sender)
+        is_pending = re.compile(rf"{prefix}[\w-]+", re.ASCII).fullmatch
+        surplus = list(filter(is_pending, cookies_of(request)))[: 1 - limits.LOGINS_PENDING]
+        signed = jwt.encode(attempt._asdict(), self._key(provider))
+        cookies = (*map(_cookie, surplus), _cookie(prefix + attempt.state[:_STATE_IN_NAME], signed))
+        return await flow.authorization_url(attempt), cookies
+
+    def _callback_url(self, provider: str, request: Request, sender: str) -> str:
+        """Derive the URL from the request. The provider rejects any that is not registered."""
+        host = request.headers.get(b"host", b"").decode("latin-1")
+        if not _HOST.fullmatch(host):
+            raise login_failed("the Host header is invalid")
+        scheme = "https" if self._proxies.secure(request, sender) else "http"
+        return f"{scheme}://{host}{request.root}/auth/{provider}/callback"
+
+    def _destination(self, wanted: str) -> str:
+        """Return where the browser goes after the login, which must be a page of this program."""
+        origins = (origin for origin in self._app.spec.manifest.cors if "://" in origin)
+        is_listed = any(f"{wanted}/".startswith(f"{origin}/") for origin in origins)
+        if not (is_listed or _LOCAL_PATH.fullmatch(wanted)):
+            raise login_failed("`next` must be a path, or have an origin that [serve] cors lists")
+        url = quote(wanted, _URL_CHARACTERS, errors="replace")
+        if len(url) > limits.LOGIN_NEXT_BYTES:
+            raise login_failed(f"`next` is longer than {limits.LOGIN_NEXT_BYTES} bytes")
+        return url
+
+    def _cookie_prefix(self, request: Request, sender: str) -> str:
+        return self._gate.cookie_name(request, sender).removesuffix("session") + "login_"
+
+    def _key(self, provider: str) -> bytes:
+        return self._signer.key_for(f"login {provider}")
+
+    async def _finish(
+        self, provider: str, query: dict[str, str], request: Request, sender: str
+    ) -> tuple[str, Headers]:
+        state = query.get("state", "")
+        name = self._cookie_prefix(request, sender) + state[:_STATE_IN_NAME]
+        attempt = self._attempt(provider, cookies_of(request).get(name, ""), state)
+        await self._admission.wait_until_open()
+        identity = await self._flows[provider].finish(attempt, query)
+        declared = claims_codec(self._app.spec, self._app.codecs)
+        caller, session = await self._admit(_caller_of_login(identity, declared))
+        try:
+            cookie = self._gate.session_cookie(request, sender, session)
+        except ValueError as error:
+            fix = "declare those that the program needs in `cell type Claims`"
+            raise login_failed("the session is too large", f"{error}: {fix}", 500) from None
+        if (welcome := self._app.spec.exposure.first_login) is not None:
+            ready = self._app.ready(*welcome)
+            result = await self._app.invoke_ready(
+                ready, [self._argument(ready, caller)], session.user, SYSTEM
+            )
+            if is_response(result) and (status := reply(result).status) >= 400:
+                raise login_failed("this user is not admitted", status=status)
+        request.user = caller.user
+        return attempt.destination, (_cookie(name), *cookie)
+
+    def _attempt(self, provider: str, cookie: str, state: str) -> LoginAttempt:
+        with suppress(jwt.PyJWTError):
+            attempt = LoginAttempt(**jwt.decode(cookie, self._key(provider), ["HS256"]))
+            if state.isascii() and hmac.compare_digest(attempt.state, state):
+                return attempt
+        raise login_failed("its state is unknown to this browser, or has expired; log in again")
+
+    async def _admit(self, caller: Caller) -> tuple[Caller, Session]:
+        """Let the `[login]` handler reject or replace the caller, and start the session.
+
+        Both are one transaction, so a ban with `sign_out(user)` cannot fall between them.
+        """
+        app, handler = self._app, self._app.spec.exposure.login
+        ready = None if handler is None else app.ready(*handler)
+
+        async def start() -> tuple[Caller, Session] | None:
+            admitted = caller
+            if ready is not None:
+                result = unless_failed(await resolved(ready.method(self._argument(ready, caller))))
+                if result is None:
+                    return None
+                admitted = caller_of(app, ready.info.name, result)
+            user, roles = str(admitted.user), admitted.roles
+            return admitted, await fetched(app.sessions.start, CURRENT.get(), user, roles)
+
+        if ready is None:
+            started = await app.run(app.top_level[0], True, memory_only(start))
+        else:
+            body = (
+                memory_only(start)
+                if awaits_only_memory(ready.method, ready.info.is_async)
+                else start
+            )
+            with call_scope(ready.owner.soma_path, ready.info.name, str(caller.user), SYSTEM):
+                started = await app.run(ready.owner, True, body)
+        if started is None:
+            raise login_failed("this user is not admitted", "the [login] handler returned ()", 403)
+        return started[0], started[1]._replace(claims=self._session_claims(started[0]))
+
+    def _argument(self, ready: BoundHandler, caller: Caller) -> Value:
+        """Return a caller as the record that a login handler takes. Raises SomaError."""
+        try:
+            return typed_claims(self._app.codecs.of(ready.info.types[0]), fields_of(caller))
+        except TypeMismatch as error:
+            raise type_error(f"{ready.info.name}() cannot take this caller: {error}") from None
+
+    def _session_claims(self, caller: Caller) -> str:
+        """Return the claims for the cookie as JSON: only the declared ones, if there are any."""
+        codecs = self._app.codecs
+        try:
+            claims = typed_claims(claims_codec(self._app.spec, codecs), caller.claims)
+        except TypeMismatch as error:
+            raise login_failed(
+                "a required claim is missing or invalid", claims_problem(error), 403
+            ) from None
+        return to_json(wire_claims(self._app.spec, codecs, claims))
+
+
+def _caller_of_login(identity: TokenIdentity, declared: Type) -> Caller:
+    """Return the provider's user. In a session, the role `operator` opens the dashboard."""
+    roles = [role for role in identity.roles if role != OPERATOR]
+    roles += [OPERATOR] * identity.is_operator
+    claims = dict(identity.claims or {})
+    if isinstance(record := declared.base, RecordType):
+        for field in record.fields.keys() - record.by_wire_name.keys():
+            claims.pop(field, None)  # returned by a handler, it would pass for the renamed claim
+    return Caller(identity.user, tuple(roles), claims=claims)
+
+
+def _cookie(name: str, value: str = "") -> tuple[str, str]:
+    return cookie_header(name, value, limits.LOGIN_SECONDS if value else 0)

@@ -1,0 +1,1 @@
+"""The regular expressions of `[native]` handlers, on the `regex` library."""

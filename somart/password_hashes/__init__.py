@@ -1,0 +1,1 @@
+"""Password verification, also of other systems' hashes, on bcrypt and argon2-cffi."""

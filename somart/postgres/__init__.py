@@ -1,0 +1,1 @@
+"""Stateless nodes on PostgreSQL: the store, sharding, links between nodes, and workers."""

@@ -1,0 +1,114 @@
+"""Decides whether a program can run on PostgreSQL, and whether its nodes need a data directory."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterator
+from importlib import import_module
+from typing import TYPE_CHECKING
+
+from ..core.backends.placement import cell_counters, database_scale
+from ..core.errors import SomaError
+from ..core.model.slot_properties import rules_of
+
+if TYPE_CHECKING:
+    from ..core.txn.cell import Cell
+    from ..core.txn.program import ProgramSpec
+
+_SCALE = "scale { replicas: 1 }"
+
+
+def check_program(spec: ProgramSpec) -> None:
+    """Raise SomaError if the program has durable data that would silently stay on one node."""
+    if spec.manifest.etcd is not None:
+        raise SomaError("a program cannot use both etcd and PostgreSQL: see [cluster] in soma.toml")
+    if problems := list(_problems(spec)):
+        raise SomaError("this program cannot run on PostgreSQL: " + "; ".join(problems))
+
+
+def require_driver() -> None:
+    """Raise SomaError unless psycopg can be imported."""
+    try:
+        import_module("psycopg")
+    except ImportError as error:
+        raise SomaError(
+            f"PostgreSQL needs psycopg ({str(error).splitlines()[0]}): install the extra "
+            "`postgres` of this package, as in `pip install 'soma-lang[postgres]'`"
+        ) from None
+
+
+def local_slots(spec: ProgramSpec) -> list[str]:
+    """Return the persistent slots that say `local`. Only they need a data directory."""
+    slots = ((cell, *slot) for cell in _cells(spec) for slot in _persistent_slots(cell))
+    return [f"{cell.soma_path}.{name}" for cell, name, is_local in slots if is_local]
+
+
+def per_process_warnings(spec: ProgramSpec, shared: Container[str]) -> Iterator[str]:
+    """Name what each process has for itself although it does not say `local`.
+
+    `shared` has the names of the tables in the database.
+    """
+    sources = spec.source_map.sources.values()
+    may_draw_ids = not sources or any("next_id" in source for source in sources)
+    for cell in _cells(spec):
+        slots = (slot for slot in cell.soma_slots.values() if slot.table not in shared)
+        own = [f"slot '{one.name}'" for one in slots if "local" not in {p.name for p in one.props}]
+        fixes = ["add `local` to a slot if that is intended"] if own else []
+        if database_scale(cell) is None:
+            own += [f"timer `{timer.title}`" for timer in cell.soma_timers]
+            own += [f"state machine '{name}'" for name in cell.soma_machines]
+            own += ["job queue"] * cell.soma_stores + ["progress streams"] * cell.soma_streams
+            if may_draw_ids and any(name not in shared for name in cell_counters(cell)):
+                own.append("next_id() counter")
+            fixes.insert(0, f"add `{_SCALE}` to share the cell")
+        if own:
+            yield (
+                f"warning: cell {cell.soma_path}: each node and worker has its own "
+                f"{', '.join(own)}; {', or '.join(fixes)}"
+            )
+
+
+def _local_migrations(cell: type[Cell]) -> Iterator[str]:
+    """Yield a problem for each local slot in a migration, which runs once for all nodes."""
+    steps = [step for one in cell.soma_migrations or () for step in one.conversions + one.rewrites]
+    for name, is_local in _persistent_slots(cell):
+        if is_local and any(name in (step.source, step.target) for step in steps):
+            yield (
+                f"a migration would convert the local slot '{cell.soma_path}.{name}' on one node "
+                "only: move the slot to a cell whose slots are all `local`"
+            )
+
+
+def _problems(spec: ProgramSpec) -> Iterator[str]:
+    # State machines and jobs are durable if any slot of the program is.
+    durable = any(any(_persistent_slots(cell)) for cell in spec.all_cells)
+    for cell in _cells(spec):
+        if database_scale(cell) is not None:
+            yield from _local_migrations(cell)
+            continue
+        fix = f"add `{_SCALE}` to cell {cell.soma_path}"
+        if slots := [name for name, is_local in _persistent_slots(cell) if not is_local]:
+            names = ", ".join(f"'{cell.soma_path}.{name}'" for name in slots)
+            yield (
+                f"the persistent memory {names} would stay on one node: {fix}, or write "
+                "[persistent, local] if each node should have its own"
+            )
+        elif durable and not local_slots(spec):
+            lost = [f"state machine '{name}'" for name in cell.soma_machines]
+            lost += ["jobs"] if cell.soma_stores else []
+            lost += ["progress streams"] if cell.soma_streams else []
+            if lost:
+                what = " and ".join(lost)
+                yield f"the {what} of cell {cell.soma_path} would be lost at a restart: {fix}"
+
+
+def _cells(spec: ProgramSpec) -> Iterator[type[Cell]]:
+    """Yield the live cells and their interior cells."""
+    live = {cell.soma_path for cell in spec.live}
+    return (cell for cell in spec.all_cells if cell.soma_path.partition(".")[0] in live)
+
+
+def _persistent_slots(cell: type[Cell]) -> Iterator[tuple[str, bool]]:
+    """Yield the name of each persistent slot, and whether it says `local`."""
+    for slot in cell.soma_slots.values():
+        if rules_of(slot.props).persistent:
+            yield slot.name, any(prop.name == "local" for prop in slot.props)

@@ -1,0 +1,125 @@
+"""Admits a run to the databases that it is likely to use. Each has its own `Admission`.
+
+A first run is expected in the database of the first sharded key that its arguments name, and a
+rerun in those of the last run. A wrong guess costs only time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Any
+
+from ...core.storage.interface import Prefetching, RunPlan
+from ..store.catalog import PLACEMENT
+from ..store.local_writes import LocalBusy
+from ..store.reader import PostgresReader
+from .layout import Names, in_order
+from .reader import ShardedReader
+
+if TYPE_CHECKING:
+    from .databases import Databases
+
+
+class ShardedAdmission(Prefetching):
+    """Admission to several databases. `RunPlan.admission` has the last reader under this key."""
+
+    def __init__(self, databases: Databases) -> None:
+        self._databases = databases
+        self._node = databases.node
+        self._prefetched = ""
+        """The database of the inline run that is about to begin."""
+
+    def _guess(self, plan: RunPlan, args: Sequence[Any]) -> str:
+        """Return the available database that a call will probably use, or ""."""
+        placement = self._databases.placement
+        for table, key in plan.keys(args) if plan.keys and args else ():
+            if placement.is_sharded(table.name):
+                owner = placement.sources(table.name, key)[0]
+                return owner if self._databases.available([owner]) else ""
+        return ""
+
+    def admits(self, plan: RunPlan) -> bool:
+        """See `AdmissionControl.admits`."""
+        return all(shard.admission.admits(plan) for shard in self._databases.shards.values())
+
+    def prefetch(self, plan: RunPlan, args: Sequence[Any], then: Callable[[], None]) -> bool:
+        """See `Prefetching.prefetch`."""
+        if not (name := self._guess(plan, args)):
+            return False
+
+        def done() -> None:
+            self._prefetched = name
+            try:
+                then()
+            finally:
+                self._prefetched = ""
+
+        return self._databases.shards[name].admission.prefetch(plan, args, done)
+
+    async def admit(self, plan: RunPlan) -> None:
+        """See `AdmissionControl.admit`."""
+        if plan.admission is None:
+            plan.admission = {}
+        last: ShardedReader | None = plan.admission.get(self)
+        if last is not None and plan.conflict is not None:
+            await self._learn(last, plan.conflict.table)
+        names = self._first_names(plan) if last is None else self._next_names(last)
+        admissions = [self._databases.shards[name].admission for name in names]
+        for unused in set(plan.admission).difference(admissions, [self]):
+            del plan.admission[unused]
+        if isinstance(plan.conflict, LocalBusy):
+            await plan.conflict.wait()
+        for admission in admissions:
+            await admission.recover(plan)
+        local_commits, snapshot = self._node.local_writes.applied, None
+        if any(admission.wants_snapshot(plan) for admission in admissions):
+            snapshot = await self._databases.snapshots(names).share()
+        try:
+            for admission in admissions:
+                await admission.prepare(plan, snapshot and snapshot.retained(), local_commits)
+        finally:
+            if snapshot is not None:
+                snapshot.release()
+
+    def _first_names(self, plan: RunPlan) -> Names:
+        if name := self._guess(plan, plan.args):
+            return (name,)
+        databases = self._databases
+        names = databases.available(databases.placement.members) if plan.read_only else []
+        return tuple(name for name in names if databases.shards[name].admission.is_large(plan))
+
+    def _next_names(self, last: ShardedReader) -> Names:
+        return in_order((*self._databases.available(last.anchors or last.parts),))
+
+    async def _learn(self, last: ShardedReader, table: str) -> None:
+        """Drop what has made a run lose on a table, if no database's admission knows of it."""
+        if table == PLACEMENT:
+            await self._databases.refresh(last.parts)
+        elif last.placement.is_reference(table) and last.home in last.parts:
+            for row in last.parts[last.home].reads:
+                if row[0].name == table:
+                    self._node.cache.forget(row)
+
+    def begin(self, plan: RunPlan) -> ShardedReader:
+        """See `Store.begin`."""
+        databases = self._databases
+        own = PostgresReader(databases.first.fetcher, self._node.local_writes.applied)
+        own.local = self._node.local_reader()
+        last = None if plan.admission is None else plan.admission.get(self)
+        home = next(iter(last.anchors), "") if last else self._guess(plan, plan.args)
+        reader = ShardedReader(databases, own, plan, home or self._prefetched)
+        if plan.admission is not None:
+            plan.admission[self] = reader
+        return reader
+
+    def hints(self) -> ShardedReader:
+        """See `Store.hints`."""
+        own = PostgresReader(self._databases.first.fetcher)
+        own.local = self._node.local.hints()
+        return ShardedReader(self._databases, own, None)
+
+    def leave(self, plan: RunPlan) -> None:
+        """See `AdmissionControl.leave`."""
+        for admission in plan.admission or ():
+            if admission is not self:
+                admission.leave(plan)

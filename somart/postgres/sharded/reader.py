@@ -1,0 +1,339 @@
+"""The `Reader` of a sharded store. It passes each read on to the databases that can answer it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from functools import partial, reduce
+from itertools import chain
+from operator import or_
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import trio
+
+from ...core.base import limits
+from ...core.errors import UNAVAILABLE, SomaError
+from ...core.storage.fetching import Missing, fetch_all, gather
+from ...core.storage.index_ranges import IndexPage, IndexRange, IndexUnusable
+from ...core.storage.interface import ALL, KeyRange, NotFetched, RunPlan, TableHandle
+from ...core.storage.overlay import first_of_range
+from ...core.storage.rows import Item, Key, TableEntry
+from ...core.storage.table_writes import TableWrites
+from ...core.txn.transaction import CURRENT, ReadOnlyTransaction
+from ..store.cached_read import CachedRead
+from ..store.ranges import PageRead
+from ..store.reader import NodeTable, PostgresReader
+from ..store.table import PostgresTable
+from .layout import Names, in_order, key_of_range
+from .table import ShardedTable
+
+if TYPE_CHECKING:
+    from .databases import Databases
+
+T = TypeVar("T")
+ShardedNodeTable = ShardedTable | NodeTable
+Changes = list[tuple[Key, TableEntry | None]]
+
+
+class ShardedReader:
+    """Has one of `parts` for each database that it has used, under one `placement`.
+
+    * `own` serves the node's own tables and `next_id`.
+    * `anchors` are the databases that it has needed. Reference tables are read in `home`, which is
+      a guess if they come first.
+    """
+
+    def __init__(
+        self, databases: Databases, own: PostgresReader, plan: RunPlan | None, home: str = ""
+    ) -> None:
+        self.own = own
+        self.local = own.local
+        self.id_after = own.id_after
+        self.plan = plan
+        self.placement = databases.placement
+        self.parts: dict[str, PostgresReader] = {}
+        self.anchors: dict[str, None] = {}
+        self.home = home
+        self._assumes = plan is not None
+        self._databases = databases
+
+    @property
+    def has_reads(self) -> bool:
+        return self.own.has_reads or any(part.has_reads for part in self.parts.values())
+
+    @property
+    def outage(self) -> SomaError | None:
+        return next((one.outage for one in (self.own, *self.parts.values()) if one.outage), None)
+
+    # --- routing ----------------------------------------------------------------------------------
+
+    def part(self, name: str) -> PostgresReader:
+        """Return the reader of a database. Raises SomaError if that is unavailable."""
+        if (found := self.parts.get(name)) is not None:
+            return found
+        try:
+            shard = self._databases.get(name)
+        except SomaError as error:
+            self.own.outage = SomaError(error.message, error.kind)
+            raise
+        if (plan := self.plan) is None:
+            found = PostgresReader(shard.fetcher, guards=shard.guards)
+        else:
+            found = shard.admission.reader_for(plan)
+            if plan.admission is not None:  # for the next run
+                shard.admission.grant(plan).reader = found
+        found.local, found.root = self.local, self
+        self.parts[name] = found
+        return found
+
+    def _sources(self, table: ShardedTable, key: Key | None, lazily: bool = False) -> Names:
+        """Return the databases to ask for a key, or with None for all keys.
+
+        They all become anchors, unless the caller asks them `lazily` and adds those that it needs.
+        """
+        placement = self.placement
+        if placement.is_reference(table.name):
+            if not (self.home in self.parts and self.home in placement.current.databases):
+                self.home = self._reference_source()
+            return (self.home,)
+        names = placement.sources(table.name, key)
+        for name in names[:1] if lazily else names:
+            self.anchors[name] = None
+        return names
+
+    def expect(self, table: ShardedNodeTable, where: Key | KeyRange) -> None:
+        """Note the rows that will be used next, so that reference tables are read beside them."""
+        placement = self.placement
+        if isinstance(table, ShardedTable) and not (
+            self.home in self.parts or placement.is_reference(table.name)
+        ):
+            key = key_of_range(where) if isinstance(where, KeyRange) else where
+            self.home = placement.sources(table.name, key)[0]
+
+    def _reference_source(self) -> str:
+        holders = self.placement.current.databases
+        likely = [name for name in (*self.anchors, self.home, *holders) if name in holders]
+        return (self._databases.available(likely) or likely)[0]
+
+    def route(self, table: ShardedTable, pending: TableWrites) -> dict[str, Changes]:
+        """Return the changes that each database makes for the writes to a table."""
+        placement, found = self.placement, dict[str, Changes]()
+        for key, entry in pending.data.items():
+            names = placement.destinations(table.name, key)
+            for name in names:
+                found.setdefault(name, []).append((key, entry))
+            if placement.target is not None and not self._has_arrived(table, key, names[0]):
+                for name in set(placement.sources(table.name, key)).difference(names):
+                    found.setdefault(name, []).append((key, None))
+        self.anchors.update(dict.fromkeys(found))
+        return found
+
+    def _has_arrived(self, table: ShardedTable, key: Key, name: str) -> bool:
+        part = self.parts.get(name)
+        return part is not None and part.reads.get((table.parts[name], key)) is not None
+
+    def _each(
+        self, table: ShardedTable, names: Names, read: Callable[[PostgresReader, PostgresTable], T]
+    ) -> list[T]:
+        """Return a result from each database. What they lack is fetched from all at once."""
+        try:
+            return gather(partial(read, self.part(name), table.parts[name]) for name in names)
+        except NotFetched as absent:
+            if self.plan is not None:
+                raise
+            raise Missing(
+                self._fetch_hints, [(names, absent.with_traceback(None))], absent.weight
+            ) from None
+
+    async def _fetch_hints(self, items: list[tuple[Names, NotFetched]]) -> None:
+        names, missing = in_order(*(one[0] for one in items)), [one[1] for one in items]
+        parts = {name: self.part(name) for name in names}
+        is_handler = type(CURRENT.get(None)) is ReadOnlyTransaction
+        try:
+            if is_handler and len(names) > 1 and self.placement.target is not None:
+                await self._fetch_together(parts, missing)
+            else:
+                await fetch_all(missing)
+        finally:
+            for part in parts.values():
+                await self._follow_placement(part)
+
+    async def _follow_placement(self, part: PostgresReader) -> None:
+        """Start over if a database has a newer placement. No commit would notice that for hints."""
+        for stored in part.guard_entries():
+            if stored.revision > self.placement.number:
+                self.parts = {}
+                await self._databases.adopt(stored)
+                self.placement = self._databases.placement
+
+    async def _fetch_together(
+        self, parts: Mapping[str, PostgresReader], missing: list[NotFetched]
+    ) -> None:
+        """Fetch from one snapshot, in which no moving row is missing or appears twice."""
+        databases = self._databases
+        deadline = trio.current_time() + limits.POSTGRES_SECONDS
+        while (snapshot := await databases.snapshots(in_order((*parts,))).share()) is None:
+            if trio.current_time() > deadline:
+                raise SomaError("rows are moving between databases: retry later", UNAVAILABLE)
+            await trio.sleep(limits.POSTGRES_RETRY_SECONDS)
+        fetchers = {part: part.fetcher for part in parts.values()}
+        try:
+            for name, part in parts.items():
+                part.fetcher = snapshot.fetchers[databases.get(name).snapshot_pool]
+            await fetch_all(missing)
+        finally:
+            snapshot.release()
+            for part, fetcher in fetchers.items():
+                part.fetcher = fetcher
+
+    # --- single rows ------------------------------------------------------------------------------
+
+    def get(self, table: ShardedNodeTable, key: Key) -> TableEntry | None:
+        if not isinstance(table, ShardedTable):
+            return self.own.get(table, key)
+        names = self._sources(table, key, lazily=True)
+        if self.plan is None:
+            found = self._each(table, names, lambda part, own: part.get(own, key))
+            return next((entry for entry in found if entry is not None), None)
+        for name in names:
+            if len(names) > 1:
+                self.anchors[name] = None
+            if (entry := self.part(name).get(table.parts[name], key)) is not None:
+                return entry
+        return None
+
+    def lacking(self, rows: Iterable[tuple[ShardedTable, Key]]) -> list[NotFetched]:
+        """See `PostgresReader.lacking`. It leaves out the databases that are unavailable."""
+        placement, found = self.placement, dict[str, list[tuple[PostgresTable, Key]]]()
+        for table, key in rows if self.plan is not None else ():
+            is_reference = placement.is_reference(table.name)
+            for name in (self.home,) if is_reference else placement.sources(table.name, key):
+                if name:
+                    found.setdefault(name, []).append((table.parts[name], key))
+        names = self._databases.available(list(found))
+        return [fetch for name in names for fetch in self.part(name).lacking(found[name])]
+
+    def assume_absent(self, table: ShardedNodeTable, where: Key | IndexRange) -> None:
+        """See `Transaction.assume_absent`."""
+        if isinstance(table, ShardedTable) and self._assumes:
+            key = None if isinstance(where, IndexRange) else where
+            for name in self._sources(table, key, lazily=True):
+                self.part(name).assume_absent(table.parts[name], where)
+
+    def drop_assumptions(self) -> bool:
+        """See `PostgresReader.drop_assumptions`."""
+        self._assumes = False
+        return sum(part.drop_assumptions() for part in self.parts.values()) > 0
+
+    def has(self, table: ShardedNodeTable, key: Key, local: bool = False) -> bool:
+        if not isinstance(table, ShardedTable):
+            return self.own.has(table, key)
+        return any(self._each(table, self._sources(table, key), lambda p, own: p.has(own, key)))
+
+    # --- ranges -----------------------------------------------------------------------------------
+
+    def _record(
+        self, names: Names, reads: Sequence[PageRead | CachedRead], last: bytes | None
+    ) -> None:
+        """Record a read of each database. Changes beyond a page's `last` row are no conflict."""
+        for name, read in zip(names, reads, strict=True):
+            self.part(name).record(read if last is None or len(names) == 1 else read.through(last))
+
+    def _range(self, table: ShardedTable, wanted: KeyRange, values: bool) -> list[Any]:
+        names = self._sources(table, key_of_range(wanted))
+        results = self._each(table, names, lambda part, own: part.key_read(own, wanted, values))
+        reads, pages = zip(*results, strict=True)
+        rows = dict(chain(*pages)) if values else dict.fromkeys(chain(*pages))
+        keys, last = first_of_range(sorted(rows), wanted), None
+        if keys and len(keys) == wanted.limit:
+            last = reads[0].tables[0].encode_key(keys[0 if wanted.last else -1])
+        self._record(names, reads, last)
+        return [(key, rows[key]) for key in keys] if values else keys
+
+    def keys(self, table: ShardedNodeTable, wanted: KeyRange = ALL) -> list[Key]:
+        if not isinstance(table, ShardedTable):
+            return self.own.keys(table, wanted)
+        return self._range(table, wanted, values=False)
+
+    def scan(self, table: ShardedNodeTable, wanted: KeyRange = ALL) -> list[Item]:
+        if not isinstance(table, ShardedTable):
+            return self.own.scan(table, wanted)
+        return self._range(table, wanted, values=True)
+
+    def stream(self, table: ShardedNodeTable) -> Iterable[Item]:
+        return self.scan(table) if isinstance(table, ShardedTable) else self.own.stream(table)
+
+    def count(self, table: ShardedNodeTable, local: bool = False) -> int:
+        if not isinstance(table, ShardedTable):
+            return self.own.count(table)
+        return sum(self._each(table, self._sources(table, None), PostgresReader.count))
+
+    def key_version(self, table: ShardedNodeTable, local: bool = False) -> Hashable:
+        return None if isinstance(table, ShardedTable) else self.own.key_version(table)
+
+    def estimate(self, table: ShardedNodeTable) -> int:
+        if not isinstance(table, ShardedTable):
+            return self.own.estimate(table)
+        sizes = [table.part(name).estimate for name in self.placement.members]
+        return max(sizes) if self.placement.is_reference(table.name) else sum(sizes)
+
+    def read_index(self, table: ShardedNodeTable, wanted: IndexRange) -> IndexPage:
+        if not isinstance(table, ShardedTable):
+            return self.own.read_index(table, wanted)
+        machine, names = wanted.machine, self._sources(table, None)
+        if machine is not None and not self._is_beside(machine, table):
+            raise IndexUnusable
+
+        def read(
+            part: PostgresReader, own: PostgresTable
+        ) -> tuple[PageRead | CachedRead, IndexPage]:
+            name = next(name for name, one in table.parts.items() if one is own)
+            return part.index_read(own, wanted._replace(machine=machine and machine.parts[name]))
+
+        reads, pages = zip(*self._each(table, names, read), strict=True)
+        matches, flags = zip(*pages, strict=True)
+        page = wanted.page(chain(*matches), reduce(or_, flags))
+        is_full = wanted.lists_entries and len(page.matches) == wanted.limit
+        self._record(names, reads, page.matches[-1][0] if is_full else None)
+        return page
+
+    def _is_beside(self, machine: TableHandle, table: ShardedTable) -> bool:
+        """Return whether each row is in the same database as the state of its key."""
+        placement = self.placement
+        if not isinstance(machine, ShardedTable) or placement.target is not None:
+            return False
+        kind = placement.current.kind
+        return kind(machine.name) == kind(table.name) or len(placement.members) == 1
+
+    # --- eviction ---------------------------------------------------------------------------------
+
+    def touch(self, table: ShardedNodeTable, key: Key) -> None:
+        if not isinstance(table, ShardedTable):
+            self.own.touch(table, key)
+        elif table.rules.evict is not None:
+            self._each(table, self._sources(table, key), lambda part, own: part.touch(own, key))
+
+    def victims(self, table: ShardedNodeTable) -> Iterator[Key]:
+        if not isinstance(table, ShardedTable):
+            return self.own.victims(table)
+        return chain(*self._each(table, self._sources(table, None), PostgresReader.victims))
+
+    # --- the end of a transaction -----------------------------------------------------------------
+
+    def tolerate(self, writes: Mapping[ShardedNodeTable, TableWrites]) -> Callable[[], None]:
+        stored = {table: one for table, one in writes.items() if isinstance(table, ShardedTable)}
+        own = {table: one for table, one in writes.items() if not isinstance(table, ShardedTable)}
+        refreshes = [self.own.tolerate(own)] + [
+            part.tolerate({table.part(name): one for table, one in stored.items()})
+            for name, part in self.parts.items()
+        ]
+
+        def refresh_all() -> None:
+            for refresh in refreshes:
+                refresh()
+
+        return refresh_all
+
+    def abort(self) -> None:
+        self.own.abort()
+        for part in self.parts.values():
+            part.uses = []

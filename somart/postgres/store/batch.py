@@ -1,0 +1,334 @@
+"""Merges transactions into the arguments of one call of `soma.commit`. No I/O.
+
+Members take effect in their order. A read of an earlier member's write is checked here, and all
+other reads by the database, against its state before the batch.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable, Sequence
+from itertools import count
+from typing import Any
+
+from ...core.base import limits
+from ...core.base.timer_ticks import operator_actions_table
+from ...core.storage.interface import Busy, Conflict
+from ...core.storage.rows import Key
+from ...core.txn.entity_state_machine import SINCE
+from ...core.txn.job_outbox import OUTBOX
+from .cache import Cache, observe, version_of
+from .cached_read import CachedRead
+from .connection import GUARD, Array, Statement, bigints, byteas, ints, texts
+from .index_schema import MAINTAINED
+from .legacy_layout import array_literal
+from .locks import Locks
+from .member import ForeignConflict, Member, Overtaken
+from .ranges import RangeRead
+from .table import PostgresTable, RowId, Write
+from .write_log import WriteLog
+
+_CALL = (
+    "select soma.indexed(soma.commit($1, $2, '{}', '{}', $3, $4, $5, $6, $7, $8, $9, $10, $11, "
+    "$12, $13, $14, $15, $16, $17, $18, $19, $20, $21::jsonb, $22::jsonb, $23, $24), "
+    f"$10 || $19, $11 || $20, $25, $26, $27, $28) where {MAINTAINED} and {GUARD} "
+    "and not exists (select from unnest($35::bigint[]) flag "
+    "where not pg_try_advisory_xact_lock_shared(flag)) "
+    "and soma.lock_batch($29, $30, $31, $32, $33, $8, $25, $34)"
+)
+
+_WATCHED = (OUTBOX, SINCE, operator_actions_table(""))
+"""The name suffixes of tables that other nodes may watch although this one does not."""
+
+
+class Reads:
+    """The reads of several transactions, in the form in which `soma.outdated` checks them."""
+
+    def __init__(self) -> None:
+        self.rows: dict[tuple[RowId, int], None] = {}
+        self.ranges: dict[tuple[str, bytes], list[RangeRead]] = {}
+        """The reads by their query and the digest of their result."""
+        self._guessers: dict[tuple[RowId, int], list[RangeRead]] = {}
+        self._assumed: set[RowId] = set()
+
+    def add(self, member: Member, earlier: WriteLog) -> None:
+        """Add what must be stored for a member's reads to hold after some earlier writes."""
+        self._assumed.update(member.assumed)
+        for seen in member.reads.items():
+            if seen[0] not in earlier.last:
+                self.rows[seen] = None
+        for read in member.ranges:
+            if not isinstance(read, CachedRead):
+                self.ranges.setdefault((read.query, read.digest()), []).append(read)
+                continue
+            for check in read.checks(earlier):
+                self.ranges.setdefault(check, []).append(read)
+            for guess in read.guesses(earlier):
+                self.rows[guess] = None
+                self._guessers.setdefault(guess, []).append(read)
+
+    def arguments(self) -> list[Any]:
+        return [
+            ints([row[0].id for row, _ in self.rows]),
+            byteas([row[0].encode_key(row[1]) for row, _ in self.rows]),
+            bigints([version for _, version in self.rows]),
+            texts([query for query, _ in self.ranges]),
+            byteas([digest for _, digest in self.ranges]),
+        ]
+
+    def outdated(self, items: Sequence[int], cache: Cache) -> Outdated:
+        """Interpret the result of `soma.outdated`, and remove those reads from the cache."""
+        rows, ranges, found = list(self.rows), list(self.ranges.values()), Outdated()
+        for seen in (rows[n - 1] for n in items if n > 0):
+            found.reads.update(dict.fromkeys(self._guessers.get(seen, ()), Conflict))
+            found.reads[seen] = self._forget_row(*seen, cache)
+        for read in (read for n in items if n < 0 for read in ranges[-n - 1]):
+            found.reads[read] = _forget_range(read, cache)
+        return found
+
+    def _forget_row(self, row: RowId, version: int, cache: Cache) -> type[Conflict]:
+        known = cache.rows.get(row)
+        if known is not None and version_of(known.entry) == version:
+            cache.forget(row)
+            observe(row[0], True)
+            known = None
+        if row in self._assumed:
+            cache.refute(row)
+        return Conflict if row in self._assumed or (known and known.is_own) else ForeignConflict
+
+
+def _forget_range(read: RangeRead, cache: Cache) -> type[Conflict]:
+    if isinstance(read, CachedRead):
+        if read.is_assumed:
+            cache.refute((read.index.table, read.request.low))
+            return Conflict
+        if read.index.forget(read.covered):
+            observe(read.index, True)
+    return ForeignConflict
+
+
+class Outdated:
+    """The `reads` that the database has rejected, and the `versions` of failed members."""
+
+    def __init__(self) -> None:
+        self.reads: dict[tuple[RowId, int] | RangeRead, type[Conflict]] = {}
+        self.versions: dict[int, Conflict] = {}
+
+    def conflict_of(self, member: Member) -> Conflict | None:
+        """Return the conflict if a member has made one of the reads, or read a lost write."""
+        for seen in member.reads.items() if self.reads else ():
+            if seen in self.reads:
+                return self.reads[seen](seen[0][0].name)
+        for read in member.ranges:
+            if read in self.reads:
+                return self.reads[read](read.tables[-1].name)
+        return self.inherited_by(member)
+
+    def inherited_by(self, member: Member) -> Conflict | None:
+        """Return the conflict if a member has read a lost write."""
+        for version in member.depends:
+            if (lost := self.versions.get(version)) is not None:
+                return (
+                    Overtaken(lost.table, member.rivalry)
+                    if isinstance(lost, Busy)
+                    else type(lost)(lost.table)
+                )
+        return None
+
+
+class EntryWrites:
+    """The arguments of `soma.write_entries`."""
+
+    def __init__(self) -> None:
+        self._cleared: list[bytes] = []
+        self._owners: list[bytes] = []
+        self._added: list[bytes] = []
+
+    def add(self, index_id: bytes, key: bytes, entries: list[bytes], is_new: bool = False) -> None:
+        """Replace the entries of a row in an index."""
+        if not is_new:
+            self._cleared.append(index_id + key)
+        self._owners += [index_id + key] * len(entries)
+        self._added += [index_id + entry for entry in entries]
+
+    def arguments(self) -> list[Array]:
+        return [byteas(self._cleared), byteas(self._owners), byteas(self._added)]
+
+
+class Batch:
+    """The `members` that can commit together, and the `losers` that conflict with earlier ones."""
+
+    def __init__(self, members: Iterable[Member], cache: Cache) -> None:
+        self.members: list[Member] = []
+        self.losers: list[tuple[Member, Busy]] = []
+        self.reads = Reads()
+        self.writes: dict[PostgresTable, dict[Key, Write]] = {}
+        self.log = WriteLog(cache)
+        for member in members:
+            if (conflict := self._conflict(member)) is None:
+                self._add(member)
+            else:
+                self.losers.append((member, conflict))
+
+    def _conflict(self, member: Member) -> Busy | None:
+        for row, version in member.reads.items():
+            earlier = self.log.last.get(row)
+            if earlier is not None and version_of(earlier.entry) != version:
+                return member.row_conflict(row)
+        return member.range_conflict(self.log, CachedRead.agrees_with) if self.writes else None
+
+    def _add(self, member: Member) -> None:
+        self.members.append(member)
+        self.reads.add(member, self.log)
+        self.log.extend(member.writes)
+        for write in member.writes:
+            self.writes.setdefault(write.table, {})[write.key] = write
+
+    @property
+    def has_effects(self) -> bool:
+        """Whether the database has anything to store."""
+        return bool(self.writes) or any(one.uses or one.events for one in self.members)
+
+    @property
+    def size(self) -> int:
+        """The number of rows that it reads and writes, with an entry for each index."""
+        ranges = sum(read.size for read, *_ in self.reads.ranges.values())
+        written = sum(len(keys) * (1 + len(table.indexes)) for table, keys in self.writes.items())
+        return ranges + len(self.reads.rows) + written
+
+    def locks(self, most: int) -> Locks:
+        """Return its locks, of which at `most` so many are of rows and prefixes."""
+        rows = dict.fromkeys((row for row, _ in self.reads.rows), False)
+        for writes in self.writes.values():
+            rows.update((row, False) for write in writes.values() for row in write.state_rows())
+        rows.update((row, True) for member in self.members for row in member.uses)
+        rows.update(((t, key), True) for t, keys in self.writes.items() for key in keys)
+        ranges = (read for member in self.members for read in member.ranges)
+        return Locks(rows, ranges, self.log, most)
+
+    @property
+    def seconds(self) -> float:
+        """How long the server may take for it."""
+        return limits.POSTGRES_SECONDS + self.size / limits.POSTGRES_ROWS_PER_SECOND
+
+    def call(
+        self, committer: int, number: int, locks: Locks, seconds: float, flags: Sequence[int] = ()
+    ) -> Statement:
+        """Return the call of `soma.commit`, which waits for each lock for some `seconds`.
+
+        It does nothing and has no result if one of the `flags` of turns is taken.
+        """
+        commit = committer, number, *self.reads.arguments(), *self._effects(), *_encode_feed(self)
+        return Statement(
+            _CALL, (*commit, *self._entries(), *locks.arguments(), f"{seconds}s", bigints(flags))
+        )
+
+    def _entries(self) -> list[Array]:
+        """Return the indexes that it maintains, and the arguments of `soma.write_entries`."""
+        known, found = [], EntryWrites()
+        for table, writes in self.writes.items():
+            for index, stored in table.indexes.items():
+                known.append(stored.id)
+                for key, write in writes.items():
+                    old = (first := self.log.first[table, key]).replaced
+                    if not index.is_unaffected(old, write.entry):
+                        is_new = first.has_read and old is None
+                        found.add(stored.id, table.encode_key(key), write.entries(index), is_new)
+        return [byteas(known), *found.arguments()]
+
+    def _effects(self) -> list[Any]:
+        """Return the arguments from `layout_tables` to `ranks`."""
+        stored: list[tuple[Any, ...]] = []
+        deleted: list[tuple[int, bytes]] = []
+        logs = []
+        for table, writes in self.writes.items():
+            layout = table.layout
+            # New records come last, and get their numbers. A rewritten one keeps its own.
+            new = {key: x for key, x in writes.items() if x.is_new_record} if table.log else {}
+            old = {key: x for key, x in writes.items() if key not in new} if new else writes
+            for key, write in (*old.items(), *new.items()):
+                if (entry := write.entry) is None:
+                    deleted.append((table.id, table.encode_key(key)))
+                    continue
+                shape, sort_keys = layout.index_row(key, entry)
+                row = entry.revision, write.kind, write.content, entry.written, entry.expires
+                stored.append(
+                    (table.id, table.encode_key(key), *row, shape, array_literal(sort_keys))
+                )
+            if new:
+                logs.append(_appended(table, len(stored) - len(new), len(new)))
+        return [
+            ints([table.id for table in self.writes]),
+            ints([table.layout.number for table in self.writes]),
+            *_columns(
+                stored, ints, byteas, bigints, texts, byteas, bigints, bigints, byteas, texts
+            ),
+            *_columns(deleted, ints, byteas),
+            json.dumps(logs),
+            self._ranks(),
+        ]
+
+    def _ranks(self) -> str | None:
+        """Return how rows move in their eviction orders: to the end, and by how many uses."""
+        transitions: dict[RowId, dict[str, Any]] = {}
+        sort_keys = count()
+
+        def move(row: RowId, reset: bool, uses: int) -> None:
+            if reset or row not in transitions:
+                key = f"\\x{row[0].encode_key(row[1]).hex()}"
+                transitions[row] = {"t": row[0].id, "key": key, "place": next(sort_keys), "uses": 0}
+                transitions[row]["reset"] = reset
+            transitions[row]["uses"] += uses
+
+        for member in self.members:
+            for row in member.uses:
+                move(row, row[0].rules.evict == "lru", int(row[0].rules.evict == "lfu"))
+            for write in member.writes:
+                policy = write.table.rules.evict
+                if policy is not None and write.entry is not None and not write.table.log:
+                    move((write.table, write.key), policy == "lru" or write.existed is False, 0)
+        return json.dumps(list(transitions.values())) if transitions else None
+
+
+def _encode_feed(batch: Batch) -> tuple[bytes | None, bytes | None]:
+    """Return a batch's changed keys and its events, or None for what it does not have."""
+    changes = {
+        table.name: list(writes) if len(writes) <= limits.POSTGRES_FEED_ROWS else [None]
+        for table, writes in batch.writes.items()
+        if table.listeners or table.name.endswith(_WATCHED)
+    }
+    events = ",".join([event for member in batch.members for event in member.events])
+    return (
+        json.dumps(changes).encode() if changes else None,
+        f"[{events}]".encode("utf-8", "surrogatepass") if events else None,
+    )
+
+
+def notify_changes(batch: Batch) -> None:
+    """Tell this node's listeners about its own committed batch."""
+    for table, writes in batch.writes.items():
+        for key in writes if table.listeners else ():
+            table.notify(key)
+
+
+def _appended(table: PostgresTable, first: int, number: int) -> dict[str, int | None]:
+    """Describe the new records of a log, which follow `first` other rows in the arguments."""
+    return {"t": table.id, "first": first, "count": number, "keep": table.rules.keep_newest}
+
+
+def _columns(rows: Sequence[tuple[Any, ...]], *types: Callable[[Any], Array]) -> list[Array]:
+    columns = zip(*rows, strict=True) if rows else [()] * len(types)
+    return [pack(column) for pack, column in zip(types, columns, strict=True)]
+
+
+def take_batch(queue: list[Member]) -> list[Member]:
+    """Remove and return the first members, up to a size that keeps locks and messages small."""
+    size = 0
+    for number, member in enumerate(queue):
+        size += sum(len(write.content) + 512 for write in member.writes)
+        if number and size > limits.POSTGRES_BATCH_BYTES:
+            break
+    else:
+        number = len(queue)
+    taken, queue[:number] = queue[:number], []
+    return taken

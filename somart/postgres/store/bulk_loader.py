@@ -1,0 +1,116 @@
+"""Publishes a bulk load on PostgreSQL, with COPY and in one transaction."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import AsyncIterator, Generator, Iterator, Sequence
+
+from ...core.backends.staged_rows import BulkLoader, StagedRows
+from ...core.base import limits
+from ...core.errors import SomaError
+from ...core.storage.hints import pages
+from ...core.storage.indexes import SEPARATOR, Index
+from ...core.storage.interface import AnyStore
+from ...core.storage.rows import Item
+from .connection import Blocking, Pool, connect
+from .index_schema import MAINTAINED
+from .locks import table_lock
+from .schema import VISIBLE
+from .table import PostgresTable
+
+_ROWS = "copy soma.rows (table_id, version, written, expires, key, kind, value) from stdin binary"
+_ROW_TYPES = "int4", "int8", "int8", "int8", "text", "text", "text"
+"""The binary form of `text` is UTF-8, which is what the `bytea` columns hold."""
+_SUMMARY = f"""select count(*), coalesce(sum(version), 0) from soma.rows
+    where table_id = %s and {VISIBLE}"""
+_STATE = """select (select coalesce(sum(rows), 0) from soma.counts where table_id = t.id), indexes,
+    array(select id from soma.indexes where table_id = t.id and not retired order by id)
+    from soma.tables t where id = %s"""
+
+
+class PostgresLoader(BulkLoader):
+    """The `BulkLoader` of a single database."""
+
+    folder = None
+
+    def __init__(self, store: AnyStore, pool: Pool) -> None:
+        self._store, self._pool = store, pool
+        self.identity = pool.guard.partition(",")[0]  # the instance, without this process
+        self._summaries: dict[PostgresTable, tuple[int, int]] = {}
+
+    def accepts(self, table: object, indexes: Sequence[Index]) -> bool:
+        if not isinstance(table, PostgresTable) or table.layout.indexes:
+            return False
+        return table.indexes.keys() >= {*indexes}
+
+    async def watched_pages(self, table: object) -> AsyncIterator[list[Item]]:
+        if not isinstance(table, PostgresTable):
+            raise SomaError("a rule reads a slot that is not in the database")
+        count = versions = 0  # each write gives a row a random version
+        async for page in pages(self._store, table):
+            count, versions = count + len(page), versions + sum(row.revision for _, row in page)
+            yield page
+        self._summaries[table] = count, versions
+
+    def write(
+        self, staged: StagedRows, tables: Sequence[PostgresTable]
+    ) -> Generator[int, None, None]:
+        with connect(self._pool.url) as connection, connection.transaction():
+            connection.execute(f"""set local statement_timeout = 0;
+                set local idle_in_transaction_session_timeout = '{limits.BULK_IDLE_SECONDS}s';
+                select {MAINTAINED}, {self._pool.guard}""".encode())
+            counts = [staged.count(table) for table in tables]
+            for table in tables:
+                yield from _copy_rows(connection, staged, table)
+                for index in staged.layouts[table].indexes:
+                    entries = staged.entry_pages(table, index)
+                    yield from _copy_entries(connection, table.index_id(index.text), entries)
+            self._validate(connection, staged, tables)
+            ids = [table.id for table in tables]
+            connection.execute("select soma.count(%s::int[], %s::int[])", (ids, counts))
+
+    def _validate(
+        self, connection: Blocking, staged: StagedRows, tables: Sequence[PostgresTable]
+    ) -> None:
+        """Keep other writers out until the commit, and check that none has come first."""
+        locks = sorted(map(table_lock, (*tables, *self._summaries)))
+        connection.execute("select soma.lock(%s::bigint[], %s)", (locks, [True] * len(locks)))
+        for table, summary in self._summaries.items():
+            if connection.execute(_SUMMARY, (table.id,)).fetchone() != summary:
+                raise SomaError(f"the service has written to '{table.name}' meanwhile")
+        for table in tables:
+            ((rows, legacy, indexes),) = connection.execute(_STATE, (table.id,))
+            own = {table.index_id(index.text) for index in staged.layouts[table].indexes}
+            if rows or legacy or own - {*indexes}:
+                raise SomaError(f"the service has written to '{table.name}' meanwhile")
+            # The nodes of another version build their indexes again.
+            rebuild = "update soma.indexes set next_key = '' where id = any(%s)"
+            connection.execute(rebuild, ([*{*indexes} - own],))
+
+    def publish(self, tables: Sequence[PostgresTable]) -> None:
+        for table in tables:
+            table.notify(None)
+
+    def index_some(self) -> bool:
+        return False
+
+
+def _copy_rows(connection: Blocking, staged: StagedRows, table: PostgresTable) -> Iterator[int]:
+    for page in staged.row_pages(table):
+        head = table.id, secrets.randbits(62) + 1, 0, 0
+        with connection.cursor().copy(_ROWS) as copy:
+            copy.set_types(_ROW_TYPES)
+            for row in page:
+                copy.write_row(head + row)
+        yield len(page)
+
+
+def _copy_entries(
+    connection: Blocking, index_id: bytes, entries: Iterator[list[tuple[bytes]]]
+) -> Iterator[int]:
+    for page in entries:
+        with connection.cursor().copy("copy soma.entries (entry, owner) from stdin binary") as copy:
+            copy.set_types(("bytea", "bytea"))
+            for (entry,) in page:
+                copy.write_row((index_id + entry, index_id + entry.rpartition(SEPARATOR)[2]))
+        yield len(page)

@@ -1,0 +1,474 @@
+"""Connections to the server: blocking ones for startup and tools, and a pool for the event loop.
+
+psycopg's asynchronous API needs asyncio, so the pool drives its libpq layer with trio. All failures
+become a `DatabaseError`, whose message never contains the password.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager, suppress
+from functools import partial
+from itertools import chain, repeat, takewhile
+from struct import Struct, pack
+from typing import Any, NamedTuple
+
+import psycopg
+import trio
+from psycopg import pq
+from psycopg.adapt import PyFormat, Transformer
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
+from psycopg.pq.abc import PGresult
+
+from ...core.base import limits
+from ...core.errors import STORAGE, UNAVAILABLE, SomaError
+from ...core.node.database_url import EXAMPLE, DatabaseUrl
+
+Rows = list[tuple[Any, ...]]
+Blocking = psycopg.Connection[tuple[Any, ...]]
+
+_DEFAULTS = {
+    "application_name": "soma",
+    "connect_timeout": "2",
+    "target_session_attrs": "primary",
+    "keepalives_idle": "5",
+    "keepalives_interval": "1",
+    "tcp_user_timeout": "10000",
+}
+"""Connection parameters that apply unless the URL, a service file or the environment sets them."""
+
+_DATA_ERRORS = ("22", "23", "54", "XX")
+"""The SQLSTATE classes that a retry of the same statement would meet again."""
+_WRITE_OUTAGES = ("25006", "53100", "55P03", "57014", "58030")
+"""Read-only, disk full, two timeouts and an I/O error: all nodes meet them alike."""
+_HINTS = {
+    "25006": "point the URL at the primary, and make the database writable",
+    "42501": "the role needs CREATE on the database, or must own the schemas soma and soma_views",
+    "53300": "raise max_connections, or put PgBouncer in front of the database",
+}
+
+_NOT_SERIALIZABLE = "40001"
+REPLACED = "SM001"
+"""The SQLSTATE of `soma.require_instance`."""
+_NO_SCHEMA = ("3F000", "42883", "42P01")
+"""The SQLSTATEs of a missing schema, function and table."""
+_RESTART = (
+    "it was restored or replaced after this node started; restart the node to use it, or point "
+    "the URL back at the original"
+)
+
+GUARD = "/* guard */ true"
+"""A condition that stands for the pool's guard. It saves a frequent query the extra statement."""
+_COMMITS = ("commit", "rollback", "prepare ")
+_UTILITIES = ("begin", "set ", *_COMMITS)
+_BOOL, _BYTEA, _BIGINT, _INT, _TEXT = 16, 17, 20, 23, 25
+_HEADER, _LENGTH = Struct(">5i"), Struct(">i")
+_NULL = _LENGTH.pack(-1)
+
+
+class Array(bytes):
+    """An array in PostgreSQL's binary format. The statement must determine its type.
+
+    psycopg inspects each list for its type and shape, which takes longer than packing a small
+    batch.
+    """
+
+
+def _array(oid: int, count: int, items: bytes) -> Array:
+    return Array(_HEADER.pack(1, 1, oid, count, 1) + items)
+
+
+def _fixed(oid: int, code: str, size: int, values: Sequence[int]) -> Array:
+    items = chain.from_iterable(zip(repeat(size), values))
+    return _array(oid, len(values), pack(">" + f"i{code}" * len(values), *items))
+
+
+def bools(values: Sequence[bool]) -> Array:
+    return _fixed(_BOOL, "?", 1, values)
+
+
+def ints(values: Sequence[int]) -> Array:
+    return _fixed(_INT, "i", 4, values)
+
+
+def bigints(values: Sequence[int]) -> Array:
+    return _fixed(_BIGINT, "q", 8, values)
+
+
+def byteas(values: Sequence[bytes | None], oid: int = _BYTEA) -> Array:
+    items = [_NULL if one is None else _LENGTH.pack(len(one)) + one for one in values]
+    return _array(oid, len(values), b"".join(items))
+
+
+def texts(values: Sequence[str | None]) -> Array:
+    return byteas([None if one is None else one.encode() for one in values], _TEXT)
+
+
+class DatabaseError(SomaError):
+    """A statement failed. If the server `rejected` it, its transaction has certainly not committed.
+
+    `state` is the SQLSTATE, if there is one. A failure that `is_shared` is not this node's own.
+    """
+
+    def __init__(self, url: DatabaseUrl, reason: str, state: str = "", rejected: bool = False):
+        reason = " ".join(reason.split()) + (f" ({_HINTS[state]})" if state in _HINTS else "")
+        if state.startswith(_DATA_ERRORS):
+            super().__init__(f"the database {url} rejected the data: {reason}", STORAGE)
+        else:
+            super().__init__(f"the database {url} is unavailable: {reason}", UNAVAILABLE)
+        self.state = state
+        self.rejected = rejected
+        self.is_shared = state in _WRITE_OUTAGES or not rejected
+
+
+class Statement(NamedTuple):
+    """SQL with the parameters $1, $2 and so on."""
+
+    sql: str
+    params: Sequence[Any] = ()
+
+
+class _Committing(Statement):
+    """A statement that writes outside a transaction block, and so commits."""
+
+
+class Prepare(Statement):
+    """Prepares a query that includes the guard. `params` are its name and its parameters' OIDs."""
+
+
+class Execute(Statement):
+    """Runs the prepared statement that `sql` names, with parameters in their binary form."""
+
+
+BEGIN = Statement("begin isolation level read committed")
+"""Each statement after a lock must see the latest data, whatever the server's default is."""
+BEGIN_SNAPSHOT = Statement("begin isolation level repeatable read read only")
+COMMIT = Statement("commit")
+BY_INDEX = Statement(
+    "select set_config(name, 'off', true) "
+    "from unnest(array['enable_seqscan', 'enable_bitmapscan', 'jit']) name"
+)
+
+
+def _url_problem(url: DatabaseUrl) -> str:
+    known = {"ssl", *(option.keyword.decode() for option in pq.Conninfo.get_defaults())}
+    # After an unescaped ? or &, the rest of a password would look like a parameter.
+    for parameter in takewhile(lambda one: "password=" not in one, url.parameters):
+        name = parameter.partition("=")[0]
+        if name not in known and name.isidentifier() and "@" not in "".join(url.parameters):
+            return f"libpq has no parameter '{name}'; remove it"
+    return f"it must look like {EXAMPLE}"
+
+
+def _configured(url: DatabaseUrl) -> dict[str, str]:
+    """Return the `_DEFAULTS`, overridden by all the sources that libpq reads."""
+    # libpq resolves the sources, and then stops at the invalid mode before it connects.
+    attempt = pq.PGconn.connect_start(make_conninfo(url.secret, sslmode="?").encode())
+    chosen = {
+        option.keyword.decode(): option.val.decode()
+        for option in attempt.info
+        if option.val
+        and (option.val != option.compiled or (option.envvar or b"").decode() in os.environ)
+    }
+    attempt.finish()
+    return {"client_encoding": "UTF8"} | {
+        name: chosen.get(name, value) for name, value in _DEFAULTS.items()
+    }
+
+
+def _open(url: DatabaseUrl) -> Blocking:
+    try:
+        given = conninfo_to_dict(url.secret)
+    except psycopg.Error:  # its message quotes the URL
+        raise SomaError(f"the database URL is not valid: {_url_problem(url)}") from None
+    defaults: dict[str, Any] = {k: v for k, v in _configured(url).items() if k not in given}
+    try:
+        return psycopg.connect(url.secret, autocommit=True, prepare_threshold=None, **defaults)
+    except psycopg.Error as error:
+        # With several hosts, the first line is only about the last, and a list of all follows.
+        lines = str(error).split("\n")
+        attempts = [line[2:] for line in lines if line.startswith("- ")] or lines[:1]
+        reason = "; ".join(line.rpartition("connection failed: ")[2] for line in attempts)
+        state = "53300" if "too many" in reason or "connection slots" in reason else ""
+        raise DatabaseError(url, reason, state, rejected=True) from None
+
+
+@contextmanager
+def connect(url: DatabaseUrl) -> Iterator[Blocking]:
+    """Open a blocking connection in autocommit mode. Errors in the block become SomaError."""
+    connection = _open(url)
+    connection.isolation_level = psycopg.IsolationLevel.READ_COMMITTED
+    try:
+        yield connection
+    except psycopg.Error as error:
+        reason = error.diag.message_primary or str(error)
+        raise DatabaseError(url, reason, error.sqlstate or "") from None
+    finally:
+        connection.close()
+
+
+class ConnectionGroup:
+    """The open connections of a node to one database, in all its pools.
+
+    After a failover behind a proxy, they all stay open and carry nothing. So once one is silent,
+    the others are abandoned instead of each waiting for its own timeout.
+    """
+
+    def __init__(self) -> None:
+        self.members: set[Connection] = set()
+
+    def abandon(self) -> None:
+        members, self.members = self.members, set()
+        for connection in members:
+            connection.hurry()
+
+
+class Connection:
+    """A connection for one task at a time. It closes itself after any failure or cancellation."""
+
+    def __init__(
+        self, url: DatabaseUrl, opened: Blocking, guard: str, group: ConnectionGroup
+    ) -> None:
+        self._group, self._timeout = group, trio.CancelScope()
+        group.members.add(self)
+        self._guard = guard
+        self._url = url
+        self._opened = opened
+        self._pg = opened.pgconn
+        self._pg.enter_pipeline_mode()
+        self._adapter = Transformer(opened)
+        self.process_id = self._pg.backend_pid
+        self.is_direct: bool | None = None
+        """Whether no pooler is in between, once that is known."""
+        self.prepared: set[str] = set()
+
+    @property
+    def in_transaction(self) -> bool:
+        return self._pg.transaction_status == pq.TransactionStatus.INTRANS
+
+    def is_alive(self) -> bool:
+        """Return whether an idle connection is still open, as far as that shows without I/O."""
+        try:
+            self._pg.consume_input()  # a server that shuts down sends a message first
+            self._pg.consume_input()
+        except psycopg.Error:
+            return False
+        return self in self._group.members
+
+    def hurry(self) -> None:
+        """Give the running statement only a moment to end."""
+        soon = trio.current_time() + limits.POSTGRES_CANCEL_SECONDS
+        self._timeout.deadline = min(self._timeout.deadline, soon)
+
+    def close(self) -> None:
+        self._group.members.discard(self)
+        self._opened.close()
+
+    async def run(
+        self, *statements: Statement, seconds: float = limits.POSTGRES_SECONDS
+    ) -> list[Rows]:
+        """Run statements in one round trip, and return their rows. Raises DatabaseError."""
+        commits = any(
+            isinstance(statement, _Committing) or statement.sql.startswith(_COMMITS)
+            for statement in statements
+        )
+        guarded, added = self._guarded(statements)
+        if commits and added == 1 and statements[0] is BEGIN:
+            wait = max(1, round(1000 * (seconds - limits.POSTGRES_CANCEL_SECONDS)))
+            guarded[1] = Statement(
+                f"select set_config('lock_timeout', '{wait}', true), {self._guard}"
+            )
+        if self not in self._group.members:
+            seconds = min(seconds, limits.POSTGRES_SECONDS)
+        began = trio.current_time()
+        try:
+            with trio.move_on_at(began + seconds) as self._timeout:
+                await self._send(guarded)
+                return [
+                    self._rows(one) for n, one in enumerate(await self._receive()) if n != added
+                ]
+            waited = self._timeout.deadline - began
+            await self._give_up(cancels=not commits)
+            raise DatabaseError(self._url, f"no response within {waited:.0f} s")
+        except BaseException as error:
+            self.close()
+            if isinstance(error, psycopg.Error | OSError):
+                raise DatabaseError(self._url, "the connection was lost") from None
+            raise
+
+    async def _give_up(self, cancels: bool) -> None:
+        """Cancel a statement that has timed out, which the server would otherwise keep running.
+
+        A commit has a lock timeout instead. Cancelling its wait for a synchronous standby would
+        show other nodes rows that a failover can still lose.
+        """
+        seconds = limits.POSTGRES_CANCEL_SECONDS
+        with trio.move_on_after(seconds if cancels else seconds / 10) as silence:
+            if cancels and psycopg.capabilities.has_cancel_safe():
+                with suppress(psycopg.Error):
+                    await trio.to_thread.run_sync(
+                        partial(self._opened.cancel_safe, timeout=seconds)
+                    )
+            await trio.lowlevel.wait_readable(self._pg.socket)
+        if silence.cancelled_caught and self in self._group.members:
+            self._group.abandon()
+
+    def _guarded(self, statements: Sequence[Statement]) -> tuple[list[Statement], int | None]:
+        """Return the statements with the guard, and its position if it is one of its own.
+
+        Checking once per connection would not do: a pooler can switch servers, and a schema can be
+        restored in place. The guard goes with the first query, so it takes no snapshot early.
+        """
+        guarded = list(statements)
+        needs_guard = self._guard and type(statements[-1]) is not Execute
+        for number, (sql, params) in enumerate(statements if needs_guard else ()):
+            if GUARD in sql:
+                guarded[number] = Statement(sql.replace(GUARD, self._guard), params)
+                break
+            if not sql.startswith(_UTILITIES):
+                guarded.insert(number, Statement(f"select {self._guard}"))
+                return guarded, number
+        return guarded, None
+
+    async def _send(self, statements: Sequence[Statement]) -> None:
+        pg = self._pg
+        for statement in statements:
+            sql, params = statement.sql.encode(), statement.params
+            formats = [pq.Format.BINARY] * len(params)
+            if type(statement) is Execute:
+                pg.send_query_prepared(sql, params, formats, pq.Format.BINARY)
+            elif type(statement) is Prepare:
+                pg.send_prepare(params[0].encode(), sql, params[1])
+            else:
+                types, values = zip(*map(self._dump, params), strict=True) if params else ((), ())
+                pg.send_query_params(sql, list(values), types, formats, pq.Format.BINARY)
+        pg.pipeline_sync()
+        while pg.flush():
+            await trio.lowlevel.wait_writable(pg.socket)
+
+    def _dump(self, value: Any) -> tuple[int, Any]:
+        """Return a parameter's type, or 0 to let the server infer it, and its binary form."""
+        if value is None or type(value) is Array:
+            return 0, value and bytes(value)
+        dumper = self._adapter.get_dumper(value, PyFormat.BINARY)
+        return dumper.oid, dumper.dump(value)
+
+    async def _receive(self) -> list[PGresult]:
+        pg = self._pg
+        results: list[PGresult] = []
+        while True:
+            while pg.is_busy():
+                await trio.lowlevel.wait_readable(pg.socket)
+                pg.consume_input()
+            result = pg.get_result()
+            if result is None:  # the end of a statement
+                if pg.status == pq.ConnStatus.BAD:
+                    raise psycopg.OperationalError
+            elif result.status == pq.ExecStatus.PIPELINE_SYNC:
+                return results
+            elif result.status == pq.ExecStatus.FATAL_ERROR:
+                raise self._error(result)
+            else:
+                results.append(result)
+
+    def _error(self, result: PGresult) -> DatabaseError:
+        def field(name: pq.DiagnosticField) -> str:
+            return (result.error_field(name) or b"").decode(errors="replace")
+
+        reason = field(pq.DiagnosticField.MESSAGE_PRIMARY) or "the connection was lost"
+        state = field(pq.DiagnosticField.SQLSTATE)
+        # A pooler reports the loss of its own connection as an error of class 08.
+        rejected = field(pq.DiagnosticField.SEVERITY_NONLOCALIZED) == "ERROR" and state[:2] != "08"
+        if self._guard and state in (REPLACED, *_NO_SCHEMA):
+            reason = _RESTART if state == REPLACED else f"{_RESTART} ({reason})"
+            state = REPLACED
+        return DatabaseError(self._url, reason, state, rejected)
+
+    def _rows(self, result: PGresult) -> Rows:
+        if not result.ntuples:
+            return []
+        self._adapter.set_pgresult(result, format=pq.Format.BINARY)
+        return self._adapter.load_rows(0, result.ntuples, tuple)
+
+
+class Pool:
+    """Up to `size` connections, which are opened when they are needed.
+
+    `guard` is an SQL condition that raises an error in any database but the expected one.
+    """
+
+    def __init__(self, url: DatabaseUrl, size: int, group: ConnectionGroup | None = None) -> None:
+        self.group = group or ConnectionGroup()
+        self.url = url
+        self.guard = ""
+        self._free = trio.Semaphore(size)
+        self._idle: list[Connection] = []
+        self._is_closed = False
+
+    @asynccontextmanager
+    async def connection(self) -> AsyncIterator[Connection]:
+        """Borrow a connection. A transaction that the block leaves open is rolled back."""
+        try:
+            self._free.acquire_nowait()
+        except trio.WouldBlock:
+            await self._free.acquire()
+        try:
+            connection = self._reuse() or await self._connect()
+            try:
+                yield connection
+            finally:
+                if connection.in_transaction or self._is_closed:
+                    connection.close()
+                else:
+                    self._idle.append(connection)
+        finally:
+            self._free.release()
+
+    def _reuse(self) -> Connection | None:
+        while self._idle:
+            if (connection := self._idle.pop()).is_alive():
+                return connection
+            connection.close()
+        return None
+
+    async def _connect(self) -> Connection:
+        opened = await trio.to_thread.run_sync(_open, self.url)  # name resolution blocks
+        return Connection(self.url, opened, self.guard, self.group)
+
+    async def run(
+        self, *statements: Statement, seconds: float = limits.POSTGRES_SECONDS
+    ) -> list[Rows]:
+        """See `Connection.run`."""
+        async with self.connection() as connection:
+            try:
+                return await connection.run(*statements, seconds=seconds)
+            except DatabaseError as error:
+                if not error.rejected:  # the idle ones lead to the same server
+                    self._close_idle()
+                raise
+
+    async def execute(self, sql: str, *params: Any) -> Rows:
+        """Run one statement as a transaction, and return its rows. Raises DatabaseError."""
+        return (await self.run(BEGIN, Statement(sql, params), COMMIT))[1]
+
+    async def execute_alone(self, query: str, *params: Any) -> Rows:
+        """Like `execute` in one statement instead of four, for a query without a `where`.
+
+        The query must limit its own waits for locks.
+        """
+        try:
+            return (await self.run(_Committing(f"{query} where {GUARD}", params)))[0]
+        except DatabaseError as error:
+            if error.state != _NOT_SERIALIZABLE:  # the server has a stricter default isolation
+                raise
+        return await self.execute(query, *params)
+
+    def close(self) -> None:
+        """Close the idle connections now, and all others when they are returned."""
+        self._is_closed = True
+        self._close_idle()
+
+    def _close_idle(self) -> None:
+        while self._idle:
+            self._idle.pop().close()

@@ -1,0 +1,190 @@
+"""One database as a node uses it: its tables, its connections and the tasks that use them."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import trio
+
+from ...core.base import limits
+from ...core.errors import SomaError
+from ...core.model.slot_properties import SlotRules
+from ...core.node.database_url import FIRST
+from .admission import Admission
+from .catalog import (
+    LAYOUTS,
+    RECEIPTS,
+    has_key,
+    load_cipher,
+    register_process,
+    register_tables,
+    update_layouts,
+)
+from .committer import Committer
+from .connection import GUARD, Blocking, Pool, Statement, connect
+from .feed import Feed
+from .fetcher import Fetcher
+from .index_maintenance import IndexMaintenance
+from .maintenance import Maintenance
+from .node_state import DatabaseClock, NodeState
+from .snapshots import Snapshots
+from .statements.handlers import HandlerStatements
+from .statements.sender import CONNECTIONS
+from .table import PostgresTable
+from .views import publish_program
+
+if TYPE_CHECKING:
+    from ...core.node.database_url import DatabaseUrl
+    from ...core.txn.event_hub import EventHub
+    from ...core.txn.program import ProgramSpec
+    from .table import RowId
+
+_RECEIPT_RULES = SlotRules(persistent=True, ttl=1, transient=True)
+"""Any `ttl` has the table swept. Each row has its own expiry."""
+
+
+class Database:
+    """A database with the `tables` that the caller declares before `open`.
+
+    `guards` are rows that reads which are never validated fetch as well.
+    """
+
+    def __init__(self, url: DatabaseUrl, node: NodeState, name: str = FIRST) -> None:
+        self.url = url
+        self.name = name
+        self.tables = {RECEIPTS: PostgresTable(RECEIPTS, _RECEIPT_RULES, False)}
+        node.hints.databases[name] = self.tables
+        self.guards: list[RowId] = []
+        self.pool = Pool(url, limits.POSTGRES_CONNECTIONS)
+        self.snapshot_pool = Pool(url, limits.POSTGRES_SNAPSHOTS, self.pool.group)
+        statement_pool = Pool(url, CONNECTIONS, self.pool.group)
+        self.pools = [self.pool, self.snapshot_pool, statement_pool]
+        self._reloading = trio.Lock()
+        self.fetcher = Fetcher(self.pool.run, node.cache)
+        self.committer = Committer(name, self.pool, self.fetcher, node, self.reload)
+        self.snapshots = Snapshots([self.snapshot_pool])
+        self.node = node
+        self._clock = node.clock if name == FIRST else DatabaseClock()
+        self.feed = Feed(self.pool, self.tables, self._clock, self.committer, node.events)
+        self.statements = HandlerStatements(statement_pool, self.tables, node, self.fetcher)
+        self.admission = Admission(self)
+
+    def open(self, connection: Blocking) -> None:
+        """Register the tables in a database whose schema is installed. Raises SomaError."""
+        register_tables(connection, self._stored())
+        sent = time.monotonic()
+        start = "select soma.now(), pg_current_snapshot()::text"
+        ((now, self.feed.position),) = connection.execute(start)
+        self._clock.observe(sent, now)
+        # With intents, the next process needs the committer, and may come much later.
+        guard = register_process(connection, self.committer.id, self.node.local_writes.has_intents)
+        for pool in self.pools:
+            pool.url, pool.guard = self.url, guard
+
+    def open_for(
+        self,
+        connection: Blocking,
+        spec: ProgramSpec,
+        key_file: Path | None,
+        notify: Callable[[str], None],
+    ) -> None:
+        """Like `open`, and load the key of encrypted tables and publish the program."""
+        self.open(connection)
+        encrypted = next((name for name, one in self._stored().items() if one.rules.encrypted), "")
+        # A table that is no longer [encrypted] may still have encrypted rows.
+        if encrypted or (key_file is not None and has_key(connection)):
+            cipher = load_cipher(connection, key_file, encrypted)
+            for table in self._stored().values():
+                table.cipher = cipher
+        publish_program(connection, spec, self._stored(), notify, self.node.replaces_views)
+
+    async def publish(self, spec: ProgramSpec, notify: Callable[[str], None]) -> None:
+        """Make the SQL views show a program. A failure is only a warning."""
+        lines: list[str] = []
+
+        def replace_views() -> None:
+            with connect(self.url) as connection:
+                publish_program(connection, spec, self._stored(), lines.append)
+
+        try:
+            await trio.to_thread.run_sync(replace_views, abandon_on_cancel=True)
+        except SomaError as error:
+            lines.append(f"warning: the SQL views were not updated: {error}")
+        for line in lines:
+            notify(line)
+
+    def _stored(self) -> dict[str, PostgresTable]:
+        return {name: table for name, table in self.tables.items() if table.ids is None}
+
+    async def build_indexes(self, report: Callable[[str], None]) -> None:
+        """Return once all declared indexes are complete. Writers get half of the time."""
+        indexes, started = (
+            IndexMaintenance(self.pool, self.tables, self.reload),
+            trio.current_time(),
+        )
+        while unbuilt := [
+            table
+            for table in self.tables.values()
+            for index in table.declared
+            if not table.has_complete(index)
+        ]:
+            began, has_more, problem = trio.current_time(), False, ""
+            try:
+                has_more = await indexes.build()
+            except SomaError as error:
+                problem = f" ({error})"
+            is_long = began - started > limits.POSTGRES_REFRESH_SECONDS
+            if is_long:
+                names = ", ".join(dict.fromkeys(f"'{table.name}'" for table in unbuilt))
+                report(f"an index of {names} is being built: {indexes.rows:,} rows so far{problem}")
+            is_stuck = problem or (is_long and not has_more)
+            await trio.sleep(
+                limits.POSTGRES_REFRESH_SECONDS if is_stuck else trio.current_time() - began
+            )
+
+    def fence(self, committer: int, number: int) -> bool:
+        """Return whether an earlier process's batch was applied; if not, it never will be."""
+        with connect(self.url) as connection, connection.transaction():
+            ((applied,),) = connection.execute("select soma.fence(%s, %s)", (committer, number))
+        return bool(applied)
+
+    def start(self, nursery: trio.Nursery, events: EventHub, notify: Callable[[str], None]) -> None:
+        """Start the tasks that read, commit and follow the other nodes."""
+        self.snapshots.nursery = self.committer.turns.nursery = nursery
+        self.fetcher.start(nursery)
+        self.statements.start(nursery, notify)
+        nursery.start_soon(self.committer.run)
+        nursery.start_soon(self.feed.run, events, notify, self.name == FIRST)
+        nursery.start_soon(self._refresh)
+
+    async def reload(self) -> None:
+        """Read the tables' sizes and indexes again. Raises SomaError."""
+        async with self._reloading:  # so that no result replaces a later one
+            (rows,) = await self.pool.run(Statement(f"{LAYOUTS} where {GUARD}"))
+            update_layouts(self.tables, rows)
+
+    async def _refresh(self) -> None:
+        while True:
+            writes, due = (
+                self.committer.writes,
+                trio.current_time() + limits.POSTGRES_IDLE_REFRESH_SECONDS,
+            )
+            while True:
+                await trio.sleep(limits.POSTGRES_REFRESH_SECONDS)
+                if self.committer.writes != writes or trio.current_time() >= due:
+                    break
+            with suppress(SomaError):  # the feed reports it
+                await self.reload()
+
+    async def maintain(self) -> None:
+        """Delete expired rows and build indexes, until cancelled."""
+        indexes = IndexMaintenance(self.pool, self.tables, self.reload)
+        await Maintenance(self.pool, self.tables, self.node.clock, self.committer.id).run(indexes)
+
+    def close(self) -> None:
+        for pool in self.pools:
+            pool.close()

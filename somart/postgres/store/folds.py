@@ -1,0 +1,95 @@
+"""The SQL that folds a range of index entries, as `storage/index_folds.py` does on a node.
+
+`soma.query` runs it like any other range, so it shares their snapshot and their validation. It
+contains only numbers and hexadecimal digits besides its own words.
+"""
+
+from __future__ import annotations
+
+from ...core.storage.index_ranges import IndexRange
+from ...core.storage.indexes import FIRST, MARKER, Index
+from .index_schema import NO_VALUE
+from .table import PostgresTable
+
+
+def fold_query(table: PostgresTable, wanted: IndexRange, now: int, empty_range: str) -> str:
+    """Return the query for the totals of a range, without the rows that have expired by `now`.
+
+    Reading `empty_range` first gives the index's markers and pending rows.
+    """
+    ends = _bytes(wanted.low), _bytes(wanted.high), _bytes(prefix_of(wanted))
+    totals = totals_query(table, wanted.index, wanted.fixed, ends, str(now))
+    return f"""select * from soma.query('{empty_range}', true) union all (
+        select total, size, {NO_VALUE} from ({totals}) totals order by 1)"""
+
+
+def prefix_of(wanted: IndexRange) -> bytes:
+    """Return the parts that all entries of a range have in common."""
+    return b"".join(wanted.index.parts(wanted.low)[: wanted.fixed])
+
+
+def totals_query(
+    table: PostgresTable, index: Index, fixed: int, ends: tuple[str, str, str], now: str
+) -> str:
+    """Return each group's `total` and `size`. `ends` are SQL for a range's bounds and prefix."""
+    index_id = table.index_id(index.text)
+    low, high, prefix = (f"{_bytes(index_id)} || {end}" for end in ends)
+    is_live = "true"
+    if table.rules.ttl is not None:
+        is_live = f"""(select expires from soma.rows
+            where table_id = {table.id} and key = substr(owner, 9)) not between 1 and {now}"""
+    grouping = _group_by_group if fixed == len(index.columns) - 1 else _hashed
+    groups = grouping(IndexRange(index, fixed=fixed), f"length({prefix}) + 1", low, high, is_live)
+    marker = _first_entry(_bytes(index_id + MARKER), _bytes(index_id + FIRST))
+    return rf"""select total || '\x00fe'::bytea as total, size
+        from ({groups} offset 0) g(total, size) where size > 0 and ({marker}) is null"""
+
+
+def _group_by_group(wanted: IndexRange, start: str, low: str, high: str, is_live: str) -> str:
+    """Seek to each group and add up its entries, which takes half as long as hashing them."""
+    cells = _as_text("substr(entry, width + 1)")
+    return f"""with recursive heads(head, width, beyond) as (
+            select null::bytea, 0, {low} union all
+            select substr(entry, 1, n), n, substr(entry, 1, n - 1) || '}}'::bytea
+            from heads, lateral ({_first_entry("beyond", high)}) e,
+            lateral (select {start} + 1 + position('|' in substr(entry, {start} + 2))) w(n)
+        ) select substr(head, {start}) || totals, size from heads, lateral (
+            select decode(concat(''{_totals(wanted, cells, 1)}), 'escape'), count(*)
+            from soma.entries where entry >= head and entry < beyond and {is_live}
+        ) t(totals, size)"""
+
+
+def _hashed(wanted: IndexRange, start: str, low: str, high: str, is_live: str) -> str:
+    rest = f"substr(entry, {start})"
+    for _ in wanted.index.columns[wanted.fixed : -1]:
+        rest = f"substr({rest}, position({_bytes(bytes(1))} in {rest}) + 1)"
+    keys = "split_part(cells, '|', 2)"
+    return f"""select decode(concat('0|', {keys}, '|'{_totals(wanted, "cells", 3)}), 'escape'),
+        count(*) from (
+            select {_as_text(rest)} from soma.entries
+            where entry >= {low} and entry < {high} and {is_live} offset 0
+        ) packed(cells) group by {keys}"""
+
+
+def _totals(wanted: IndexRange, cells: str, first: int) -> str:
+    """Return the arguments of `concat` for the measures, which start at part `first` of `cells`."""
+    assert wanted.index.packing is not None
+    arguments = ""
+    for position, cell in enumerate(wanted.index.packing.measures, first):
+        function = cell.function if cell.function in ("min", "max") else "sum"
+        cast = "::bigint" if cell.type == "Int" else "::numeric" * cell.is_numeric
+        arguments += f", {function}(nullif(split_part({cells}, '|', {position}), ''){cast}), '|'"
+    return arguments
+
+
+def _first_entry(low: str, high: str) -> str:
+    return f"""select entry from soma.entries where entry >= {low} and entry < {high}
+        order by entry limit 1"""
+
+
+def _as_text(data: str) -> str:
+    return f"""encode({data}, 'escape') collate "C" """
+
+
+def _bytes(data: bytes) -> str:
+    return rf"'\x{data.hex()}'::bytea"

@@ -1,0 +1,127 @@
+"""Adds, builds, repairs and drops the indexes of one database. Any node may take any step."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from typing import Any
+
+import trio
+
+from ...core.base import limits
+from ...core.storage.indexes import Index
+from .batch import EntryWrites
+from .connection import BEGIN, BY_INDEX, COMMIT, Pool, Statement, byteas
+from .index_schema import TRIGGER
+from .legacy_layout import GENERATION
+from .locks import table_lock
+from .table import PostgresTable, StoredIndex
+
+ADD_INDEX = "select soma.add_index($1::bigint[], $2, $3, $4, $5, $6)"
+LEGACY_NODES = """select from soma.nodes where expires > soma.now() and report !~ '"reaches"'"""
+"""The live nodes of Soma 0.2, whose reports lack this field."""
+
+_PAGE = 500
+_LOCK = "select soma.lock($1::bigint[], array_fill(true, array[cardinality($1::bigint[])]))"
+_FIRST_BYTES = f"""select key, version, kind, value, written, expires from (
+    select *, sum(length(value)) over (order by key) - length(value) as before from ({{}}) page
+) sized where before < {limits.POSTGRES_BATCH_BYTES} order by key"""
+_UNBUILT = _FIRST_BYTES.format(f"""select * from soma.rows where table_id = $1
+    and key >= (select next_key from soma.indexes where id = $2) order by key limit {_PAGE}""")
+_PENDING = _FIRST_BYTES.format(rf"""select r.* from soma.entries e, lateral (
+    select * from soma.rows where table_id = $1 and key = substr(e.owner, 9) limit 1
+) r where e.entry >= $2 and e.entry < $2 || '\x01'::bytea order by e.entry limit {_PAGE}""")
+_WRITE = "select soma.write_entries($1, $2, $3)"
+_ADVANCE = "update soma.indexes set next_key = $2 where id = $1"
+_UNUSED = """with renewed as (
+    update soma.indexes set used = now() where id = any($1) and used < now() - interval '1 minute'
+) select id, table_id from soma.indexes
+where retired or id <> all($1) and used < now() - make_interval(secs => $2) limit 1"""
+_RETIRE = "update soma.indexes set retired = true where id = $1"
+_DROP = rf"""with deleted as (
+    delete from soma.entries where entry = any(array(
+        select entry from soma.entries where entry >= $1 and entry < $1 || '\xff'::bytea
+        order by entry limit {10 * _PAGE}
+    )) returning 1
+) delete from soma.indexes where id = $1 and not exists (select from deleted)"""
+_DROP_LEGACY = f"""update soma.tables set indexes = '[]', complete = 0, built_to = null,
+    layout = (layout / {GENERATION} + 1) * {GENERATION} where indexes <> '[]'"""
+
+
+def missing_indexes(tables: Mapping[str, PostgresTable]) -> Iterator[tuple[Any, ...]]:
+    """Yield the arguments of `ADD_INDEX` for each declared index that the database lacks."""
+    for table in tables.values():
+        for index in (one for one in table.declared if one not in table.indexes):
+            machine = tables[index.machine] if index.machine else None
+            states = (machine.id, index.initial.encode()) if machine else (None, None)
+            yield _locks(table, machine), table.index_id(index.text), table.id, index.text, *states
+
+
+def _locks(*tables: PostgresTable | None) -> list[int]:
+    return sorted(table_lock(table) for table in tables if table is not None)
+
+
+class IndexMaintenance:
+    """Its steps return whether to continue at once, and raise SomaError."""
+
+    def __init__(
+        self, pool: Pool, tables: Mapping[str, PostgresTable], reload: Callable[[], Awaitable[None]]
+    ) -> None:
+        self._pool = pool
+        self._tables = tables
+        self._reload = reload
+        self._legacy_needed_at = self._reachable_since = self._swept_at = trio.current_time()
+        self.rows = 0
+        """How many rows it has indexed."""
+
+    async def build(self) -> bool:
+        """Add the missing indexes, and index a page of rows for each one that lacks some."""
+        for arguments in list(missing_indexes(self._tables)):
+            await self._pool.execute(TRIGGER)
+            await self._pool.run(BEGIN, Statement(ADD_INDEX, arguments), COMMIT)
+        work = [
+            (table, index, stored)
+            for table in self._tables.values()
+            for index, stored in table.indexes.items()
+            if stored.has_pending or (index in table.declared and not stored.complete)
+        ]
+        has_more = [await self._index_page(*one) for one in work]
+        if not all(has_more):
+            await self._reload()
+        return any(has_more)
+
+    async def _index_page(self, table: PostgresTable, index: Index, stored: StoredIndex) -> bool:
+        """Return whether there were rows. The lock keeps them as they were read."""
+        builds = index in table.declared and not stored.complete
+        lock = Statement(_LOCK, (_locks(table, stored.machine),))
+        read = Statement(_UNBUILT if builds else _PENDING, (table.id, stored.id))
+        async with self._pool.connection() as connection:
+            rows, writes = (await connection.run(BEGIN, lock, BY_INDEX, read))[-1], EntryWrites()
+            for encoded, *row in rows:
+                key = table.decode_key(encoded)
+                writes.add(stored.id, encoded, index.entries(key, table.decode(key, *row)))
+            advance = Statement(_ADVANCE, (stored.id, rows[-1][0] + b"\0" if rows else None))
+            await connection.run(Statement(_WRITE, writes.arguments()), *[advance] * builds, COMMIT)
+        self.rows += len(rows)
+        return bool(rows)
+
+    async def drop_unused(self) -> bool:
+        """Delete a page of an index that no node has declared for a while."""
+        tables, grace = self._tables.values(), limits.POSTGRES_UNUSED_INDEX_SECONDS
+        has_legacy = any(table.layout.indexes for table in tables)
+        if not has_legacy or await self._pool.execute(LEGACY_NODES):
+            self._legacy_needed_at = trio.current_time()
+        elif trio.current_time() > self._legacy_needed_at + grace:
+            await self._pool.execute(_DROP_LEGACY)
+        used = byteas([table.index_id(one.text) for table in tables for one in table.declared])
+        unused = await self._pool.execute(_UNUSED, used, grace)
+        now, renewal = trio.current_time(), limits.POSTGRES_INDEX_RENEWAL_SECONDS
+        if now - self._swept_at > renewal:
+            self._reachable_since = now
+        self._swept_at = now
+        if now - self._reachable_since < min(grace, renewal):
+            return False
+        for index_id, table_id in unused:
+            lock = Statement(_LOCK, ([table_lock(None) | table_id],))
+            steps = (Statement(sql, (index_id,)) for sql in (_RETIRE, _DROP))
+            await self._pool.run(BEGIN, lock, BY_INDEX, *steps, COMMIT)
+        return bool(unused)

@@ -1,0 +1,322 @@
+"""Reads of many rows: their requests, and the writes that would change their results.
+
+A read is validated by repeating it and comparing a digest of the keys and versions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Sequence
+from copy import copy
+from hashlib import sha256
+from typing import Any, NamedTuple, Self, cast
+
+from ...core.base import limits
+from ...core.storage.index_ranges import Form, IndexPage, IndexRange, Match
+from ...core.storage.indexes import FIRST, MARKER, Index, flags_of, index_key_of, key_of
+from ...core.storage.interface import KeyRange
+from ...core.storage.rows import Item, Key, TableEntry, is_reserved_key
+from .folds import fold_query
+from .index_schema import NO_VALUE
+from .schema import VISIBLE
+from .table import PostgresTable, RowId, Write
+
+_PENDING, _INCOMPLETE, _STATE = b"\0", b"\xfe", b"\xff"
+
+Decode = Callable[[RowId, tuple[Any, ...]], TableEntry]
+"""Returns the entry of a row from its result of `soma.read`."""
+
+
+class Request(NamedTuple):
+    """A `soma.range` of an index or, without `index_id`, of a table's keys. See `IndexRange`.
+
+    Rows that have expired by `now` are left out.
+    """
+
+    form: str
+    table: PostgresTable
+    now: int
+    low: bytes = b""
+    high: bytes = b"\xff"
+    limit: int | None = None
+    backwards: bool = False
+    index_id: bytes = b""
+
+    def __str__(self) -> str:
+        now = 0 if self.table.rules.ttl is None else self.now
+        limit = "" if self.limit is None else min(self.limit, 1 << 62)
+        return (
+            rf"({self.form},{self.table.id},{now},\\x{self.low.hex()},\\x{self.high.hex()},{limit},"
+            rf"{self.backwards},\\x{self.index_id.hex()},{limits.POSTGRES_PENDING_ROWS})"
+        )
+
+    def through(self, last: bytes) -> Request:
+        return self._replace(low=last) if self.backwards else self._replace(high=last + b"\0")
+
+    def has(self, position: bytes) -> bool:
+        return self.low <= position < self.high
+
+    def hides(self, row: TableEntry | None) -> bool:
+        return row is not None and 0 < row.expires <= self.now
+
+
+def key_request(table: PostgresTable, wanted: KeyRange, values: bool, now: int) -> Request:
+    low = b"" if wanted.after is None else table.encode_key(wanted.after) + b"\0"
+    high = b"\xff" if wanted.before is None else table.encode_key(wanted.before)
+    return Request("rows" if values else "keys", table, now, low, high, wanted.limit, wanted.last)
+
+
+def index_request(table: PostgresTable, wanted: IndexRange, now: int) -> Request:
+    bounds = wanted.low, wanted.high, wanted.limit, wanted.backwards
+    return Request(wanted.form, table, now, *bounds, table.indexes[wanted.index].id)
+
+
+def digest_of(found: Sequence[tuple[bytes, int]]) -> bytes:
+    """Return what `soma.outdated` computes for a result with these keys and versions."""
+    parts = [sha256(key).digest() + n.to_bytes(8, signed=True) for key, n in found]
+    return sha256(b"".join(parts)).digest()
+
+
+class RangeRead:
+    """A read by `query`, for `soma.query`. `tables` begin with the one that its rows belong to.
+
+    Once it is fetched, `found` has `size` keys with their versions, `seen` the keys of its rows,
+    and `entries` the rows that later lookups may use. `prefix` is what it locks (`locks.py`).
+    """
+
+    def __init__(self, tables: tuple[PostgresTable, ...], query: str) -> None:
+        self.tables = tables
+        self.query = query
+        self.name: Hashable = None
+        """What its reader finds it by."""
+        self.prefix: bytes | None = None
+        self.seen: set[Key] = set()
+        self.entries: dict[RowId, TableEntry | None] = {}
+        self.found: list[tuple[bytes, int]] = []
+        self.size, self._digest = 0, b""
+
+    def _set_found(self, found: list[tuple[bytes, int]]) -> None:
+        self.found, self.size, self._digest = found, len(found), b""
+
+    def receive(self, rows: Sequence[tuple[Any, ...]], decode: Decode) -> None:
+        """Take the result of `query`. Raises SomaError if a row is damaged."""
+        self._set_found([(row[1], row[2]) for row in rows])
+
+    def digest(self) -> bytes:
+        """Return what `soma.outdated` computes for an unchanged result."""
+        self._digest = self._digest or digest_of(self.found)
+        return self._digest
+
+    def is_changed_by(self, write: Write) -> bool:
+        """Return whether a write to one of `tables` may change the result."""
+        return True
+
+    def summary(self) -> RangeRead:
+        """Return a read that is validated like this one, but holds none of its rows."""
+        found = RangeRead(self.tables, self.query)
+        found.size, found._digest = self.size, self.digest()
+        return found
+
+
+class PageRead(RangeRead):
+    """A read by `request`. `covered` is its range without what follows a full page.
+
+    If it `fills` the cache, its result is added to that of `index`.
+    """
+
+    index: Index | None = None
+    fills = False
+
+    def __init__(self, tables: tuple[PostgresTable, ...], request: Request) -> None:
+        super().__init__(tables, str(request))
+        self.request = self.covered = request
+
+    def contents(self) -> tuple[list[tuple[bytes, int]], frozenset[bytes]] | None:
+        """Return the matches and the markers of a fetched read, unless it has anything else."""
+        return self.found, frozenset()
+
+    def through(self, last: bytes) -> Self:
+        """Return a fetched read without what follows a position, wherever that row is."""
+        cut = copy(self)
+        cut.request = cut.covered = self.request.through(last)
+        cut.query = str(cut.request)
+        cut._trim()
+        return cut
+
+    def _trim(self) -> None:
+        """Remove the results that are outside `request`."""
+        self._set_found([one for one in self.found if self.request.has(one[0])])
+        self.seen = {self.tables[0].decode_key(key) for key, _ in self.found}
+
+
+class KeyRead(PageRead):
+    """The ascending `keys` of a range and, with `values`, their `rows`."""
+
+    def __init__(self, request: Request) -> None:
+        super().__init__((request.table,), request)
+        self.keys: list[Key] = []
+        self.rows: list[Item] = []
+
+    def receive(self, rows: Sequence[tuple[Any, ...]], decode: Decode) -> None:
+        super().receive(rows, decode)
+        table, request = self.tables[0], self.request
+        is_full = rows and len(rows) == request.limit
+        self.covered = request.through(rows[-1][1]) if is_full else request
+        rows = rows[::-1] if request.backwards else rows
+        self.keys = [table.decode_key(row[1]) for row in rows]
+        self.seen = set(self.keys)
+        if request.form == "rows":
+            pairs = zip(self.keys, rows, strict=True)
+            self.rows = [(key, decode((table, key), row)) for key, row in pairs]
+
+    def is_changed_by(self, write: Write) -> bool:
+        if write.key in self.seen:
+            return self.request.form == "rows" or write.entry is None
+        if write.entry is None or is_reserved_key(write.key) or self.request.limit == 0:
+            return False
+        return self.covered.has(write.table.encode_key(write.key))
+
+
+class IndexRead(PageRead):
+    """A `page` of an index, which is None if the index cannot be used."""
+
+    def __init__(self, request: Request, wanted: IndexRange) -> None:
+        table, self.index = request.table, wanted.index
+        super().__init__((table, wanted.machine) if wanted.machine else (table,), request)
+        self._wanted = wanted.reading(cast("Form", request.form), request.limit, request.backwards)
+        self.page: IndexPage | None = None
+        if request.form == "fold":
+            empty_range = str(request._replace(form="rows", high=request.low))
+            self.query = fold_query(table, wanted, request.now, empty_range)
+
+    def receive(self, rows: Sequence[tuple[Any, ...]], decode: Decode) -> None:
+        super().receive(rows, decode)
+        if self._is_plain(rows):
+            self._receive_plain(rows, decode)
+            return
+        self._decode(rows, decode)
+        self.page, wanted = None, self._wanted
+        pending = [key_of(entry) for entry, _ in self.found if entry[:1] == _PENDING]
+        if self.found == [(_INCOMPLETE, 0)] or len(pending) >= limits.POSTGRES_PENDING_ROWS:
+            return
+        found = list(self.found)
+        for key in pending:
+            sources = [self.entries[table, key] for table in self.tables]
+            entries = wanted.index.entries(key, *sources)
+            found += [(one, 1) for one in entries if one < FIRST or self.request.has(one)]
+        self.page = page = self._page(found)
+        if wanted.lists_entries:
+            self.seen = {key_of(entry) for entry, _ in page.matches}
+            is_full = len(page.matches) == wanted.limit
+            self.covered = self.request.through(page.matches[-1][0]) if is_full else self.request
+
+    def contents(self) -> tuple[list[tuple[bytes, int]], frozenset[bytes]] | None:
+        if self.page is None or any(entry[:1] == _PENDING for entry, _ in self.found):
+            return None
+        markers = frozenset(index_key_of(entry) for entry, _ in self.found if entry[:1] == MARKER)
+        return [one for one in self.found if one[0][:1] not in (MARKER, _STATE)], markers
+
+    def _is_plain(self, rows: Sequence[tuple[Any, ...]]) -> bool:
+        """Return whether a result has only its count or its rows. Other results precede those."""
+        if self._wanted.form == "count":
+            return bool(rows[0][1] == b"")
+        has_only_rows = self._wanted.form == "rows" and self._wanted.machine is None
+        return has_only_rows and bool(rows) and FIRST <= rows[0][1] != _INCOMPLETE
+
+    def _receive_plain(self, rows: Sequence[tuple[Any, ...]], decode: Decode) -> None:
+        if self._wanted.form == "count":
+            self.entries, self.page = {}, IndexPage(list(self.found), 0)
+            return
+        table, keys = self.tables[0], [key_of(row[1]) for row in rows]
+        matches = [(row[1], decode((table, k), row)) for k, row in zip(keys, rows, strict=True)]
+        self.entries = {(table, key): row for key, (_, row) in zip(keys, matches, strict=True)}
+        self.page, self.seen = IndexPage(matches, 0), set(keys)
+        is_full = len(rows) == self.request.limit
+        self.covered = self.request.through(rows[-1][1]) if is_full else self.request
+
+    def _decode(self, rows: Sequence[tuple[Any, ...]], decode: Decode) -> None:
+        table, machine = self.tables[0], self.tables[-1]
+        self.entries = {}
+        for row in rows:
+            entry = row[1]
+            if entry[:1] == _STATE:
+                key = machine.decode_key(entry[1:])
+                self.entries[machine, key] = decode((machine, key), row)
+            elif row[3] is not None:
+                key = key_of(entry)
+                self.entries.setdefault((machine, key), None)
+                self.entries[table, key] = decode((table, key), row)
+
+    def _page(self, found: list[tuple[bytes, int]]) -> IndexPage:
+        wanted, matches, flags = self._wanted, list[Match](), 0
+        for entry, number in found:
+            if entry[:1] == MARKER:
+                flags |= flags_of(entry)
+            elif entry[:1] not in (_PENDING, _STATE):
+                row = self.entries.get((self.tables[0], key_of(entry)))
+                matches.append(
+                    wanted.match(entry, row) if wanted.lists_entries else (entry, number)
+                )
+        return wanted.page(matches, flags)
+
+    def _trim(self) -> None:
+        has = self.request.has
+        self.seen = {key_of(entry) for entry, _ in self.found if entry < MARKER or has(entry)}
+        states = {_STATE + self.tables[0].encode_key(key) for key in self.seen}
+        self._set_found([(e, n) for e, n in self.found if e < FIRST or has(e) or e in states])
+
+    def is_changed_by(self, write: Write) -> bool:
+        wanted, state = self._wanted, None
+        if write.key in self.seen or self.page is None:
+            return True
+        if wanted.machine is not None:
+            if not (wanted.fixed and wanted.lists_entries):
+                return True
+            state = TableEntry(wanted.conditions[0][2])  # the worst case for a written row
+            if write.table is wanted.machine:
+                return write.entry is None or bool(write.entry.value == state.value)
+        index, key = wanted.index, write.key
+        new = write.entries(index) if state is None else index.entries(key, write.entry, state)
+        if new and new[-1] < FIRST and flags_of(new[-1]) & ~self.page.flags:
+            return True
+        if any(map(self.covered.has, new)):
+            return True
+        # A count does not tell which rows it has counted.
+        return not wanted.lists_entries and (
+            not write.has_read or any(map(self.covered.has, index.entries(key, write.replaced)))
+        )
+
+
+class CountRead(PageRead):
+    """The number of a table's rows."""
+
+    def __init__(self, request: Request) -> None:
+        super().__init__((request.table,), request)
+
+    @property
+    def count(self) -> int:
+        return self.found[0][1]
+
+    def is_changed_by(self, write: Write) -> bool:
+        if write.table.rules.ttl is not None:  # the row may have expired in between
+            return True
+        return not is_reserved_key(write.key) and write.existed is not (write.entry is not None)
+
+
+class AnyRowRead(RangeRead):
+    """A table's first key, even if it is reserved or has expired."""
+
+    def __init__(self, table: PostgresTable) -> None:
+        rows = f"from soma.rows where table_id = {table.id} order by key limit 1"
+        super().__init__((table,), f"select key, 0::bigint, {NO_VALUE} {rows}")
+
+
+class VictimRead(RangeRead):
+    """The first rows in a table's eviction order, after `skip` of them. It is never validated."""
+
+    def __init__(self, table: PostgresTable, skip: int, limit: int) -> None:
+        ranked, order = ("", "key") if table.log else (" and rank is not null", "uses, rank")
+        sql = (
+            f"select key, coalesce(uses, 0), {NO_VALUE} from soma.rows where table_id = {table.id}"
+            f"{ranked} and {VISIBLE} order by {order} offset {skip} limit {limit}"
+        )
+        super().__init__((table,), sql)

@@ -1,0 +1,606 @@
+"""The `Reader` of a node on PostgreSQL. It passes reads of the node's own tables on."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from copy import copy
+from functools import partial
+from itertools import count
+from random import randrange
+from typing import Any, TypeVar, cast
+
+from trio.lowlevel import checkpoint
+
+from ...core.backends.tables.reader import TableReader
+from ...core.backends.tables.table import Table
+from ...core.base import limits
+from ...core.errors import UNAVAILABLE, SomaError
+from ...core.storage.fetching import Missing
+from ...core.storage.index_ranges import IndexPage, IndexRange, IndexUnusable, is_sortable
+from ...core.storage.interface import ALL, KeyRange, NotFetched, RunPlan
+from ...core.storage.rows import Item, Key, TableEntry
+from ...core.storage.table_writes import TableWrites
+from ...core.txn.transaction import CURRENT, ReadOnlyTransaction
+from .cache import Cache, observe, version_of
+from .cached_read import CachedRead
+from .fetcher import Fetch, Fetcher
+from .locks import prefix_of
+from .range_cache import CachedIndex
+from .ranges import (
+    CountRead,
+    IndexRead,
+    KeyRead,
+    PageRead,
+    RangeRead,
+    Request,
+    VictimRead,
+    index_request,
+    key_request,
+)
+from .table import NEW_RECORDS, PostgresTable, RowId
+from .write_log import WriteLog
+
+T = TypeVar("T")
+R = TypeVar("R", bound=RangeRead)
+NodeTable = PostgresTable | Table
+"""A table in the database, or one of the node's own."""
+Ranges = dict[Hashable, RangeRead]
+
+_MISSING: Any = object()
+_REPEATED_READS = 100
+_CONFIRMED_READS = 4
+_HOT_RISK_FACTOR = 10
+_SHORT_PAGE = 100
+_WIDER_PAGES = 32, 256
+"""The rows by which a page is extended when pending writes have used up the cached ones."""
+_NEIGHBORS, _FETCHES_WITH_NEIGHBORS = 128, 4
+"""A writer's first misses also get the next positions, since it loses hot rows by waiting.
+
+A lone miss of a whole range does not, because no other call is about to need them.
+"""
+_NEXT_PAGES = 8
+"""The factor by which a page grows when it has too few acceptable rows."""
+
+
+def _weight(read: RangeRead) -> int:
+    """Return a range's share of a batch, which bounds the rows of one round trip."""
+    if not isinstance(read, PageRead) or read.request.form == "count":
+        return 1
+    is_short = read.request.limit is not None and read.request.limit <= _SHORT_PAGE
+    return 1 if is_short else limits.RANGE_READ_WEIGHT
+
+
+def _neighborhood(request: Request) -> Request:
+    """Return the request for the positions that follow those which a request lists."""
+    near = request._replace(form="keys", limit=_NEIGHBORS)
+    if request.limit is None and request.form != "count":
+        return near._replace(low=request.high, high=b"\xff", backwards=False)
+    return near if near.backwards else near._replace(high=b"\xff")
+
+
+def _is_usable(wanted: IndexRange, flags: int) -> bool:
+    """Return whether a query can use an index with some type flags, whatever it sorts by."""
+    unfixed = wanted.index.columns[wanted.fixed :] if flags else ()
+    return not flags & wanted.forbidden and all(is_sortable(one, flags) for one in unfixed)
+
+
+class PostgresReader:
+    """Reads through `fetcher`, and records each row in `reads` and each range in `ranges`.
+
+    With a `cache`, it uses what was cached after the tick `since`, and older data as long as the
+    chances that it is outdated add up to less than `risk`. With `pending`, it reads the writes that
+    this node is still committing, and `depends` on their versions.
+
+    `sources` has what its reads have come from: a fetch, the `cache`, or something `UNCONFIRMED`.
+    `plan` is None for hints. `local_commits` is `LocalWrites.applied` at its start. After
+    an `outage` the transaction fails, even if the program has caught the error.
+    Each fetch includes the rows `guards`. `root` is the reader that the transaction knows.
+    """
+
+    UNCONFIRMED = "a pending write, an assumption, a cached range or an earlier run"
+
+    def __init__(
+        self, fetcher: Fetcher, local_commits: int = 0, guards: Sequence[RowId] = ()
+    ) -> None:
+        self.fetcher = fetcher
+        self.guards = guards
+        self.root: object = None
+        self.local: TableReader
+        self.cache: Cache | None = None
+        self.since = 0
+        self.risk = 0.0
+        self.pending: Callable[[], WriteLog] | None = None
+        self.depends: set[int] = set()
+        self.assumes = False
+        self.assumed_rows: list[RowId] = []
+        self._likely_absent: set[RowId] = set()
+        self.plan: RunPlan | None = None
+        self.local_commits = local_commits
+        self.outage: SomaError | None = None
+        self.reads: dict[RowId, TableEntry | None] = {}
+        self.ranges: Ranges = {}
+        self.fetched_ranges: Ranges = {}
+        self.sources: set[object] = set()
+        self.uses: list[RowId] = []
+        self.ids: dict[PostgresTable, list[int]] = {}
+        self._fetched: dict[RowId, TableEntry | None] = {}
+        self._now = self._buffered = self._listed = 0
+        self._pages: deque[RangeRead] = deque()
+        self._neighborhoods = _FETCHES_WITH_NEIGHBORS
+        self._paged: set[Hashable] = set()
+
+    @property
+    def has_reads(self) -> bool:
+        return bool(self.reads or self.ranges) or self.local.has_reads
+
+    @property
+    def is_queued(self) -> bool:
+        """Whether it is validated in the commit queue even without writes."""
+        is_reader = self.plan is not None and self.plan.read_only
+        return bool(self.depends) or (is_reader and self.pending is not None)
+
+    async def _wait(self, response: Awaitable[T]) -> T:
+        try:
+            return await response
+        except SomaError as error:
+            if error.kind == UNAVAILABLE:
+                self.outage = SomaError(error.message, UNAVAILABLE)
+            raise
+
+    def id_after(self, table: PostgresTable, last: int) -> int:
+        """See `Store.id_after`."""
+        ids = table.ids
+        assert ids is not None
+        found = ids.after(self.ids.setdefault(table, []), last)
+        if found is None:
+            raise NotFetched(lambda: self._wait(ids.reserve()))
+        return found
+
+    async def fetch(self, rows: Sequence[RowId], ranges: Sequence[RangeRead] = ()) -> None:
+        """Get rows and ranges for later reads. Raises SomaError."""
+        repeated = {}
+        if is_checked := self._is_unvalidated_handler():
+            rows = [*rows, *self.reads]
+            repeated = {read.summary(): read.digest() for read in self.ranges.values()}
+        cached = list(self.reads) if self._has_few_cached_reads() else []
+        found = await self._wait(
+            self.fetcher.fetch([*rows, *cached, *self.guards], [*ranges, *repeated])
+        )
+        for read in ranges:
+            self.fetched_ranges[read.name] = read
+            self._fetched.update(read.entries)
+        self.receive(found)
+        if cached and self._is_unchanged({}):
+            self.sources.discard(self.cache)
+        if is_checked and not self._is_unchanged(repeated):
+            self.reads, self.ranges, self._pages, self._buffered = {}, {}, deque(), 0
+            self._fetched, self.fetched_ranges = found.entries, {}
+            raise NotFetched(checkpoint)  # from a wait, this restarts the handler
+
+    async def _fetch_items(self, items: list[RowId | RangeRead]) -> None:
+        ranges = {one.name: one for one in items if isinstance(one, RangeRead)}
+        await self.fetch([one for one in items if isinstance(one, tuple)], [*ranges.values()])
+
+    def receive(self, found: Fetch) -> None:
+        """Take the rows of a finished fetch."""
+        self.sources.add(found)
+        self._fetched.update(found.entries)
+
+    def guard_entries(self) -> list[TableEntry]:
+        """Return the guards as the last fetch has found them."""
+        return [entry for row in self.guards if (entry := self._fetched.get(row)) is not None]
+
+    def _has_few_cached_reads(self) -> bool:
+        """Return whether its first fetch should repeat what it has read, such as a fence.
+
+        If that is unchanged and nothing else follows, it has read one snapshot and needs no
+        validation.
+        """
+        is_first = self.plan is not None and self.plan.read_only and self.sources == {self.cache}
+        return is_first and len(self.reads) <= _CONFIRMED_READS
+
+    def _is_unvalidated_handler(self) -> bool:
+        """Return whether this serves an `[outside]` handler that can still be restarted.
+
+        Nothing validates its reads later, so each fetch repeats them in the same snapshot.
+        """
+        if self.plan is not None or len(self.reads) + len(self.ranges) > _REPEATED_READS:
+            return False
+        running = CURRENT.get(None)
+        if type(running) is not ReadOnlyTransaction or running.final:
+            return False
+        return getattr(running.base, "raw", running.base) is (self.root or self)
+
+    def _is_unchanged(self, repeated: Mapping[RangeRead, bytes]) -> bool:
+        return all(
+            version_of(self._fetched[row]) == version_of(old) for row, old in self.reads.items()
+        ) and all(read.digest() == before for read, before in repeated.items())
+
+    async def prefetch(self, earlier: PostgresReader) -> None:
+        """Fetch again what an earlier run has read, unless that is too much. Raises SomaError."""
+        # The query of a table with `ttl` contains the time.
+        fetched = earlier.fetched_ranges.values()
+        ranges = [copy(read) for read in fetched if read.tables[0].rules.ttl is None]
+        size = len(earlier.reads) + sum(read.size for read in ranges)
+        if (earlier.reads or ranges) and size <= limits.POSTGRES_SNAPSHOT_ROWS:
+            await self.fetch(list(earlier.reads), ranges)
+        elif earlier.assumed_rows:
+            await self.fetch(earlier.assumed_rows)
+
+    def inherit(self, earlier: PostgresReader) -> None:
+        """Reuse the ranges that an earlier run has fetched."""
+        self.fetched_ranges, self._now = earlier.fetched_ranges, earlier._now
+        for read in self.fetched_ranges.values():
+            self._fetched.update(read.entries)
+        self.sources.add(self.UNCONFIRMED)
+
+    # --- assumptions ------------------------------------------------------------------------------
+
+    def assume_absent(self, table: NodeTable, where: Key | IndexRange) -> None:
+        """See `Transaction.assume_absent`."""
+        if self.assumes and isinstance(table, PostgresTable):
+            self._likely_absent.add((table, where.low if isinstance(where, IndexRange) else where))
+
+    def _may_assume(self, subject: RowId) -> bool:
+        if subject not in self._likely_absent or not self.cache or subject in self.cache.refuted:
+            return False
+        # After a wrong assumption, a run looks first, unless that costs more than a rerun would.
+        if subject[0].doubts and not self.depends and len(self._likely_absent) <= 2:
+            subject[0].doubts -= 1
+            return False
+        self.sources.add(self.UNCONFIRMED)
+        return True
+
+    def drop_assumptions(self) -> bool:
+        """Stop assuming, and return whether the run has to start over for that."""
+        ranges = [n for n, r in self.ranges.items() if isinstance(r, CachedRead) and r.is_assumed]
+        rows, self.assumed_rows, self.assumes = self.assumed_rows, [], False
+        self._likely_absent.clear()
+        for name in ranges:
+            del self.ranges[name]
+        for row in rows:
+            self.reads.pop(row, None)
+        return bool(rows or ranges)
+
+    # --- single rows ------------------------------------------------------------------------------
+
+    def get(self, table: NodeTable, key: Key) -> TableEntry | None:
+        if not isinstance(table, PostgresTable):
+            return self.local.get(table, key)
+        row = table, key
+        entry: TableEntry | None = self.reads.get(row, _MISSING)
+        if entry is _MISSING:
+            if table.ids is not None:
+                return None
+            entry = self.reads[row] = self._find(row)
+        if entry is not None and entry.expires and entry.expires <= self.local.clock():
+            return None
+        return entry
+
+    def _find(self, row: RowId) -> TableEntry | None:
+        table, cache = row[0], self.cache
+        if self.pending is not None and (write := table.pending.get(row[1])) is not None:
+            self.sources.add(self.UNCONFIRMED)
+            self.depends.add(write.version)
+            return write.entry
+        fetched: TableEntry | None = self._fetched.get(row, _MISSING)
+        if cache is not None and (known := cache.rows.get(row)) is not None:
+            if known.entry is fetched:
+                return fetched
+            if self._trusts(table, known.tick):
+                self.sources.add(cache)
+                cache.rows.move_to_end(row)
+                return known.entry
+        elif fetched is _MISSING and self._may_assume(row):
+            self.assumed_rows.append(row)
+            return None
+        if fetched is _MISSING:
+            raise Missing(self._fetch_items, [row])
+        return fetched
+
+    def _trusts(self, source: PostgresTable | CachedIndex, tick: int) -> bool:
+        """Decide whether to use what was cached at a tick.
+
+        A run that has read a pending write takes a greater risk, because waiting is one too.
+        """
+        if tick > self.since:
+            return True
+        cost = source.staleness / (_HOT_RISK_FACTOR if self.depends else 1)
+        if cost >= self.risk:
+            return False
+        self.risk -= cost
+        observe(source, False)  # the validation corrects this if it is wrong
+        return True
+
+    def lacking(self, rows: Iterable[RowId]) -> list[NotFetched]:
+        """Return the fetch of those rows for which `get` would wait, without recording a read."""
+        if self.plan is None:  # nothing would notice that they are outdated when they are used
+            return []
+        rows = [row for row in rows if row not in self.reads and row not in self._fetched]
+        if self.cache is not None:
+            rows = self.cache.untrusted(rows, self.risk)
+        return [Missing(self._fetch_items, rows)] if rows else []
+
+    # --- ranges -----------------------------------------------------------------------------------
+
+    def _time(self) -> int:
+        """Return the one time by which all ranges hide expired rows, so that they agree."""
+        self._now = self._now or self.local.clock()
+        return self._now
+
+    def _range(self, name: Hashable, make: Callable[[], R]) -> R:
+        found = self.fetched_ranges.get(name)
+        if found is None:
+            (found := make()).name = name
+            raise Missing(self._fetch_items, [found], _weight(found))
+        return cast("R", found)
+
+    def _read(self, request: Request, wanted: IndexRange | None = None) -> PageRead | CachedRead:
+        """Return a read of a range of keys or of an index, which is not recorded yet."""
+        read: PageRead | CachedRead | None = None
+        index, fetched = self._cached_index(request, wanted), self._fetched_page(request)
+        # Without pending writes a fetched range is as good, and may need no validation.
+        if index is not None and index.is_usable and (fetched is None or self.pending is not None):
+            read = self._cached(index, request, wanted)
+        if (read := read or fetched) is None:
+            raise self._missing(request, wanted, index is not None and self._has_room)
+        read.prefix = prefix_of(read.covered, wanted)
+        return read
+
+    @property
+    def _has_room(self) -> bool:
+        """Whether it has read so little that its ranges are worth caching."""
+        return self._listed < limits.POSTGRES_BUFFERED_ROWS
+
+    def _fetched_page(self, request: Request) -> PageRead | None:
+        fetched = self.fetched_ranges
+        return cast("PageRead | None", fetched.get(request._replace(now=0))) if fetched else None
+
+    def _cached_index(self, request: Request, wanted: IndexRange | None) -> CachedIndex | None:
+        """Return where a range is cached, unless writes alone do not determine its result."""
+        table, rules = request.table, request.table.rules
+        if request.form == "count":
+            is_cached = rules.ttl is None and rules.evict is None and rules.keep_newest is None
+        else:
+            is_cached = request.form in ("rows", "keys") and request.limit != 0 and not table.log
+        if self.cache is None or not is_cached:
+            return None
+        return self.cache.ranges.of(table, None if wanted is None else wanted.index)
+
+    def _cached(
+        self, index: CachedIndex, request: Request, wanted: IndexRange | None
+    ) -> CachedRead | None:
+        """Return a range from the cache, or None. Raises NotFetched if a wider page would help."""
+        assert self.cache is not None
+        pending = WriteLog(self.cache) if self.pending is None else self.pending()
+        read, is_fetched = CachedRead(index, request), self._fetched_page(request) is not None
+        is_new = (index.table, request.low) in self._likely_absent
+        if not (self._has_room or is_new):
+            return None
+        is_found = not index.is_empty and read.evaluate(pending) and self._trusts(index, read.tick)
+        if not (is_found or is_fetched) and self._may_assume((index.table, request.low)):
+            is_found = (read := CachedRead(index, request, is_assumed=True)).evaluate(pending)
+        if wanted is not None and not _is_usable(wanted, read.flags):
+            return None  # the marker may be gone by now
+        if is_found and self._find_rows(read):
+            return read
+        if (
+            request.limit
+            and request.limit <= _SHORT_PAGE
+            and any(pending.changes(index).within(request))
+        ):
+            for extra in _WIDER_PAGES:
+                wider = request._replace(limit=request.limit + extra)
+                if self._fetched_page(wider) is None:
+                    raise self._missing(wider, wanted, fills=True)
+        return None
+
+    def _find_rows(self, read: CachedRead) -> bool:
+        """Give a read its rows, and return whether all are at hand."""
+        read.seen = set(map(read.index.key_of, read.positions))
+        if read.request.form != "rows":
+            read.size = len(read.seen)
+            return True
+        try:
+            for row in [(table, key) for table in read.tables for key in read.seen]:
+                read.entries[row] = self.reads[row] if row in self.reads else self._find(row)
+        except NotFetched:
+            return False
+        return all(read.entries[read.tables[0], key] is not None for key in read.seen)
+
+    def _missing(self, request: Request, wanted: IndexRange | None, fills: bool) -> Missing:
+        """Return the fetch of a range."""
+        requests, reads = [request], list[PageRead]()
+        is_whole_count = request.form == "count" and not (wanted and wanted.fixed)
+        index = self._cached_index(request, wanted) if fills and self.pending is not None else None
+        is_short = request.limit is not None and request.limit < _NEIGHBORS
+        expects_more = index is not None and (index.note_miss() or is_short)
+        if expects_more and self._neighborhoods and not is_whole_count:
+            self._neighborhoods -= 1
+            requests.append(_neighborhood(request))
+        for one in requests:
+            kind = CountRead if one.form == "count" else KeyRead
+            reads.append(read := kind(one) if wanted is None else IndexRead(one, wanted))
+            read.name, read.fills = one._replace(now=0), fills
+        return Missing(self._fetch_items, reads, _weight(reads[0]))
+
+    def _record_cached(self, read: CachedRead) -> None:
+        self.ranges[read.covered, read.count, read.markers, *read.positions] = read
+        self.reads.update(read.entries)
+        self.sources.add(self.UNCONFIRMED)
+        if self.pending is not None:
+            self.depends.update(read.dependencies(self.pending()))
+
+    def record(self, read: R) -> R:
+        """Have a read validated. Of a long scan, only the last pages stay in memory.
+
+        A page that had to be fetched again stays too, so that a repeated operation can finish.
+        """
+        self._listed += 1 + len(read.seen)
+        if isinstance(read, CachedRead):
+            self._record_cached(read)
+            return read
+        is_page = isinstance(read, PageRead) and read.request.limit is not None
+        if is_page and read.name not in self._paged:
+            self._paged.add(read.name)
+            self._pages.append(read)
+            self._buffered += read.size
+        earlier = self.ranges.setdefault(read.query, read)
+        if earlier is not read and earlier.digest() != read.digest():
+            self.ranges[read.query, read.digest()] = read
+        while self._buffered > limits.POSTGRES_BUFFERED_ROWS and len(self._pages) > 1:
+            old = self._pages.popleft()
+            self._buffered -= old.size
+            self.ranges[old.query] = self.ranges[old.query].summary()
+            self.fetched_ranges.pop(old.name, None)
+            for row in old.entries.keys() - self.reads.keys():
+                self._fetched.pop(row, None)
+        return read
+
+    def key_read(
+        self, table: PostgresTable, wanted: KeyRange, values: bool
+    ) -> tuple[PageRead | CachedRead, list[Any]]:
+        """Return a read that is not recorded yet, and its keys or rows in ascending order."""
+        read = self._read(key_request(table, wanted, values, self._time()))
+        if isinstance(read, KeyRead):
+            return read, list(read.rows if values else read.keys)
+        keys = sorted(read.seen)
+        return read, [(key, read.entries[table, key]) for key in keys] if values else keys
+
+    def _recorded(self, read: RangeRead, result: T) -> T:
+        self.record(read)
+        return result
+
+    def keys(self, table: NodeTable, wanted: KeyRange = ALL) -> list[Key]:
+        if not isinstance(table, PostgresTable):
+            return self.local.keys(table, wanted)
+        return self._recorded(*self.key_read(table, wanted, values=False))
+
+    def scan(self, table: NodeTable, wanted: KeyRange = ALL) -> list[Item]:
+        if not isinstance(table, PostgresTable):
+            return self.local.scan(table, wanted)
+        return self._recorded(*self.key_read(table, wanted, values=True))
+
+    def stream(self, table: NodeTable) -> Iterable[Item]:
+        return self.scan(table) if isinstance(table, PostgresTable) else self.local.stream(table)
+
+    def count(self, table: NodeTable, local: bool = False) -> int:
+        if not isinstance(table, PostgresTable):
+            return self.local.count(table)
+        read = self._read(Request("count", table, self._time()))
+        assert isinstance(read, CountRead | CachedRead)
+        return self.record(read).count
+
+    def has(self, table: NodeTable, key: Key, local: bool = False) -> bool:
+        if not isinstance(table, PostgresTable):
+            return self.local.has(table, key)
+        if table.log and key >= NEW_RECORDS:
+            return False
+        self.get(table, key)
+        entry = self.reads[table, key]
+        return entry is not None and not 0 < entry.expires <= self._time()
+
+    def key_version(self, table: NodeTable, local: bool = False) -> Hashable:
+        return None if isinstance(table, PostgresTable) else self.local.key_version(table)
+
+    def estimate(self, table: NodeTable) -> int:
+        return table.estimate if isinstance(table, PostgresTable) else self.local.estimate(table)
+
+    def index_read(
+        self, table: PostgresTable, wanted: IndexRange
+    ) -> tuple[PageRead | CachedRead, IndexPage]:
+        """Return a read of an index that is not recorded yet. Raises IndexUnusable."""
+        if not table.has_complete(wanted.index):
+            if table.awaits(wanted.index):
+                message = f"an index of '{table.name}' is being built: retry later"
+                self.outage = SomaError(message, UNAVAILABLE)
+                raise self.outage
+            raise IndexUnusable
+        read = self._read(index_request(table, wanted, self._time()), wanted)
+        if isinstance(read, CachedRead):
+            return read, read.page()
+        if not isinstance(read, IndexRead) or read.page is None:
+            raise IndexUnusable
+        return read, IndexPage(list(read.page.matches), read.page.flags)
+
+    def read_index(self, table: NodeTable, wanted: IndexRange) -> IndexPage:
+        if not isinstance(table, PostgresTable):
+            return self.local.read_index(table, wanted)
+        return self._recorded(*self.index_read(table, wanted))
+
+    # --- eviction ---------------------------------------------------------------------------------
+
+    def touch(self, table: NodeTable, key: Key) -> None:
+        if not isinstance(table, PostgresTable):
+            self.local.touch(table, key)
+        elif table.rules.evict in ("lru", "lfu"):
+            self.uses.append((table, key))
+
+    def victims(self, table: NodeTable) -> Iterator[Key]:
+        if not isinstance(table, PostgresTable):
+            return self.local.victims(table)
+        return self._random_victims(table) if table.rules.evict == "random" else self._ranked(table)
+
+    def _page(self, table: PostgresTable, skip: int, size: int) -> list[tuple[Key, int]]:
+        """Return keys in the stored eviction order, with their numbers of uses."""
+        read = self._range((table, "victims", skip, size), partial(VictimRead, table, skip, size))
+        return [(table.decode_key(key), uses) for key, uses in read.found]
+
+    def _random_victims(self, table: PostgresTable) -> Iterator[Key]:
+        name = table, "random victim"
+        read = self._range(name, lambda: VictimRead(table, randrange(self.count(table) or 1), 1))
+        yield from (table.decode_key(key) for key, _ in read.found)
+        yield from self._ranked(table)
+
+    def _ranked(self, table: PostgresTable) -> Iterator[Key]:
+        """Yield keys in the eviction order, as changed by this transaction's uses so far."""
+        taken: set[Key] = set()
+        for size in (_NEXT_PAGES**n for n in count(1)):
+            page = self._page(table, 0, size)
+            while left := [(n, *row) for n, row in enumerate(page) if row[0] not in taken]:
+                used = [key for of, key in self.uses if of is table]
+                if table.rules.evict == "lfu":
+                    rank, key = min(((uses + used.count(key), n), key) for n, key, uses in left)
+                else:
+                    moved = {key: size + n for n, key in enumerate(used)}
+                    rank, key = min(((0, moved.get(key, n)), key) for n, key, _ in left)
+                if len(page) == size and rank > (page[-1][1], size - 1):
+                    break  # a row of the next page may come first
+                taken.add(key)
+                yield key
+            if len(page) < size:
+                return
+
+    # --- the end of a transaction -----------------------------------------------------------------
+
+    def tolerate(self, writes: Mapping[NodeTable, TableWrites]) -> Callable[[], None]:
+        """See `Reader.tolerate`. The commit has given each entry its version when this is done."""
+        refresh = self.local.tolerate(
+            {t: one for t, one in writes.items() if not isinstance(t, PostgresTable)}
+        )
+        rows = [
+            (t, key)
+            for t, one in writes.items()
+            if isinstance(t, PostgresTable)
+            for key in one.data
+        ]
+
+        def refresh_all() -> None:
+            refresh()
+            for table, key in rows:
+                if (table, key) in self.reads and key in table.pending:
+                    self.reads[table, key] = table.pending[key].entry
+
+        return refresh_all
+
+    def abort(self) -> None:
+        self.uses = []
+        self.put_back_ids()
+        self.local.abort()
+
+    def put_back_ids(self) -> None:
+        """Return the ids that it has drawn, which no commit uses."""
+        for table, drawn in self.ids.items():
+            assert table.ids is not None
+            table.ids.put_back(drawn)

@@ -1,0 +1,206 @@
+"""The ranges that a clause selects, as parameters or, if an operand is in a row, as SQL."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from ....core.errors import SomaError
+from ....core.model import query as q
+from ....core.model.index_spec import parse_index
+from ....core.model.query_plan import Access
+from ....core.model.stored_types import TypeName
+from ....core.storage.index_ranges import IndexRange, select
+from ....core.storage.indexes import FIRST, Index
+from ....core.txn.slot import Slot
+from ....core.values import Value, text
+from ....core.values.tuple_keys import encode_key
+from ..connection import byteas
+from ..folds import prefix_of
+from ..ranges import key_request
+from ..table import PostgresTable
+from . import expressions as x
+from .expressions import Sql
+from .facts import Ranges
+from .given import Call
+from .scopes import BYTEAS, Parameters, Scope
+
+_HIGHEST, _END = x.constant(chr(sys.maxunicode).encode()), x.constant(b"\xff")
+MOST_RANGES = 256
+"""The values of a `contains` that get a range each."""
+
+
+class Given(NamedTuple):
+    """The term at a position, whose value the call determines."""
+
+    position: int
+
+    def of(self, call: Call) -> Value:
+        return call.values[self.position]
+
+
+class BoundSlot(NamedTuple):
+    slot: Slot
+    table: PostgresTable
+    declared: TypeName
+
+    def stored_key(self, key: Value) -> bytes:
+        """Return where `get` looks for a key."""
+        try:
+            return self.slot.row_key(key).encode()
+        except SomaError:
+            return text(key).encode()
+
+    def index_of(self, access: Access) -> Index | None:
+        return access.index and self.slot.indexes[parse_index(str(access.index))].index
+
+
+class Bounds:
+    """Builds the ranges of one slot within a scope.
+
+    An operand is `Given`, `Sql` or None for `()`. That of an IN is `Given` or an SQL array.
+    """
+
+    def __init__(self, bound: BoundSlot, scope: Scope, parameters: Parameters) -> None:
+        self._bound, self._scope, self._parameters = bound, scope, parameters
+
+    def ranges(self, access: Access, clause: Sequence[q.Comparison], test: str) -> Ranges:
+        """Return the ranges of an access, of which none is read unless `test` holds."""
+        used = [clause[at] for at in access.used]
+        listed = next((at for at in access.equal if clause[at][1] == q.IN), None)
+        if not used:
+            ranges = Ranges(x.constant(FIRST if access.index else b""), _END)
+        elif not any(isinstance(operand, Sql) for _, _, operand in used):
+            ranges = self._given(access, clause, is_single=listed is None)
+        elif listed is None:
+            ranges = self._stored(access, clause)
+        else:
+            column, _, array = clause[listed]
+            array = array if isinstance(array, Sql) else self._array(array)
+            item = column, q.EQUAL, Sql("operand", array.type)
+            ranges = self._stored(access, (*clause[:listed], item, *clause[listed + 1 :]))
+            operands = f"select distinct unnest(({array})[:{MOST_RANGES}]) as operand"
+            ranges = ranges._replace(source=f"({operands}) operands")
+        low = f"case when {test} then {ranges.low} end" if test else ranges.low
+        columns = f"select {low} as low, {ranges.high} as high"
+        if not ranges.source:
+            name = self._scope.join(f"{columns} offset 0") if " " in low + ranges.high else ""
+            return Ranges(f"{name}.low", f"{name}.high", ranges.prefix) if name else ranges
+        every = f"({columns}, {ranges.prefix} as prefix from {ranges.source} offset 0) r"
+        source = f"(select * from {every} where low <= high) r"
+        return Ranges("r.low", "r.high", "r.prefix", source)
+
+    def _array(self, items: Given) -> Sql:
+        def encode(call: Call) -> bytes:
+            return byteas(list(map(x.text_form, items.of(call)[:MOST_RANGES])))
+
+        return Sql(self._parameters.add((items, BYTEAS), encode, BYTEAS))
+
+    def _given(self, access: Access, clause: Sequence[q.Comparison], is_single: bool) -> Ranges:
+        slot, table, _ = self._bound
+        (template,), operands = q.template_of([clause])
+        select = slot.queries.selectors.of_access(access, template)
+
+        def encode(call: Call) -> bytes:
+            known = [one.of(call) if type(one) is Given else None for one in operands]
+            ends: list[bytes] = []
+            for part in select(known).parts[:MOST_RANGES]:
+                if isinstance(part, IndexRange):
+                    ends += part.low, part.high, prefix_of(part)
+                else:
+                    request = key_request(table, part, False, 0)
+                    ends += request.low, request.high, b""
+            return byteas(ends)
+
+        name = self._parameters.add((table, access, *clause), encode, BYTEAS)
+        if is_single:
+            return Ranges(f"{name}[1]", f"{name}[2]", f"{name}[3]")
+        starts = f"generate_series(1, cardinality({name}), 3) n"
+        source = f"(select distinct {name}[n : n + 2] as ends from {starts}) given"
+        return Ranges("ends[1]", "ends[2]", "ends[3]", source)
+
+    def _stored(self, access: Access, clause: Sequence[q.Comparison]) -> Ranges:
+        equal = [clause[at][2] for at in access.equal]
+        bounds = [clause[at][1:] for at in access.bounds if clause[at][0] != q.TUPLE_KEY]
+        index = self._bound.index_of(access)
+        if index is None:
+            return self._of_keys(equal, bounds)
+        prefix = " || ".join(self._part(index, *one) for one in enumerate(equal)) or x.constant(b"")
+        ends = [self._interval(index, len(equal), *bound) for bound in bounds]
+        low, high = _intersection(ends or [(x.constant(FIRST), _END)])
+        return Ranges(f"{prefix} || {low}", f"{prefix} || {high}", prefix)
+
+    def _part(self, index: Index, number: int, operand: Given | Sql) -> str:
+        column = index.columns[number]
+        if isinstance(operand, Sql):
+            return x.index_part(operand, column)
+        return self._parameters.add((column, operand), lambda c: column.encode(operand.of(c))[0])
+
+    def _interval(
+        self, index: Index, number: int, op: str, operand: Given | Sql | None
+    ) -> tuple[str, str]:
+        """Return the ends of the parts of one column that satisfy a comparison."""
+
+        def ends(value: Value) -> tuple[bytes, bytes]:
+            wanted = select(index, [None] * number, [(q.UNIT_TESTS.get(op, op), value)])
+            start = sum(len(column.encode(None)[0]) for column in index.columns[:number])
+            return wanted.low[start:], wanted.high[start:]
+
+        if not isinstance(operand, Sql):
+            name = self._parameters.add(
+                (index, number, op, operand),
+                lambda c: byteas(ends(operand and operand.of(c))),
+                BYTEAS,
+            )
+            return f"{name}[1]", f"{name}[2]"
+        column = index.columns[number]
+        own = self._scope.bind(x.index_part(operand, column))
+        own = f"substr({own}, 1, length({own}) - 1)" if op == q.PREFIX else own
+        beyond = x.shifted(f"rtrim({own}, {_END})", 1)
+        if op == q.PREFIX:
+            return own, beyond
+        is_number = x.type_in(operand, column) in ("Int", "Any", "Float", "Decimal")
+        low, high = map(x.constant, ends(1 if is_number else "a"))  # one depends only on the type
+        if (op[0] == ">") != column.descending:
+            return own if "=" in op else beyond, high
+        return low, beyond if "=" in op else own
+
+    def key_part(self, operand: Given | Sql, position: int) -> str:
+        """Return a component of a tuple key, or a whole key of another type."""
+        types = self._bound.declared.key.args
+        if isinstance(operand, Sql):
+            return x.key_part(operand, types[position]) if types else operand.text
+
+        def encode(call: Call) -> bytes | None:
+            value = operand.of(call)
+            if value is None or not types:
+                return x.text_form(value)
+            return encode_key([getattr(value, "name", value)])[1:].encode()
+
+        return self._parameters.add((operand, "component" if types else "text"), encode)
+
+    def key(self, components: Sequence[Given | Sql]) -> str:
+        """Return a key, or the start of a tuple key."""
+        start = x.constant(b"(" if self._bound.declared.key.args else b"")
+        return " || ".join([start, *(self.key_part(one, at) for at, one in enumerate(components))])
+
+    def _of_keys(self, equal: list[Given | Sql], bounds: list[tuple[str, Given | Sql]]) -> Ranges:
+        """Return what `Slot.key_bounds` would."""
+        is_tuple = bool(self._bound.declared.key.args)
+        keys = [(q.EQUAL, self.key(equal))] if equal else []
+        keys += [(op, self.key([*equal, one])) for op, one in bounds if op not in q.UNIT_TESTS]
+        ends = []
+        for op, whole in keys:
+            key = f"rtrim({whole}, ' ')" if is_tuple and op == q.PREFIX else f"({whole})"
+            after = f"{key} || {_HIGHEST}" if is_tuple else key
+            low = after if op == ">" else f"{x.shifted(key, -1)} || {_HIGHEST}"
+            high = x.shifted(key, 1) if is_tuple or op == q.PREFIX else rf"{key} || '\x00'"
+            high = _END if op[0] == ">" else key if op == "<" else high
+            ends.append((x.constant(b"") if op[0] == "<" else rf"{low} || '\x00'", high))
+        return Ranges(*_intersection(ends or [(x.constant(b""), _END)]), x.constant(b""))
+
+
+def _intersection(ends: list[tuple[str, str]]) -> tuple[str, str]:
+    lows, highs = (", ".join(side) for side in zip(*ends, strict=True))
+    return (f"greatest({lows})", f"least({highs})") if ends[1:] else ends[0]

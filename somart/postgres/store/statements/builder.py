@@ -1,0 +1,337 @@
+"""Translates a read plan to SQL, for the calls in which its given tests have the same outcomes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from functools import reduce
+from itertools import product
+from typing import NamedTuple
+
+from ....core.base import limits
+from ....core.model import query as q
+from ....core.model import read_plan as r
+from ....core.model.migration_spec import FENCE, MIGRATIONS
+from ....core.model.stored_types import ANY, TypeName
+from ....core.txn.host import Host
+from ....core.txn.sessions import REVOCATIONS
+from ..table import PostgresTable
+from . import expressions as x
+from .bounds import Bounds, BoundSlot, Given
+from .expressions import NULL, Sql
+from .facts import RangeFacts, fetch_row, value_of
+from .given import Call
+from .queries import Demand, Keys, QueryFetch
+from .scopes import Output, Parameters, Scope
+
+Operand = Given | Sql
+Test = bool | str
+"""A condition that is decided, or its SQL."""
+Case = tuple[Test, q.Clauses]
+
+_MOST_CASES = 16
+_NO_ITEMS = "null::bytea[]"
+
+
+class Array(NamedTuple):
+    """The items of a List or the keys of a query. See `Keys` for `is_exact`."""
+
+    text: str
+    item: TypeName = ANY
+    is_exact: bool = False
+    is_single: bool = False
+
+
+class StatementBuilder:
+    """Builds the statement for a call."""
+
+    def __init__(
+        self, app: Host, tables: Mapping[str, PostgresTable], terms: r.Terms, call: Call
+    ) -> None:
+        self._app, self._tables, self._terms, self._call = app, tables, terms, call
+        self._types = app.spec.types
+        self._root, self.parameters = Scope(), Parameters()
+        self._logs: set[int] = set()
+        """The queries whose keys are those of a log."""
+
+    def output(self) -> Output | None:
+        """Return the statement's only column, or None if the call reads nothing in the database."""
+        for at, term in enumerate(self._terms):
+            if term.op in r.READS and self._may(term.inputs[0], self._root, lookup=True):
+                scope = reduce(self._enter, sorted(self._terms.loops[at]), self._root)
+                (self._array if term.op == r.QUERY else self._value)(at, scope)
+        for at in range(len(self._call.sessions)):
+            self._fetch_revocation(at)
+        return self._root.output()
+
+    def _fetch_revocation(self, at: int) -> None:
+        key = self.parameters.add((REVOCATIONS, at), lambda call: call.sessions[at].encode())
+        fetch_row(self._root, self._tables[REVOCATIONS], key)
+
+    def _fetch_fence(self, path: str) -> None:
+        if (table := self._tables.get(f"{path}.{MIGRATIONS}")) is not None:
+            fetch_row(self._root, table, x.constant(FENCE.encode()))
+
+    def _most_rows(self, scope: Scope) -> int:
+        """Return how long a range or a List may be. Those within loops multiply."""
+        most = max(limits.ROWS_PER_PAGE // int(10**scope.depth), 2)
+        return min(most, (self._app.spec.manifest.serve.max_rows_read or most) + 1)
+
+    # --- loops ------------------------------------------------------------------------------------
+
+    def _enter(self, scope: Scope, loop: int, sends: bool = True) -> Scope:
+        """Return the scope in which an `ITEM` has a value."""
+        if sends and (scope.defines(frozenset((loop,))) or loop in scope.children):
+            return scope.children.get(loop, scope)
+        (source,) = self._terms[loop].inputs
+        array = self._array(source, scope)
+        if sends and (array.is_single or array.text == _NO_ITEMS):
+            home = scope.home(self._terms.loops[source])
+            home.loops.add(loop)
+            home.values[loop] = Sql(f"({array.text})[1]", array.item) if array.is_single else NULL
+            return scope
+        inner = Scope(scope, array.text)
+        inner.loops.add(loop)
+        inner.values[loop] = Sql(f"{inner.name}.item", array.item)
+        if sends:
+            scope.children[loop] = inner
+        return inner
+
+    def _array(self, at: int, scope: Scope) -> Array:
+        (op, _, inputs), home = self._terms[at], scope.home(self._terms.loops[at])
+        if op in (r.QUERY, r.COLLECT):
+            if (op, at) not in home.values:
+                home.values[op, at] = (
+                    self._query(at, home)
+                    if op == r.QUERY
+                    else self._collected(home, inputs[0], inputs[1], inputs[2:])
+                )
+            array: Array = home.values[op, at]
+            return array
+        if op == r.LIST:
+            return Array(
+                f"array[{', '.join(str(self._sql(one, home)) for one in inputs)}]::bytea[]"
+            )
+        if op == r.IF and at not in self._terms.given:
+            branches = zip(inputs[1:], (True, False), strict=True)
+            arrays = [
+                self._array(one, home) for one, b in branches if self._may(inputs[0], home, b)
+            ]
+            return Array(" || ".join(one.text for one in arrays), arrays[0].item)
+        items = self._sql(at, home)
+        return Array(x.items(items, self._most_rows(scope)), items.type.item)
+
+    def _collected(self, scope: Scope, item: int, test: int, loops: tuple[int, ...]) -> Array:
+        inner = self._enter(scope, loops[0], sends=False)
+        if loops[1:]:
+            nested = self._collected(inner, item, test, loops[1:])
+            return Array(f"array(select unnest({nested.text}) {inner.tables})", nested.item)
+        value, holds = self._sql(item, inner), self._may(test, inner)
+        return Array(f"array(select {value} {inner.tables} where {holds})", value.type)
+
+    # --- values -----------------------------------------------------------------------------------
+
+    def _value(self, at: int, scope: Scope) -> Operand:
+        if at in self._terms.given:
+            return Given(at)
+        home = scope.home(self._terms.loops[at])
+        if at not in home.values:
+            home.values[at] = self._evaluated(at, home)
+        value: Operand = home.values[at]
+        return value
+
+    def _operand(self, at: int, scope: Scope) -> Operand:
+        """Return a term's value, in a form that is cheap to repeat."""
+        if isinstance(value := self._value(at, scope), Given) or self._terms[at].op == r.ROW:
+            return value
+        return value._replace(text=scope.home(self._terms.loops[at]).bind(value.text))
+
+    def _sql(self, at: int, scope: Scope) -> Sql:
+        if isinstance(value := self._operand(at, scope), Sql):
+            return value
+        if self._terms[value.position] == r.Term(r.CONSTANT):
+            return NULL
+        return Sql(self.parameters.add((value, "text"), lambda call: x.text_form(value.of(call))))
+
+    def _evaluated(self, at: int, scope: Scope) -> Operand:
+        op, detail, inputs = self._terms[at]
+        if op in r.READS:
+            return self._lookup(at, scope)
+        if op == r.IF:
+            if isinstance(test := self._may(inputs[0], scope), bool):
+                return self._value(inputs[1 if test else 2], scope)
+            then, otherwise = (self._sql(one, scope) for one in inputs[1:])
+            declared = (otherwise if then.type == ANY else then).type
+            if NULL in (then, otherwise):
+                declared = declared._replace(optional=True)
+            return Sql(f"case when {test} then {then} else {otherwise} end", declared)
+        if op in (r.AND, r.OR, r.NOT) or (op, detail) == (r.CALL, "=="):
+            return Sql(x.as_bytes(f"({self._may(at, scope)})::text"), x.BOOL)
+        if op not in (r.FIELD, r.TEXT, r.CALL):
+            return NULL
+        args = [self._sql(one, scope) for one in inputs]
+        if op == r.FIELD:
+            return NULL if args[0] == NULL else x.field(self._types, args[0], detail, scope.bind)
+        return Sql(" || ".join(map(str, args)), x.STRING) if op == r.TEXT else x.call(detail, args)
+
+    # --- tests ------------------------------------------------------------------------------------
+
+    def _may(self, at: int, scope: Scope, outcome: bool = True, lookup: bool = False) -> Test:
+        """Return whether a test may have an outcome. A `lookup` is cheaper than testing rows."""
+        terms, (op, detail, inputs) = self._terms, self._terms[at]
+        if at in terms.given:
+            return bool(self._call.values[at]) is outcome
+        if op == r.NOT:
+            return self._may(inputs[0], scope, not outcome, lookup)
+        if op in (r.AND, r.OR):
+            tests = [self._may(one, scope, outcome, lookup) for one in inputs]
+            return _joined(tests, needs_all=(op == r.AND) is outcome)
+        if op == r.IF:
+            taken = [self._may(inputs[0], scope, branch, lookup) for branch in (True, False)]
+            pairs = ((test, one) for test, one in zip(taken, inputs[1:], strict=True) if test)
+            ways = [_joined([test, self._may(one, scope, outcome, lookup)]) for test, one in pairs]
+            return _joined(ways, needs_all=False)
+        if (op, detail) == (r.CALL, "==") and self._is_never_unit(*inputs):
+            return not outcome
+        if at in terms.opaque or not scope.defines(terms.loops[at]) or (lookup and op != r.AFTER):
+            return True
+        if op == r.AFTER:
+            return self._follows(scope, *inputs) if outcome else True
+        if (op, detail) == (r.CALL, "=="):
+            left, right = (self._sql(one, scope) for one in inputs)
+            return f"{left} is {'not ' * outcome}distinct from {right}"
+        return f"coalesce({self._sql(at, scope)}, '') {'not ' * outcome}in ('', 'false', '0')"
+
+    def _is_never_unit(self, left: int, right: int) -> bool:
+        """Return whether `right` is `()`, and `left` ends in `??` and another constant."""
+        (op, detail, inputs), unit = self._terms[left], r.Term(r.CONSTANT)
+        default = self._terms[inputs[-1]] if (op, detail) == (r.CALL, "??") else unit
+        return self._terms[right] == unit != default and default.op == r.CONSTANT
+
+    def _follows(self, scope: Scope, loop: int, skipped: int) -> Test:
+        keys = self._array(self._terms[loop].inputs[0], scope)
+        if keys.is_single or not keys.is_exact:
+            return True
+        number = self.parameters.number((r.AFTER, skipped), Given(skipped).of)
+        return f"{scope.home(frozenset((loop,))).name}.number > {number}"
+
+    # --- reads ------------------------------------------------------------------------------------
+
+    def _slot(self, path: str, name: str, log: bool = False) -> BoundSlot | None:
+        """Return a slot, unless the node has it."""
+        cell = self._app.cells[path]
+        decl = cell.soma_slots[name]
+        slot = getattr(cell, decl.attribute)
+        slot = slot.local if decl.shared else slot
+        self._fetch_fence(path)
+        table = slot.log if log else slot.table
+        return BoundSlot(slot, table, decl.declared) if isinstance(table, PostgresTable) else None
+
+    def _lookup(self, at: int, scope: Scope) -> Sql:
+        op, (path, name), (guard, *keys) = self._terms[at]
+        if not (test := self._may(guard, scope, lookup=True)):
+            return NULL
+        if op == r.STATE:
+            return self._state(scope, path, name, _only_if(test, self._sql(keys[0], scope).text))
+        if op == r.SIZE:
+            for _, table, _ in filter(None, (self._slot(path, name, log) for log in (False, True))):
+                RangeFacts(scope, (table, None), self.parameters.now(table)).size()
+            return NULL
+        bound = self._slot(path, name, log=not self._logs.isdisjoint(self._terms[keys[0]].inputs))
+        if bound is None or NULL.text in (key := self._key(bound, keys[0], scope)):
+            return NULL
+        row = fetch_row(scope, bound.table, _only_if(test, key))
+        value = value_of(row, bound.table, self.parameters.now(bound.table))
+        if op == r.HAS:
+            return Sql(x.as_bytes(f"({value} is not null)::text"), x.BOOL)
+        return x.typed(self._types, value, bound.declared.row)
+
+    def _state(self, scope: Scope, path: str, name: str, key: str) -> Sql:
+        machine = next(
+            one for one in self._app.cells[path].soma_bound if name in ("", one.decl.name)
+        )
+        if not isinstance(table := machine.table, PostgresTable):
+            return NULL
+        self._fetch_fence(path)
+        state = value_of(fetch_row(scope, table, key), table, self.parameters.now(table))
+        return Sql(f"coalesce({state}, {x.constant(machine.decl.initial.encode())})", x.STRING)
+
+    def _key(self, bound: BoundSlot, at: int, scope: Scope) -> str:
+        op, _, inputs = self._terms[at]
+        bounds, width = Bounds(bound, scope, self.parameters), len(bound.declared.key.args)
+        if isinstance(key := self._operand(at, scope), Given):
+            return self.parameters.add((bound, key), lambda call: bound.stored_key(key.of(call)))
+        if op == r.LIST:
+            return bounds.key([self._operand(one, scope) for one in inputs[:width]])
+        if width and key.type.name:
+            return bounds.key(
+                [x.field(self._types, key, part, scope.bind) for part in range(width)]
+            )
+        return key.text
+
+    def _query(self, at: int, scope: Scope) -> Array:
+        _, (path, name, part, shape), (guard, own, policies, hides, needed) = self._terms[at]
+        is_log = part == "list" and self._app.cells[path].soma_slots[name].declared.name != "Map"
+        test = self._may(guard, scope)
+        if not test or (bound := self._slot(path, name, is_log)) is None:
+            return Array(_NO_ITEMS)
+        self._logs.update([at] * is_log)
+        steps, count = tuple(q.Step(*step) for step in shape or ()), self._terms[needed]
+        items = None if count == r.Term(r.CONSTANT) else Given(needed)
+        demand = Demand(items, bool(self._call.values[hides]))
+        readable = self._cases(policies, scope) if demand.hides_rows else [(True, q.ALWAYS)]
+        keys: list[Keys] = []
+        for (first, clauses), (second, allowed) in product(self._cases(own, scope), readable):
+            holds = _joined([test, first, second])
+            where = holds if isinstance(holds, str) else ""
+            fetch = QueryFetch(bound, scope, self.parameters, where, self._most_rows(scope))
+            for other in (bound.slot.table, bound.slot.log) if part == "list" else ():
+                fetch.first_key(self._tables[other.name])
+            selected = q.countable(q.within(clauses, allowed), steps)
+            keys += [fetch.scan()] if shape is None else fetch.keys(steps, selected, demand)
+            keys += [] if allowed else [fetch.first_key(bound.table)]  # for the log of denials
+        is_exact = len(keys) == 1 and keys[0].is_exact
+        array = scope.bind(" || ".join(one.array for one in keys) or _NO_ITEMS)
+        return Array(array, bound.declared.key, is_exact, is_exact and count[:2] == (r.CONSTANT, 1))
+
+    def _cases(self, at: int, scope: Scope) -> list[Case]:
+        """Return the clauses that a condition may have, each with the test for that."""
+        op, detail, inputs = self._terms[at]
+        if at in self._terms.given:
+            return [(True, q.ALWAYS if self._call.values[at] else q.NEVER)]
+        if op == r.COMPARE:
+            is_list = detail[1] == q.IN and inputs[0] not in self._terms.given
+            array = self._array(inputs[0], scope) if is_list else None
+            value = (
+                Sql(scope.bind(array.text), array.item)
+                if array
+                else self._operand(inputs[0], scope)
+            )
+            return [(True, [((detail[0], detail[1], value),)])]
+        if op == r.IF:
+            return list(self._split_cases(scope, *inputs))[:_MOST_CASES]
+        if op not in (r.AND, r.OR):
+            return [(True, q.UNKNOWN)]
+        combine, neutral = (q.both, q.ALWAYS) if op == r.AND else (q.either, q.NEVER)
+        cases: list[Case] = [(True, neutral)]
+        for part in inputs:
+            pairs = product(cases, self._cases(part, scope))
+            cases = [(_joined([a[0], b[0]]), combine(a[1], b[1])) for a, b in pairs][:_MOST_CASES]
+        return cases
+
+    def _split_cases(self, scope: Scope, test: int, then: int, otherwise: int) -> Iterator[Case]:
+        for outcome, branch in ((True, then), (False, otherwise)):
+            if taken := self._may(test, scope, outcome):
+                for holds, clauses in self._cases(branch, scope):
+                    yield _joined([taken, holds]), clauses
+
+
+def _joined(tests: list[Test], needs_all: bool = True) -> Test:
+    """Return the conjunction or the disjunction of tests."""
+    if (not needs_all) in tests:
+        return not needs_all
+    undecided = dict.fromkeys(test for test in tests if isinstance(test, str))
+    return f"({(' and ' if needs_all else ' or ').join(undecided)})" if undecided else needs_all
+
+
+def _only_if(test: Test, value: str) -> str:
+    return value if test is True else f"case when {test} then {value} end"

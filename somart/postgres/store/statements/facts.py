@@ -1,0 +1,215 @@
+"""What a statement reports, and the SQL that finds it.
+
+Each fact names what it is about: a key comes with its row, and a range with its first entries or
+their number. So it is true of the snapshot however the key or the range was computed, and the
+results of handlers depend only on this module and `reader.py`.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from struct import Struct
+from typing import Any, NamedTuple
+
+from ....core.storage.indexes import MARKER, Index, flags_of
+from ..folds import totals_query
+from ..schema import VISIBLE
+from ..table import PostgresTable
+from .expressions import constant
+from .scopes import Output, Scope, unpacked
+
+HEADER = Struct(">qqq8s")
+"""The start of a fetched row: its version, its two times and its kind. An absent row is empty."""
+
+_ROW = """int8send(version) || int8send(written) || int8send(expires)
+    || textsend(rpad(kind, 8)) || value"""
+_LARGEST_ROW = 64 * 1024
+"""A loop leaves out larger rows, since it may fetch many that the handler never reads."""
+
+Subject = tuple[PostgresTable, Index | None]
+"""An index, or the keys of a table."""
+
+
+class Facts:
+    """The result of a statement that took `now` for the time.
+
+    `pages` has the end, the limit and the positions of each range, by its direction and its start.
+    `groups` has the matches of a range by their form or, for a fold, by the range's prefix.
+    `flags` has the type flags of the indexes that are complete and have no pending rows.
+    """
+
+    __slots__ = ("counts", "flags", "groups", "now", "pages", "rows")
+
+    def __init__(self, now: int) -> None:
+        self.now = now
+        self.rows: dict[PostgresTable, dict[bytes, bytes | None]] = defaultdict(dict)
+        self.pages: dict[tuple[Subject, bool], dict[bytes, list[Any]]] = defaultdict(dict)
+        self.counts: dict[Subject, dict[tuple[bytes, bytes], int]] = defaultdict(dict)
+        self.groups: dict[tuple[Subject, str | bytes, bytes, bytes], list[tuple[bytes, int]]] = {}
+        self.flags: dict[Subject, int] = {}
+
+
+def fetch_row(scope: Scope, table: PostgresTable, key: str) -> str:
+    """Fetch a row, and return its name."""
+
+    def receive(facts: Facts, keys: list[bytes], rows: list[bytes | None]) -> None:
+        facts.rows[table].update(zip(keys, rows, strict=True))
+
+    key = scope.bind(key)
+    source = f"from soma.rows where table_id = {table.id} and key = {key}"
+    query = f"coalesce((select {_ROW} {source}), '')"
+    if scope.depth:
+        content = f"case when length(value) <= {_LARGEST_ROW} then {_ROW} else '?' end"
+        query = f"nullif(coalesce((select {content} {source}), ''), '?')"
+    row = scope.bind(query)
+    scope.send(Output((key, row), receive))
+    return row
+
+
+def value_of(row: str, table: PostgresTable, now: str) -> str:
+    """Return the stored value of a fetched row, or null if it is absent or has expired."""
+    value = f"substr(nullif({row}, ''), {HEADER.size + 1})"
+    is_live = f"substr({row}, 17, 8) not between int8send(1) and int8send({now})"
+    return value if table.rules.ttl is None else f"case when {is_live} then {value} end"
+
+
+class Ranges(NamedTuple):
+    """One range from `low` to `high` or, with a `source` for a `from` clause, one for each row.
+
+    All positions in a range start with `prefix`. A range without a `low` is not read.
+    """
+
+    low: str
+    high: str
+    prefix: str = "''::bytea"
+    source: str = ""
+
+
+class RangeFacts:
+    """Fetches ranges of an index or of a table's keys, without the rows that expire by `now`."""
+
+    def __init__(self, scope: Scope, subject: Subject, now: str) -> None:
+        self._scope, self._subject = scope, subject
+        table, index = self._table, self._index = subject
+        self._now = "" if table.rules.ttl is None else now
+        self._id = "" if index is None else constant(table.index_id(index.text))
+        if index is not None:
+            self._fetch_flags(scope.home(frozenset()))
+
+    def _index_range(self, form: str, low: str, high: str, most: int, pending: int) -> str:
+        request = f"'{form}', {self._table.id}, {self._now or 0}, {low}, {high}, {most}, false"
+        return f"soma.index_range(({request}, {self._id}, {pending})::soma.range, false)"
+
+    def _fetch_flags(self, root: Scope) -> None:
+        def receive(facts: Facts, results: list[bytes | None]) -> None:
+            flags = 0
+            for entry in unpacked(results[0]):
+                if entry[:1] != MARKER:
+                    return
+                flags |= flags_of(entry)
+            facts.flags[self._subject] = flags
+
+        is_plain = rf"""(select next_key is null and not retired from soma.indexes
+            where id = {self._id}) and (select true from soma.entries where entry >= {self._id}
+            and entry < {self._id} || '\x02' order by entry limit 1) is null"""
+        others = self._index_range("keys", "''", "''", 0, 1)
+        listed = f"array_send(array(select ({others}).key))"
+        root.send(Output((f"case when {is_plain} then null else {listed} end",), receive))
+
+    def _within(self, ranges: Ranges) -> str:
+        rows = f"soma.rows where table_id = {self._table.id}"
+        is_live = f"expires not between 1 and {self._now}"
+        if self._index is None:
+            source = f"{rows} and key >= {ranges.low} and key < {ranges.high} and {VISIBLE}"
+        else:
+            low, high = f"{self._id} || {ranges.low}", f"{self._id} || {ranges.high}"
+            source = f"soma.entries where entry >= {low} and entry < {high}"
+            is_live = f"(select {is_live} from {rows} and key = substr(owner, 9))"
+        return f"from {source} and {is_live}" if self._now else f"from {source}"
+
+    def size(self) -> None:
+        """Fetch the number of a table's rows."""
+        of_table = f"where table_id = {self._table.id}"
+        number = f"(select coalesce(sum(rows), 0)::bigint from soma.counts {of_table})"
+        if self._now:
+            expired = f"expires > 0 and expires <= {self._now} and {VISIBLE}"
+            number += f" - (select count(*) from soma.rows {of_table} and {expired})"
+        self._send_counts(Ranges(constant(b""), constant(b"\xff")), number)
+
+    def count(self, ranges: Ranges) -> None:
+        """Fetch the number of entries in each range."""
+        self._send_counts(ranges, f"(select count(*) {self._within(ranges)})")
+
+    def _send_counts(self, ranges: Ranges, number: str) -> None:
+        def receive(
+            facts: Facts, lows: list[bytes], highs: list[bytes], sizes: list[bytes]
+        ) -> None:
+            ends = zip(lows, highs, strict=True)
+            facts.counts[self._subject].update(zip(ends, map(int.from_bytes, sizes), strict=True))
+
+        output = Output((ranges.low, ranges.high, f"int8send({number})"), receive)
+        self._scope.send(output.for_each(f"from {ranges.source}") if ranges.source else output)
+
+    def page(self, ranges: Ranges, limit: str, backwards: bool = False) -> str:
+        """Fetch the first positions of each range. Return an array of their keys, merged."""
+
+        def receive(facts: Facts, *columns: list[Any]) -> None:
+            pages = facts.pages[self._subject, backwards]
+            for low, high, most, positions in zip(*columns, strict=True):
+                if low is not None and high is not None:
+                    page = high, int.from_bytes(most), sorted(unpacked(positions))
+                    pages.setdefault(low, []).append(page)
+
+        def output(name: str) -> Output:
+            ends = ranges.low, ranges.high
+            return Output((*ends, f"int8send({limit})", f"array_send({name}.positions)"), receive)
+
+        at, key, order = "substr(entry, 9)", "substr(owner, 9)", "entry"
+        if self._index is None:
+            at = key = order = "key"
+        page = f"""select array_agg({at}) as positions, array_agg({key}) as keys from (
+            select * {self._within(ranges)} order by {order}{" desc" * backwards} limit {limit}
+        ) page"""
+        if not ranges.source:
+            self._scope.send(output(name := self._scope.join(page)))
+            return f"{name}.keys"
+        name = self._scope.join(f"""select
+            array_agg({output("pages").array}) filter (where coalesce(number, 1) = 1) as pages,
+            array_agg(key order by substr(at, length({ranges.prefix}) + 1))
+                filter (where key is not null) as keys
+            from {ranges.source} cross join lateral ({page}) pages
+            left join lateral unnest(positions, keys) with ordinality e(at, key, number) on true""")
+        self._scope.send(output("pages").within(f"{name}.pages"))
+        return f"{name}.keys"
+
+    def groups(self, ranges: Ranges, form: str, most: int) -> str:
+        """Fetch the index keys of a range if they are few. Return a table of each first entry."""
+
+        def receive(facts: Facts, *columns: list[Any]) -> None:
+            for low, high, array in zip(*columns, strict=True):
+                matches = _matches(array)
+                if len(matches) < most:
+                    facts.groups[self._subject, form, low, high] = matches
+
+        name = self._scope.join(f"""select array_agg(array[key, int8send(version)]) as groups,
+            array_agg({self._id} || key) as entries
+            from {self._index_range(form, ranges.low, ranges.high, most, 0)}""")
+        self._scope.send(Output((ranges.low, ranges.high, f"array_send({name}.groups)"), receive))
+        return f"soma.entries where entry = any({name}.entries)"
+
+    def totals(self, ranges: Ranges, fixed: int) -> None:
+        """Fetch the fold of each range, whose prefix has `fixed` columns."""
+
+        def receive(facts: Facts, *columns: list[Any]) -> None:
+            for low, high, prefix, array in zip(*columns, strict=True):
+                facts.groups[self._subject, prefix, low, high] = _matches(array)
+
+        assert self._index is not None
+        query = totals_query(self._table, self._index, fixed, ranges[:3], self._now)
+        totals = f"array_send(array(select array[total, int8send(size)] from ({query}) totals))"
+        output = Output((*ranges[:3], totals), receive)
+        self._scope.send(output.for_each(f"from {ranges.source}") if ranges.source else output)
+
+
+def _matches(array: bytes | None) -> list[tuple[bytes, int]]:
+    return sorted((entry, int.from_bytes(size)) for entry, size in unpacked(array))

@@ -1,0 +1,145 @@
+"""Fetches the ranges that a query's plan will read."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from ....core.base import limits
+from ....core.model import query as q
+from ....core.model.query_plan import Access, Plan, Route, shape_of
+from ..table import PostgresTable
+from .bounds import Bounds, BoundSlot, Given
+from .facts import RangeFacts, Ranges
+from .given import Call
+from .scopes import Parameters, Scope
+
+_WHOLE = Access(None)
+_SPARE_ROWS = 8
+
+
+class Keys(NamedTuple):
+    """An array of keys. If it `is_exact`, it has those of the query's items, in their order."""
+
+    array: str
+    is_exact: bool = False
+
+
+class Demand(NamedTuple):
+    """What a query needs: a number of items or else all, and whether policies test each row."""
+
+    items: Given | None
+    hides_rows: bool
+
+
+class QueryFetch:
+    """One query in a scope. A range is read only if `test` holds, and for `most` rows at most."""
+
+    def __init__(
+        self, bound: BoundSlot, scope: Scope, parameters: Parameters, test: str, most: int
+    ) -> None:
+        self._bound, self._scope, self._parameters = bound, scope, parameters
+        self._bounds, self._test, self._most = Bounds(bound, scope, parameters), test, most
+
+    def _facts(self, access: Access, table: PostgresTable | None = None) -> RangeFacts:
+        subject = table or self._bound.table, self._bound.index_of(access)
+        return RangeFacts(self._scope, subject, self._parameters.now(subject[0]))
+
+    def first_key(self, table: PostgresTable) -> Keys:
+        """Fetch whether a table has any row."""
+        return Keys(self._facts(_WHOLE, table).page(self._ranges(_WHOLE, ()), "1"))
+
+    def _ranges(self, access: Access, clause: tuple[q.Comparison, ...]) -> Ranges:
+        return self._bounds.ranges(access, clause, self._test)
+
+    def scan(self) -> Keys:
+        """Fetch the keys of the whole table."""
+        return self._whole(_WHOLE, (), str(self._most))
+
+    def _whole(self, access: Access, clause: tuple[q.Comparison, ...], limit: str) -> Keys:
+        keys = self._facts(access).page(self._ranges(access, clause), limit)
+        return Keys(f"case when cardinality({keys}) < {limit} then {keys} end")
+
+    def keys(self, steps: tuple[q.Step, ...], clauses: q.Clauses, demand: Demand) -> Iterator[Keys]:
+        """Fetch what the plan reads, and yield the keys of the rows that it needs."""
+        plan = self._bound.slot.queries.plan(steps, shape_of(clauses))
+        routes = [Route(None, ())] if self._bound.table.log else plan.routes
+        uses_entries = not (demand.hides_rows or self._bound.table.log)
+        if plan.groups is not None and uses_entries:
+            yield from self._groups(plan, plan.groups, clauses[0])
+        elif plan.fold is not None and uses_entries:
+            access = plan.fold.access
+            self._facts(access).totals(self._ranges(access, clauses[0]), len(access.equal))
+        elif plan.counts_entries(routes[0]) and uses_entries:
+            for access, clause in _accesses(routes[0], clauses):
+                if access.index is None:
+                    self._facts(access).size()
+                else:
+                    self._facts(access).count(self._ranges(access, clause))
+        else:
+            for access, clause in _accesses(routes[0], clauses):
+                yield self._page(plan, routes[0], access, clause, demand)
+            for access, clause in _accesses(routes[1], clauses) if routes[0].races else ():
+                yield self._whole(access, clause, self._limit(demand, limits.QUERY_PROBE_KEYS))
+
+    def _page(
+        self,
+        plan: Plan,
+        route: Route,
+        access: Access,
+        clause: tuple[q.Comparison, ...],
+        demand: Demand,
+    ) -> Keys:
+        is_ordered = route.order is not None and (route.sorts or plan.order == ())
+        has_end = plan.goal in ("page", "exists") and demand.items is not None
+        if not (has_end and (is_ordered or plan.any_order)):
+            return self._whole(access, clause, str(self._most))
+        backwards = route.backwards or (plan.backwards and access.index is None)
+        rejects = demand.hides_rows or any(step.name in ("filter", "flatten") for step in plan.tail)
+        # A range of keys may start just before its first one, so the query tests them too.
+        is_exact = route.exact and not rejects and not (access.index is None and access.used)
+        is_exact = is_exact and not route.backwards  # which leaves ties in the other order
+        ranges = self._ranges(access, clause)
+        limit = self._limit(demand, 0 if is_exact else _SPARE_ROWS)
+        keys = self._facts(access).page(ranges, limit, backwards)
+        if ranges.source:
+            columns = access.index.columns if access.index else ()
+            merges = (
+                len(access.equal) + len(route.order or ()) == len(columns) and not plan.any_order
+            )
+            if backwards or not merges or any(map(q.has_items, columns)):
+                return Keys(f"{keys}[:{self._most}]")
+            keys = f"{keys}[:{limit}]"
+        return Keys(keys, is_exact)
+
+    def _limit(self, demand: Demand, spare: int) -> str:
+        """Return the length of a page. With `spare` rows, it allows for rejected ones."""
+
+        def length(call: Call) -> int:
+            items = demand.items and demand.items.of(call)
+            if type(items) is not int or not 0 <= items < self._most:
+                return self._most
+            return min(int((2 * items + spare) * call.reach), self._most) if spare else items
+
+        return self._parameters.number((demand.items, spare, self._most), length)
+
+    def _groups(
+        self, plan: Plan, access: Access, clause: tuple[q.Comparison, ...]
+    ) -> Iterator[Keys]:
+        form = "groups" if plan.tail[-1].name == "tally" else "distinct"
+        firsts = self._facts(access).groups(self._ranges(access, clause), form, self._most)
+        keys = f"array(select substr(owner, 9) from {firsts})"
+        if plan.group_starts is not None:
+            prefix = "substr(entry, 9, length(entry) - length(owner) - 1)"
+            source = f"(select {prefix} as prefix from {firsts} offset 0) r"
+            ranges = Ranges(r"(prefix || '\x02')", r"(prefix || '\xff')", "prefix", source)
+            keys += " || " + self._facts(plan.group_starts).page(ranges, "1")
+        is_decoded = plan.grouped.endswith((":String", ":Bool"))
+        if not is_decoded or (q.has_items(plan.grouped) and not plan.any_order):
+            yield Keys(keys)
+
+
+def _accesses(route: Route, clauses: q.Clauses) -> list[tuple[Access, tuple[q.Comparison, ...]]]:
+    if route.accesses is None:
+        return [(_WHOLE, ())]
+    return list(zip(route.accesses, clauses, strict=True))

@@ -1,0 +1,168 @@
+"""The `Reader` of a run whose reads one statement has fetched."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Iterator
+from typing import NoReturn
+
+from ....core.storage.index_ranges import IndexPage, IndexRange, Match
+from ....core.storage.indexes import SEPARATOR
+from ....core.storage.interface import ALL, KeyRange
+from ....core.storage.rows import Item, Key, TableEntry
+from ....core.txn.unplanned_reads import Unplanned
+from ..fetcher import Fetcher
+from ..folds import prefix_of
+from ..ranges import key_request
+from ..reader import NodeTable, PostgresReader
+from ..table import PostgresTable
+from .facts import HEADER, Facts, Subject
+
+
+class _Unfetched(TableEntry):
+    """A row of which only the position is known. A merge of ranges discards most of them unseen."""
+
+    __slots__ = ("_reader",)
+
+    def __init__(self, reader: StatementReader) -> None:
+        self._reader = reader
+
+    def __getattr__(self, name: str) -> NoReturn:
+        self._reader.abandon()
+
+
+class StatementReader(PostgresReader):
+    """Answers from `facts`, which are one snapshot, and so records nothing for validation.
+
+    Any other use of the database abandons the run, of which `on_miss` is told once.
+    """
+
+    may_wait = False
+
+    def __init__(
+        self, fetcher: Fetcher, local_commits: int, facts: Facts, on_miss: Callable[[], None]
+    ) -> None:
+        super().__init__(fetcher, local_commits)
+        self._facts, self._on_miss = facts, on_miss
+        self._decoded: dict[tuple[PostgresTable, Key], TableEntry] = {}
+        self._is_abandoned = False
+
+    def abandon(self) -> NoReturn:
+        """Raise Unplanned. The run cannot commit, even if something catches that."""
+        if not self._is_abandoned:
+            self._is_abandoned = True
+            self._on_miss()
+        raise Unplanned
+
+    def confirm(self, may_be_torn: bool) -> None:
+        """Raise Unplanned unless the run has seen nothing but the snapshot."""
+        if self._is_abandoned or self.sources or may_be_torn:
+            self.abandon()
+
+    def get(self, table: NodeTable, key: Key) -> TableEntry | None:
+        if not isinstance(table, PostgresTable):
+            return self.local.get(table, key)
+        row = self._facts.rows[table].get(table.encode_key(key))
+        if row is None:
+            self.abandon()
+        return self._decoded.get((table, key)) or self._decode(table, key, row) if row else None
+
+    def _decode(self, table: PostgresTable, key: Key, row: bytes) -> TableEntry | None:
+        version, written, expires, kind = HEADER.unpack_from(row)
+        if 0 < expires <= self._facts.now:
+            return None
+        content = row[HEADER.size :]
+        entry = table.decode(key, version, kind.decode().rstrip(), content, written, expires)
+        self._decoded[table, key] = entry
+        return entry
+
+    def _listed_rows(self, table: PostgresTable, keys: list[bytes]) -> list[TableEntry]:
+        rows, unfetched = self._facts.rows[table], _Unfetched(self)
+        return [
+            (self._decode(table, table.decode_key(key), row) if (row := rows.get(key)) else None)
+            or unfetched
+            for key in keys
+        ]
+
+    def _positions(
+        self, subject: Subject, low: bytes, high: bytes, limit: int | None, backwards: bool
+    ) -> list[bytes]:
+        """Return the first or last positions of a range in ascending order."""
+        if limit == 0 or low >= high:
+            return []
+        for start, end, positions in self._complete_parts(subject, low, backwards):
+            within = positions[bisect_left(positions, low) : bisect_left(positions, high)]
+            has_start, has_end = start <= low, high <= end
+            if limit and len(within) >= limit and (has_end if backwards else has_start):
+                return within[-limit:] if backwards else within[:limit]
+            if has_start and has_end:
+                return within
+        self.abandon()
+
+    def _complete_parts(
+        self, subject: Subject, likely: bytes, backwards: bool
+    ) -> Iterator[tuple[bytes, bytes, list[bytes]]]:
+        """Yield the ranges of which all positions are known, first any that start at `likely`."""
+        for is_reversed in (backwards, not backwards):
+            pages = self._facts.pages[subject, is_reversed]
+            for low in (low for starts in ((likely,), pages) for low in starts):
+                for high, limit, positions in pages.get(low, ()):
+                    if len(positions) < limit:
+                        yield low, high, positions
+                    elif positions and is_reversed:
+                        yield positions[0], high, positions
+                    elif positions:
+                        yield low, positions[-1] + b"\0", positions
+
+    def _stored_keys(self, table: PostgresTable, wanted: KeyRange) -> list[bytes]:
+        request = key_request(table, wanted, False, 0)
+        return self._positions((table, None), request.low, request.high, wanted.limit, wanted.last)
+
+    def keys(self, table: NodeTable, wanted: KeyRange = ALL) -> list[Key]:
+        if not isinstance(table, PostgresTable):
+            return self.local.keys(table, wanted)
+        return list(map(table.decode_key, self._stored_keys(table, wanted)))
+
+    def scan(self, table: NodeTable, wanted: KeyRange = ALL) -> list[Item]:
+        if not isinstance(table, PostgresTable):
+            return self.local.scan(table, wanted)
+        keys = self._stored_keys(table, wanted)
+        return list(zip(map(table.decode_key, keys), self._listed_rows(table, keys), strict=True))
+
+    def _count(self, subject: Subject, low: bytes, high: bytes) -> int:
+        number = self._facts.counts[subject].get((low, high))
+        return len(self._positions(subject, low, high, None, False)) if number is None else number
+
+    def count(self, table: NodeTable, local: bool = False) -> int:
+        if not isinstance(table, PostgresTable):
+            return self.local.count(table)
+        return self._count((table, None), b"", b"\xff")
+
+    def has(self, table: NodeTable, key: Key, local: bool = False) -> bool:
+        if not isinstance(table, PostgresTable):
+            return self.local.has(table, key)
+        return self.get(table, key) is not None
+
+    def read_index(self, table: NodeTable, wanted: IndexRange) -> IndexPage:
+        if not isinstance(table, PostgresTable):
+            return self.local.read_index(table, wanted)
+        subject = table, wanted.index
+        if (flags := self._facts.flags.get(subject)) is None:
+            self.abandon()
+        if wanted.form == "count":
+            return IndexPage([(b"", self._count(subject, wanted.low, wanted.high))], flags)
+        if wanted.form == "fold":
+            totals = self._facts.groups.get((subject, prefix_of(wanted), wanted.low, wanted.high))
+            return self.abandon() if totals is None else wanted.page(totals, flags)
+        return IndexPage(self._matches(subject, wanted), flags)
+
+    def _matches(self, subject: Subject, wanted: IndexRange) -> list[Match]:
+        if not wanted.lists_entries:
+            groups = self._facts.groups.get((subject, wanted.form, wanted.low, wanted.high))
+            return self.abandon() if groups is None else groups[: wanted.limit]
+        entries = self._positions(subject, wanted.low, wanted.high, wanted.limit, wanted.backwards)
+        entries = entries[::-1] if wanted.backwards else entries
+        if wanted.form == "keys":
+            return [(entry, None) for entry in entries]
+        rows = self._listed_rows(subject[0], [entry.rpartition(SEPARATOR)[2] for entry in entries])
+        return list(zip(entries, rows, strict=True))

@@ -1,0 +1,101 @@
+"""Point-in-time copies of a node's tables for a backup, and the empty tables of a restore.
+
+The file format is in `standalone/backup.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from heapq import merge
+from itertools import chain
+from operator import itemgetter
+from typing import TYPE_CHECKING, Protocol
+
+from ..core.backends.tables.table import Table
+from ..core.backends.version_rows import VersionInfo, VersionSnapshot
+from ..core.model.slot_properties import SlotRules
+from ..core.storage.rows import Key, TableEntry
+
+if TYPE_CHECKING:
+    from ..core.backends.sqlite.database import Database
+    from ..core.backends.sqlite.engine import StandaloneEngine
+
+
+class _Versions(Protocol):
+    def __len__(self) -> int: ...
+
+    def moment(self) -> VersionSnapshot: ...
+
+
+class VersionSource(Protocol):
+    """The replicated memory of a cluster node."""
+
+    def versions_of(self, table: Table) -> _Versions | None: ...
+
+
+@dataclass(slots=True)
+class TableBackup:
+    """The snapshot of one table."""
+
+    table: Table
+    entries: dict[Key, TableEntry]
+    """The entries in memory. If `rows` is set, only those fetched from other nodes."""
+    versions: VersionSnapshot | None
+    """The versions, including tombstones, or None if there are none."""
+    rows: Iterator[tuple[Key, TableEntry]] | None = None
+    """For a disk table, its entries, read page by page."""
+    fetched: dict[str, VersionInfo] = field(default_factory=dict)
+    """Versions fetched from other nodes, which override the local ones."""
+
+    def version_info(self, key: str) -> VersionInfo | None:
+        """Return the newest known version of a key."""
+        return self.fetched.get(key) or (None if self.versions is None else self.versions.get(key))
+
+    def present(self) -> Iterator[tuple[Key, TableEntry, VersionInfo | None]]:
+        """Yield each live entry once, with its version if it has one. A log is in order."""
+        own = (row for row in self.rows or () if row[0] not in self.fetched)
+        rows: Iterable[tuple[Key, TableEntry]] = chain(own, self.entries.items())
+        if self.table.log:  # the records of other nodes are held in the order of their arrival
+            in_order = ((key, self.entries[key]) for key in sorted(self.entries))
+            rows = merge(own, in_order, key=itemgetter(0))
+        for key, entry in rows:
+            yield key, entry, self.version_info(key)
+
+    def absent(self) -> Iterator[tuple[str, VersionInfo]]:
+        """Yield the tombstones: keys that have a version but no entry."""
+        for key, held in () if self.versions is None else self.versions.items():
+            has_entry = key in self.entries if self.rows is None else held.present
+            if not has_entry and key not in self.fetched:
+                yield key, held
+        yield from ((key, held) for key, held in self.fetched.items() if not held.present)
+
+
+def table_backups(engine: StandaloneEngine, shared: VersionSource | None) -> list[TableBackup]:
+    """Snapshot all tables, sorted by name.
+
+    Histories are copied in their final history store layout, without buffered pages.
+    """
+    tables = list(engine.stored())
+    parts = [_backup_table(table, shared) for table in tables]
+    for beside in (table.beside for table in tables if table.beside is not None):
+        parts.append(TableBackup(beside.buckets, {}, None, beside.copy(endings=False)[1]))
+    return sorted(parts, key=lambda part: part.table.name)
+
+
+def _backup_table(table: Table, shared: VersionSource | None) -> TableBackup:
+    table.ready()
+    versions = None if shared is None else shared.versions_of(table)
+    snapshot = versions.moment() if versions is not None and len(versions) else None
+    if table.resident:
+        return TableBackup(table, dict(table.scan()), snapshot)
+    return TableBackup(table, {}, snapshot, table.moment())
+
+
+def create_tables(database: Database, layouts: Iterable[tuple[str, bool, bool]]) -> None:
+    """Create tables from their names and their `log` and `textual` flags. Raises SomaError."""
+    tables = []
+    for name, log, textual in layouts:
+        tables.append(Table(name, SlotRules(persistent=True), log))
+        tables[-1].textual = textual
+    database.prepare(tables)

@@ -1,0 +1,259 @@
+"""Reads a backup file, and restores a data directory from it.
+
+A restore bootstraps a new cluster. The directory has no node id and no Raft log; the first node to
+open it adopts the data, and any number of others can join.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import random
+import shutil
+from base64 import b64decode
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from ..core.backends.sqlite.database import DATABASE, RESTORING, Changes, Database
+from ..core.backends.sqlite.engine import wall_clock
+from ..core.backends.version_rows import STAMPS, SYSTEM, row_checksum, version_row
+from ..core.base.atomic_files import make_folder, sync_folder
+from ..core.base.timer_ticks import BACKUP_TIME, RESTORED_TICKS
+from ..core.protocols.id_ranges import REGION_FIRST, first_id_after_restore, region_after_restore
+from ..core.protocols.id_ranges import TABLE as ID_TABLE
+from ..core.protocols.key_versions import decode_version
+from .backup import COUNTER, FORMAT, BackupError
+from .backup_tables import create_tables
+
+BATCH_ROWS = 5_000
+"""The number of rows restored per transaction."""
+
+Meter = Callable[[Iterable[bytes]], Iterable[bytes]]
+"""Passes on the lines of a backup as they are read, so that a command can count them."""
+
+NEXT_ID = "next_id"
+_IDS, _TICKS = f"{SYSTEM}{ID_TABLE}", f"{SYSTEM}{RESTORED_TICKS}"
+_EMPTY = ("lost+found", RESTORING)
+"""Files allowed in a restore target. A new volume comes with `lost+found`."""
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreSummary:
+    """A summary of a backup's contents."""
+
+    program: str
+    node: str
+    revision: int
+    rows: int
+    sealed: bool
+    """Whether some values are encrypted with the key of the source node."""
+    stale: bool = False
+    """True if no quorum confirmed that the node had all acknowledged writes to strong memory."""
+    lacks_strong: bool = False
+    """True if the node had strong memory in etcd, which a backup does not contain."""
+
+
+class BackupReader:
+    """An iterator that validates a backup's lines as it reads them. Raises BackupError."""
+
+    def __init__(self, lines: Iterable[bytes], name: str) -> None:
+        self._lines = iter(lines)
+        self._name = name
+        self._digest = hashlib.sha256()
+        self.header: Mapping[str, Any] = self._read_header()
+        self.rows = 0
+
+    def _read_header(self) -> Mapping[str, Any]:
+        first = next(self._lines, b"")
+        self._digest.update(first)
+        try:
+            found = json.loads(first)
+        except ValueError:
+            found = None
+        if not isinstance(found, dict) or "soma_backup" not in found:
+            raise BackupError(f"'{self._name}' is not a Soma backup")
+        if found["soma_backup"] != FORMAT:
+            raise BackupError(
+                f"'{self._name}' has format {found['soma_backup']}, but this version reads format "
+                f"{FORMAT}"
+            )
+        return found
+
+    def __iter__(self) -> Iterator[list[Any]]:
+        """Yield the rows, holding back the last one until the checksum has been verified."""
+        held: list[Any] | None = None
+        for line in self._lines:
+            try:
+                found = json.loads(line)
+            except ValueError:
+                if not line.endswith(b"\n"):
+                    break
+                raise self._corruption_error() from None
+            if isinstance(found, dict):
+                self._finish(found)
+                if held is not None:
+                    yield held
+                return
+            self._digest.update(line)
+            self.rows += 1
+            if held is not None:
+                yield held
+            held = found
+        raise BackupError(f"'{self._name}' is truncated: its last line is missing")
+
+    def _finish(self, trailer: Mapping[str, Any]) -> None:
+        if trailer != {"rows": self.rows, "sha256": self._digest.hexdigest()}:
+            raise self._corruption_error()
+        if next(self._lines, None) is not None:
+            raise self._corruption_error()
+
+    def _corruption_error(self) -> BackupError:
+        return BackupError(f"'{self._name}' is damaged: checksum mismatch")
+
+
+def verify(file: Path, meter: Meter = iter) -> RestoreSummary:
+    """Read and verify a whole backup. Raises BackupError if it is invalid, or OSError."""
+    with file.open("rb") as lines:
+        reader = BackupReader(meter(lines), str(file))
+        for _ in reader:
+            continue
+    header = reader.header
+    sealed = header["proof"] is not None
+    return RestoreSummary(
+        header["program"],
+        header["node"],
+        header["revision"],
+        reader.rows,
+        sealed,
+        header.get("stale", False),
+        bool(header.get("in_etcd")),
+    )
+
+
+def restore(
+    file: Path, data: Path, anew: bool = False, verifying: Meter = iter, writing: Meter = iter
+) -> RestoreSummary:
+    """Atomically restore a backup into the directory `data`.
+
+    The directory may already exist if it is empty, for example as a mount point. With `anew`, it
+    may also contain node files other than the database (id, key), which are preserved.
+
+    The database is renamed into place once complete. Until then a work directory marks the restore
+    as in progress: nodes will not start there, and after a crash the same command starts over.
+
+    Raises BackupError if the file is incomplete or the directory is in use, and SomaError or
+    OSError if writing fails.
+    """
+    if data.exists() and (
+        not data.is_dir()
+        or any(map(_is_database_file if anew else _is_unexpected_file, data.iterdir()))
+    ):
+        raise BackupError(f"'{data}' is not empty: choose an empty directory with --data")
+    found = verify(file, verifying)  # never interpret data before its checksum is verified
+    fresh, work = not data.exists(), data / RESTORING
+    make_folder(data)
+    try:
+        shutil.rmtree(work, ignore_errors=True)  # left by an interrupted restore
+        make_folder(work)
+        with file.open("rb") as lines:
+            _write(BackupReader(writing(lines), str(file)), work)
+        (work / DATABASE).replace(data / DATABASE)
+        sync_folder(data)
+    except BaseException:
+        shutil.rmtree(work, ignore_errors=True)
+        if fresh:
+            shutil.rmtree(data, ignore_errors=True)
+        raise
+    shutil.rmtree(work)
+    return found
+
+
+def _is_unexpected_file(path: Path) -> bool:
+    return path.name not in _EMPTY
+
+
+def _is_database_file(path: Path) -> bool:
+    """Return whether `path` is the database or one of its auxiliary files."""
+    return path.name.startswith(DATABASE)
+
+
+def _write(reader: BackupReader, folder: Path) -> None:
+    database = Database(folder)
+    try:
+        writer = _RestoreWriter(reader.header, database)
+        for row in reader:
+            writer.take(row)
+        writer.end()
+    finally:
+        database.close()
+    if any(one.name != DATABASE for one in folder.iterdir()):
+        raise BackupError("incomplete write to disk")  # SQLite left its WAL behind
+
+
+class _RestoreWriter:
+    """Writes the rows of a backup to a database in batches."""
+
+    def __init__(self, header: Mapping[str, Any], database: Database) -> None:
+        self._database = database
+        self._changes: Changes = {}
+        self._header = header
+        self._highest: dict[str, int] = dict(header["ids"])
+        """Per counter, the highest id recorded in the backup."""
+        self._names: list[str] = []
+        tables = []
+        for name, log, textual, versioned in header["tables"]:
+            tables.append((name, log, textual))
+            if versioned:
+                tables.append((f"{name}{STAMPS}", False, False))
+            self._names.append(name)
+        create_tables(database, [*tables, (_IDS, False, False), (_TICKS, False, False)])
+        if header["proof"] is not None:
+            database.set_key_check(b64decode(header["proof"]))
+
+    def take(self, line: list[Any]) -> None:
+        number, key, value, kind, written, expires, version = line
+        name = self._names[number]
+        row = None
+        if value is not None:
+            stored = value if isinstance(value, str) else b64decode(value[0])
+            row = (key, stored, kind, written, expires)
+            self._changes[name, key] = row
+            if key == NEXT_ID and name.endswith(COUNTER):
+                self._highest[name] = max(self._highest.get(name, 0), int(stored))
+        if version:
+            stamps = version_row(key, decode_version(version), row_checksum(row), expires)
+            self._changes[f"{name}{STAMPS}", key] = stamps
+        if len(self._changes) >= BATCH_ROWS:
+            self._store()
+
+    def end(self) -> None:
+        """Store the positions from which ids and schedules resume."""
+        self._advance_ids()
+        ticks = self._header.get("ticks")
+        served = {BACKUP_TIME: self._header["time"]} if ticks is None else ticks
+        for name, due in served.items():
+            self._put_string(_TICKS, name, str(due))
+        self._store()
+
+    def _advance_ids(self) -> None:
+        """Skip all ids that may have been issued since the backup, with or without a cluster."""
+        stored = [name for name in self._names if name.endswith(COUNTER)]
+        now, rng = wall_clock(), random.SystemRandom()
+        self._put_string(_IDS, "founder", "1")
+        self._put_string(_IDS, "region", json.dumps(region_after_restore(rng)))
+        for name in self._header.get("counters", stored):
+            first = first_id_after_restore(now, self._highest.get(name, 0), rng)
+            self._put_string(_IDS, f"frontier/{name}", str(first))
+            # Older versions ignore such a frontier; this stops them from restarting at 1.
+            self._put_string(_IDS, f"passed/{name}", str(REGION_FIRST - 1))
+            if name in stored:
+                self._changes[name, NEXT_ID] = (NEXT_ID, str(first - 1), "int", 0, 0)
+
+    def _put_string(self, table: str, key: str, value: str) -> None:
+        self._changes[table, key] = (key, value, "string", 0, 0)
+
+    def _store(self) -> None:
+        self._database.write(self._changes)
+        self._changes = {}

@@ -1,0 +1,306 @@
+"""Bearer tokens (JWT): those of an identity provider, and those that the program issues itself.
+
+Each kind has its own fixed algorithms and keys, so a token cannot choose how it is verified.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+import jwt
+
+from ..core.base import limits
+from ..core.context.call_context import OPERATOR
+from ..core.http.auth.credential_cache import CredentialCache, digest
+from ..core.http.auth.secrets import MissingSecret, setting_of, signing_secret_of
+from ..core.http.message import TokenIdentity
+from ..core.txn.program import ProgramSpec
+from ..core.txn.sessions import token_hours
+from ..core.values.json_codec import InvalidJSON, parse_json
+from .claim_rules import ClaimRules, Json, Log, claim_at, listed
+from .oidc import TENANT, ProviderKeys, is_secure_url
+
+_OWN_ALGORITHM = "HS256"
+_TEST_SECRET = bytes(32)
+"""Fixed, so that tests and searches are repeatable. No server accepts its tokens."""
+_TYPES = ("", "jwt", "at+jwt")
+"""Default of `typ`. Most providers do not yet mark access tokens as RFC 9068 requires."""
+_GOOGLE = "accounts.google.com"
+_GUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+INVALID_TOKEN = (jwt.PyJWTError, InvalidJSON, TypeError, ValueError, OverflowError, RecursionError)
+"""What malformed tokens raise, such as one whose `exp` is a list."""
+
+_TIMES_ONLY: Any = {
+    **dict.fromkeys(("verify_exp", "verify_nbf", "verify_iat"), True),
+    "verify_signature": False,
+    "require": ["exp"],
+}
+
+_SIGNATURES = jwt.PyJWS()  # not the global registry, which belongs to the host application
+if "Ed25519" not in _SIGNATURES.get_algorithms():
+    _SIGNATURES.register_algorithm("Ed25519", _SIGNATURES.get_algorithm_by_name("EdDSA"))
+
+
+class TokenIssuer:
+    """Issues and verifies the program's own tokens, as `[auth.jwt]` configures them."""
+
+    def __init__(self, program: str, secret: bytes, hours: float) -> None:
+        self.program = program
+        self._secret = secret
+        self._seconds = round(hours * 3_600)
+
+    def issue(self, user: str, roles: Sequence[str], now: int, more: Json) -> str:
+        """Return a token for a user, with `more` claims. `now` is in Unix seconds."""
+        claims = {"iss": self.program, "sub": user, "iat": now, "exp": now + self._seconds}
+        named = {"roles": list(roles)} if roles else {}
+        return jwt.encode({**more, **claims, **named}, self._secret, _OWN_ALGORITHM)
+
+    def verify(self, token: str) -> TokenIdentity:
+        """Return a token's identity. Raises PyJWTError."""
+        claims = jwt.decode(
+            token,
+            self._secret,
+            [_OWN_ALGORITHM],
+            issuer=self.program,
+            # The issuing node's clock may be ahead of this one's.
+            options={"require": ["exp"], "verify_iat": False},
+        )
+        identity = _identity(token, claims, "sub", ["roles"], 0)
+        identity = identity._replace(is_operator=OPERATOR in identity.roles)
+        if type(claims.get("gen")) is int:
+            identity = identity._replace(generation=claims["gen"])
+        return identity
+
+
+class IdentityProvider:
+    """Verifies the tokens of one issuer in `[auth.oidc]`, whose references have been resolved."""
+
+    def __init__(self, issuer: str, section: Json, log: Log) -> None:
+        self._section = section
+        self._rules = ClaimRules(section, log)
+        self._tenants = [tenant.lower() for tenant in section.get("tenants", ())]
+        self._names = [issuer]
+        if self._tenants:
+            self._names = [re.sub(r"/(common|organizations)(?=/|$)", f"/{TENANT}", issuer)]
+        elif (bare := issuer.partition("://")[2]) in (_GOOGLE, *section["issuer"]):
+            self._names.append(bare)
+        self.keys = ProviderKeys(issuer, log, self._names[0], section)
+
+    def is_named_by(self, claims: Json) -> bool:
+        """Return whether a token claims to come from this issuer."""
+        tenant = str(claims.get("tid"))
+        return any(claims.get("iss") == name.replace(TENANT, tenant) for name in self._names)
+
+    def is_issuer(self, name: str) -> bool:
+        """Return whether a name is that of this issuer, or of one of its tenants."""
+        tenant = _GUID.search(name)
+        return self.is_named_by({"iss": name, "tid": tenant and tenant[0]})
+
+    async def verify(self, token: str, header: Json, claims: Json) -> TokenIdentity:
+        """Return a token's identity. Raises PyJWTError, or RequestRejected without the keys."""
+        section = self._section
+        _require_type(header, claims, listed(section.get("typ", _TYPES)))
+        await self.require_valid(token, header, claims)
+        self._require_audience(claims)
+        self._rules.require_access_token(claims)
+        return self.identity(token, claims)
+
+    def identity(self, token: str, claims: Json) -> TokenIdentity:
+        """Return the user that the claims of a valid token describe. Raises PyJWTError."""
+        section, rules, leeway = self._section, self._rules, limits.TOKEN_LEEWAY_SECONDS
+        roles_claims = listed(section.get("roles_claim", "roles"))
+        identity = _identity(token, rules.apply(claims), rules.user_claim, roles_claims, leeway)
+        roles = identity.roles
+        if "*" in self._tenants:  # any tenant's administrator can assign roles
+            roles = tuple(role for role in roles if role != OPERATOR)
+        return identity._replace(
+            user=section.get("user_prefix", "") + self._tenant_prefix(claims) + identity.user,
+            roles=roles,
+            is_operator=section.get("operator_role") in roles,
+        )
+
+    async def require_valid(self, token: str, header: Json, claims: Json) -> None:
+        """Verify the signature and the times."""
+        algorithm, key_id = header.get("alg"), header.get("kid")
+        if algorithm == _OWN_ALGORITHM and "secret" in self._section:
+            keys = [self._section["secret"]]
+        elif type(algorithm) is str and algorithm in self.keys.algorithms:
+            keys = await self.keys.find(key_id, algorithm, claims if self._tenants else None)
+        else:
+            raise jwt.InvalidAlgorithmError(f"the algorithm (alg) {algorithm!r} is not accepted")
+        for key in keys:
+            with suppress(jwt.InvalidSignatureError):  # without `kid`, it may be any of the keys
+                _SIGNATURES.decode(token, key, [str(algorithm)])
+                jwt.decode(token, leeway=limits.TOKEN_LEEWAY_SECONDS, options=_TIMES_ONLY.copy())
+                return
+        unknown = (
+            f"the issuer has no {algorithm} key with the id (kid) {key_id!r}; see `algorithms`"
+        )
+        raise jwt.InvalidSignatureError("the signature is invalid" if keys else unknown)
+
+    def _require_audience(self, claims: Json) -> None:
+        wanted = self._section["audience"]
+        if wanted is False:
+            if "aud" in claims:  # RFC 7519 §4.1.3
+                raise jwt.InvalidAudienceError(f"it is for the audience (aud) {claims['aud']!r}")
+            return
+        # Manifests from before `audience_claim` rely on this default.
+        names_client = "aud" not in claims and claims.get("token_use") == "access"
+        name = self._section.get("audience_claim", "client_id" if names_client else "aud")
+        sent = claim_at(claims, name)
+        if not any(audience in wanted for audience in listed(sent)):
+            hint = "; set `audience_claim`, or `audience = false`" if sent is None else ""
+            raise jwt.InvalidAudienceError(
+                f"the audience ({name}) is {sent!r}, expected one of {wanted}{hint}"
+            )
+
+    def _tenant_prefix(self, claims: Json) -> str:
+        """Return what keeps the users of several tenants apart, if the tenant is accepted."""
+        if not self._tenants:
+            return ""
+        tenant = str(claims.get("tid"))
+        if tenant in self._tenants or ("*" in self._tenants and _GUID.fullmatch(tenant)):
+            return f"{tenant}/"
+        raise jwt.InvalidIssuerError(f"the tenant (tid) {tenant!r} is not in `tenants`")
+
+
+class _Verified(NamedTuple):
+    """A valid token. A provider may withdraw a key, so each fetch of its `keys` ends this entry."""
+
+    identity: TokenIdentity
+    keys: ProviderKeys | None
+    fetches: int
+
+
+@dataclass(frozen=True)
+class BearerTokens:
+    """The verifiers of a program's tokens, and the lowercase `Authorization` schemes for them."""
+
+    issuer: TokenIssuer | None
+    providers: Sequence[IdentityProvider]
+    schemes: frozenset[str]
+    _verified: CredentialCache[_Verified] = field(default_factory=CredentialCache)
+
+    def recall(self, token: str) -> TokenIdentity | None:
+        """Return the identity of a token that `verify` has accepted, and would still accept."""
+        known = self._verified.get(token)
+        if known is None or time.time() >= known.identity.expires:
+            return None
+        is_current = known.keys is None or known.keys.are_fresh_since(known.fetches)
+        return known.identity if is_current else None
+
+    def _remember(
+        self, token: str, identity: TokenIdentity, keys: ProviderKeys | None = None
+    ) -> TokenIdentity:
+        self._verified.put(token, _Verified(identity, keys, keys.fetches if keys else 0))
+        return identity
+
+    async def verify(self, token: str) -> TokenIdentity | str:
+        """Return a token's identity, or the reason why it is invalid.
+
+        Raises RequestRejected (503) if the provider's keys are unavailable.
+        """
+        try:
+            header = jwt.get_unverified_header(token)
+            claims = jwt.decode(token, options={"verify_signature": False})
+            if self.issuer is not None and claims.get("iss") == self.issuer.program:
+                _require_type(header, {}, _TYPES)
+                return self._remember(token, self.issuer.verify(token))
+        except INVALID_TOKEN as error:
+            return str(error)
+        reasons = []
+        for provider in (one for one in self.providers if one.is_named_by(claims)):
+            try:
+                keys = None if header.get("alg") == _OWN_ALGORITHM else provider.keys
+                return self._remember(token, await provider.verify(token, header, claims), keys)
+            except INVALID_TOKEN as error:
+                reasons.append(str(error))
+        hint = " (several Entra ID tenants need `tenants`)" if "tid" in claims else ""
+        return "; ".join(reasons) or f"the issuer (iss) {claims.get('iss')!r} is unknown{hint}"
+
+
+def load_tokens(
+    spec: ProgramSpec, environment: Mapping[str, str] | None, log: Log, for_tests: bool = False
+) -> BearerTokens:
+    """Load `[auth.jwt]` and `[auth.oidc]` without contacting the provider. Raises MissingSecret.
+
+    Tests need no secret and have no provider.
+    """
+    sections = dict(spec.manifest.bearer_tokens)
+    own = sections.pop("jwt", None)
+    providers = () if for_tests else sections.values()
+    return BearerTokens(
+        None if own is None else load_issuer(spec, environment, for_tests),
+        [one for each in providers for one in _load_providers(each, environment, log)],
+        frozenset({"bearer", (own or {}).get("scheme", "bearer").lower()}),
+    )
+
+
+def load_issuer(
+    spec: ProgramSpec, environment: Mapping[str, str] | None = None, for_tests: bool = False
+) -> TokenIssuer:
+    """Load `[auth.jwt]`. Raises MissingSecret, except `for_tests`, which need no secret."""
+    section = spec.manifest.bearer_tokens["jwt"]
+    if for_tests:
+        secret = _TEST_SECRET
+    else:
+        secret = signing_secret_of(section["secret"], "[auth.jwt] secret", environment)
+    return TokenIssuer(spec.name, secret, token_hours(spec))
+
+
+def _load_providers(
+    section: Json, environment: Mapping[str, str] | None, log: Log
+) -> list[IdentityProvider]:
+    resolved = dict(section)
+    for key in filter(section.get, ("issuer", "audience")):
+        title = f"[auth.oidc] {key}"
+        resolved[key] = [setting_of(value, title, environment) for value in listed(section[key])]
+    if "jwks_uri" in section:
+        url = resolved["jwks_uri"] = setting_of(
+            section["jwks_uri"], "[auth.oidc] jwks_uri", environment
+        )
+        if not is_secure_url(url):
+            raise MissingSecret(f"[auth.oidc] jwks_uri in soma.toml: '{url}' is not an https URL")
+    if "secret" in section:
+        resolved["secret"] = signing_secret_of(section["secret"], "[auth.oidc] secret", environment)
+    urls = list(filter(is_secure_url, resolved["issuer"]))
+    for issuer in resolved["issuer"]:
+        if not any(issuer in (url, url.partition("://")[2]) for url in urls):
+            raise MissingSecret(f"[auth.oidc] issuer in soma.toml: '{issuer}' is not an https URL")
+    return [IdentityProvider(url, resolved, log) for url in urls]
+
+
+def _require_type(header: Json, claims: Json, accepted: Sequence[str]) -> None:
+    """Reject a token that was issued for another purpose (RFC 8725, 3.11 and 3.12)."""
+    given, *known = (
+        str(one).lower().removeprefix("application/") for one in (header.get("typ", ""), *accepted)
+    )
+    if given not in known:
+        raise jwt.InvalidTokenError(f"the type (typ) {header.get('typ')!r} is not accepted")
+    if "/event/backchannel-logout" in str(claims.get("events")):  # its header need not say so
+        raise jwt.InvalidTokenError("the type (typ) is that of a logout token")
+
+
+def _identity(
+    token: str, claims: Json, user_claim: str, roles_claims: Sequence[str], leeway: float
+) -> TokenIdentity:
+    user = claim_at(claims, user_claim)
+    if type(user) is not str or not user:
+        raise jwt.MissingRequiredClaimError(user_claim)
+    values = (claim_at(claims, name) for name in roles_claims)
+    roles = (role for one in values for role in (one.split() if type(one) is str else listed(one)))
+    return TokenIdentity(
+        user,
+        tuple(role for role in roles if type(role) is str),
+        int(claims["exp"]) + leeway,
+        parse_json(json.dumps(claims)),
+        # Without the signature, of which a client can derive other valid spellings.
+        int.from_bytes(digest(token.rpartition(".")[0])[:16]),
+        int(float(claims.get("iat", 0)) * 1000),
+    )
