@@ -11,7 +11,7 @@ from pathlib import Path
 from somart.core.protocols.wire.cluster_options import BUS_OFFSET
 
 from ..codegen.templates import render
-from .settings import DeploymentSpec
+from .settings import PRE_STOP_SECONDS, READY_SECONDS, DeploymentSpec
 
 DOCKER, COMPOSE, KUBERNETES, SYSTEMD = "docker", "compose", "kubernetes", "systemd"
 KINDS = (DOCKER, COMPOSE, KUBERNETES, SYSTEMD)
@@ -36,6 +36,9 @@ def _render_template(template: str, facts: DeploymentSpec, nodes: list[str]) -> 
     derived = {
         "backend": facts.backend,
         "stop": facts.stop,
+        "pre_stop": PRE_STOP_SECONDS,
+        "ready_seconds": READY_SECONDS,
+        "wait": f"--wait --wait-timeout {READY_SECONDS}",
         "workers": facts.workers,
         "nodes": nodes,
         "cache": facts.cache,

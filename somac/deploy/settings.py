@@ -7,7 +7,7 @@ import re
 import shlex
 from dataclasses import dataclass, replace
 
-from somart.core.base.limits import CACHE_LEAST
+from somart.core.base.limits import CACHE_LEAST, GRACE_SECONDS
 from somart.core.base.units import SIZE_UNITS, format_exactly
 from somart.core.http.auth.secrets import variables_in
 from somart.core.protocols.wire.cluster_options import BUS_OFFSET, MAX_PORT
@@ -21,8 +21,11 @@ from ..frontend.settings import setting_text
 from ..manifest import Manifest
 from ..resolve.scale_settings import is_shared, is_shared_slot, scale_of
 
-GRACE_SECONDS = 30
-"""The time that in-flight requests get to finish, unless `[serve] grace` is set."""
+PRE_STOP_SECONDS = 5
+"""How long a pod serves before it gets SIGTERM. Kubernetes counts this towards the grace period."""
+
+READY_SECONDS = 600
+"""How long a rollout waits for a node. A container that keeps restarting never fails by itself."""
 
 HANDOVER_SECONDS = 30
 """Additional time to close connections, leave the cluster and close the database."""
@@ -60,6 +63,10 @@ class DeploymentSpec:
     has_websocket: bool
     declared_cache: int | None
     can_cluster: bool = False
+    has_seeds: bool = False
+    """Whether `soma.toml` names the seeds."""
+    spare_nodes: int = 0
+    """How many nodes of an embedded cluster can be down while all data stays available."""
     postgres: bool = False
     encrypted: bool = False
     """Whether nodes on PostgreSQL need a key file."""
@@ -102,19 +109,24 @@ class DeploymentSpec:
 
     @property
     def warnings(self) -> list[str]:
-        """The ways in which the program's settings do not fit its memory limit."""
-        found = []
+        """The ways in which the program's settings do not fit its memory limit or a rollout."""
+        warnings = []
+        if self.replicas > 1 and not (self.spare_nodes or self.postgres):
+            warnings.append(
+                "the service is interrupted while any node is replaced, and Kubernetes will not "
+                "drain one: give `strong` cells 3 `replicas`, and sharded ones a `tolerance` of 1"
+            )
         if self.memory_bytes and self._spare_bytes < CACHE_LEAST:
-            found.append(
+            warnings.append(
                 f"the memory limit of {self.memory} may get the node killed: each process needs "
                 f"about {_size(PROCESS_BYTES)} and a cache; raise `memory` in `scale`"
             )
         if self.declared_cache and self.cache:
-            found.append(
+            warnings.append(
                 f"`[storage] cache` does not fit the memory limit of {self.memory}, so the files "
                 f"pass --cache={self.cache}; lower it, or raise `memory` in `scale`"
             )
-        return found
+        return warnings
 
     @property
     def _spare_bytes(self) -> int:
@@ -137,21 +149,37 @@ def deployment_spec(program: Program, manifest: Manifest, stem: str, source: str
         package=package_name(about.package_of(stem)),
         source=shlex.quote(f"./{source}" if source.startswith("-") else source),
         description=description.splitlines()[0],
-        replicas=max((int(scale.get("replicas", 1)) for scale in scales), default=1),
+        replicas=_replicas(scales),
         cpu=max((int(scale.get("cpu", 0)) for scale in scales), default=0),
         memory_bytes=sum(_bytes(scale.get("memory")) for scale in scales),
         disk=_size(sum(_bytes(scale.get("disk")) for scale in scales)) or DISK,
-        grace=GRACE_SECONDS if grace is None else math.ceil(grace),
+        grace=math.ceil(GRACE_SECONDS if grace is None else grace),
         port=manifest.serve.port or PORT,  # 0 picks a free port, which no probe would find
         has_websocket=any("ws" in handlers_of(cell) for cell in program.live),
         declared_cache=manifest.cache,
         settings=_settings(program, manifest),
         can_cluster=backend_conflict(program, manifest, "cluster") is None,
+        has_seeds=bool(manifest.cluster.seeds),
+        spare_nodes=_spare_nodes(scales, manifest),
     )
     highest = MAX_PORT - BUS_OFFSET * spec.replicas  # Compose publishes two ports for each node
     if spec.port > highest:
         raise ValueError(f"nodes also use the ports after `[serve] port`: choose {highest} or less")
     return spec
+
+
+def _spare_nodes(scales: list[dict[str, int | str]], manifest: Manifest) -> int:
+    """Return the smallest reserve: of the nodes, the Raft voters, or the copies of a shard."""
+    strong = [scale for scale in scales if scale.get("consistency", "strong") == "strong"]
+    reserves = [_replicas(scales) - 1]
+    reserves += [int(s.get("tolerance", 0)) for s in scales if "shard" in s and s not in strong]
+    if strong and manifest.cluster.etcd is None:
+        reserves.append((_replicas(strong) - 1) // 2)
+    return min(reserves)
+
+
+def _replicas(scales: list[dict[str, int | str]]) -> int:
+    return max((int(scale.get("replicas", 1)) for scale in scales), default=1)
 
 
 def _settings(program: Program, manifest: Manifest) -> tuple[str, ...]:

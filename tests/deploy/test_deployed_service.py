@@ -54,8 +54,8 @@ def test_image_runs_as_any_user_with_one_writable_directory(
                 if " bus: " in line:
                     break
             assert any(" listening on " in line for line in lines), "".join(lines)
-            inside(container, f"/python/bin/{image.health[0]}", *image.health[1:])
             assert json.loads(inside(container, "/python/bin/python", "-c", ASK)) == {"result": 1}
+            inside(container, f"/python/bin/{image.health[0]}", *image.health[1:])
             os.kill(process_in(container), signal.SIGTERM)
             assert container.wait(60) == 0
         assert (root / "data" / "soma.db").stat().st_uid == 1_234_567
