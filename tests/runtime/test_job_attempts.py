@@ -125,7 +125,7 @@ class Cluster:
     async def drained(self):
         """Wait until all jobs have ended, and check that no attempt or slot is left."""
         await self.until(lambda: not self.rows("A.#outbox"))
-        await self.until(lambda: all(key[0] in "rl" for key in self.rows("#attempts")), 10)
+        await self.until(lambda: all(key[0] in "rlo" for key in self.rows("#attempts")), 10)
 
     async def restart_after_crashes(self, crashes):
         while True:

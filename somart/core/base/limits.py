@@ -544,6 +544,12 @@ exceeds the time in which an idle node on PostgreSQL hears of the job.
 KEY_TURN_MS = 1_000
 """How long one node starts the jobs of a concurrency key, before the next node does."""
 
+ORDER_COUNTERS = 1_024
+"""Rows that number the jobs of all concurrency keys. Commits that use the same row take turns."""
+
+ORDER_SCAN_ROWS = 1_000
+"""Jobs that are searched for the one ahead of a job, in an outbox that has no index."""
+
 SLOT_RECHECK_MS = 50
 """The wait after finding that another node has just taken a key's last concurrency slot."""
 

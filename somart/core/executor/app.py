@@ -41,6 +41,7 @@ from ..txn.cell import Cell, Handler
 from ..txn.entity_state_machine import Machine
 from ..txn.event_hub import EventHub
 from ..txn.id_floors import IdFloor
+from ..txn.job_order import JobSequencer
 from ..txn.job_outbox import ATTEMPTS, OUTBOX, OWN_ATTEMPTS, outbox_indexes
 from ..txn.job_status import STATUSES
 from ..txn.program import ProgramSpec
@@ -215,6 +216,8 @@ class App:
                     name, ttl = f"{cell.soma_path}.{STATUSES}", limits.JOB_STATUS_MS
                     self.status_tables[outbox] = self.engine.table(name, replace(rules, ttl=ttl))
         self._declare_attempt_tables()
+        if self.outboxes:
+            self.loop.attach(JobSequencer(self))
         machines = [machine for cell in self.top_level for machine in cell.soma_bound]
         if len(machines) == 1:
             self.only_machine = machines

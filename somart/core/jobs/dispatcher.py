@@ -21,7 +21,7 @@ from ..txn.job_outbox import ATTEMPT
 from ..txn.ledger_records import AttemptRecord
 from .attempt_ledger import ACCEPTING, PAUSED, STOPPED, AttemptLedger
 from .due_queue import JobQueue
-from .job_claims import Claim, ClaimRequest, claim_jobs
+from .job_claims import Behind, Claim, ClaimRequest, claim_jobs
 from .job_selection import JobOwnership, OutboxSelection, pool_of
 from .ledger_keeper import Duty, LedgerMaintenance
 from .outbox_feed import JobRef, OutboxFeed
@@ -373,7 +373,7 @@ class JobDispatcher:
         self, outbox: OutboxSelection, requests: list[ClaimRequest], nursery: trio.Nursery
     ) -> None:
         try:
-            verdicts = await claim_jobs(self._app, outbox, requests)
+            verdicts = await claim_jobs(self._app, self._outboxes, requests)
         except SomaError as error:
             self._log(f"[later] jobs of {outbox.owner.soma_path} cannot be claimed: {error}")
             await _backoff()
@@ -384,10 +384,19 @@ class JobDispatcher:
             if isinstance(verdict, Claim):
                 self._feeds[outbox.table].withdraw(request.ref.key)
                 nursery.start_soon(self._run_job, outbox, verdict)
+            elif isinstance(verdict, Behind):
+                self._wait_behind(request.ref, verdict)
             else:  # another node may have been first
                 ledger = outbox.maintenance.ledger
                 ledger.changed(ledger.key_of(ATTEMPT, request.ref))
                 self._end(request.ref, verdict)
+
+    def _wait_behind(self, ref: JobRef, verdict: Behind) -> None:
+        now, ahead = self._now(), verdict.ahead
+        self._feeds[ahead.table].admit(ahead.key)
+        self._end(ref, now if verdict.is_stalled else now + limits.SLOT_RECHECK_MS)
+        if verdict.is_stalled:
+            self._queue.postpone(ref, now + limits.KEY_TURN_MS)
 
     async def _run_job(self, outbox: OutboxSelection, claim: Claim) -> None:
         import trio

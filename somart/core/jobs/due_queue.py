@@ -31,6 +31,7 @@ class JobSchedule(NamedTuple):
     * `pool`: the jobs that share it get only a part of the node's capacity, at most `capacity`.
     * `delay`: how long the job is left to other nodes once it is due.
     * `version`: identifies the state of the job that this was computed from.
+    * `order`: of the due jobs with one key, priority and `fair`, the smallest starts first.
     """
 
     due: int
@@ -44,15 +45,25 @@ class JobSchedule(NamedTuple):
     capacity: int = 0
     delay: int = 0
     version: Hashable = None
+    order: tuple[int, int] | None = None
+
+    @property
+    def fifo(self) -> tuple[int, str]:
+        """Identifies, within its concurrency key, the jobs whose `order` is compared."""
+        return self.priority, self.fair
 
 
 class _Rank(NamedTuple):
-    """A sort key, smallest first. `number` counts the jobs as they become due."""
+    """A sort key, smallest first. `number` counts the jobs as they become due.
+
+    Jobs that have an `order` exchange their ranks, and `exchange` keeps those unique.
+    """
 
     negated_priority: int
     is_foreign: bool
     turn: int
     number: int
+    exchange: int = 0
 
 
 @dataclass(slots=True)
@@ -73,6 +84,8 @@ class _Group(Generic[Position]):
     """
 
     ready: list[tuple[_Rank, Position]] = field(default_factory=list)
+    fifos: dict[Hashable, list[tuple[tuple[int, int], int, Position]]] = field(default_factory=dict)
+    """Heaps of the ready jobs that have an `order`, with the numbers of their entries."""
     running: int = 0
     window: RateWindow | None = None
     turns: dict[str, int] = field(default_factory=dict)
@@ -155,15 +168,18 @@ class JobQueue(Generic[Position]):
         due = max(wanted.due, now) + wanted.delay if wanted.delay else wanted.due
         heappush(self._future, (due, entry.number, position))
         if len(self._future) > 2 * len(self._waiting) + _VOID:  # left by cancelled jobs
-            self._future = [one for one in self._future if self._is_future(one)]
+            self._future = [item for item in self._future if self._is_current(item)]
             heapify(self._future)
 
     def _drop_ready(self, entry: _Entry) -> None:
         name = _group_of(entry.schedule)
         group = self._groups[name]
         if len(group.ready) > 2 * len(self._waiting) + _VOID:
-            group.ready = [one for one in group.ready if self._is_ready(one)]
+            group.ready = [item for item in group.ready if self._is_ready(item)]
             heapify(group.ready)
+            for fifo in group.fifos.values():
+                fifo[:] = sorted(item for item in fifo if self._is_current(item))
+        self._first_of(group, entry.schedule)
         self._offer(name)
 
     def queued(self) -> Collection[Position]:
@@ -177,11 +193,11 @@ class JobQueue(Generic[Position]):
     def next_wakeup(self) -> int | None:
         """Return the next time at which a job becomes due or a limit ends."""
         future, later = self._future, self._later
-        while future and not self._is_future(future[0]):
+        while future and not self._is_current(future[0]):
             heappop(future)
         return min((heap[0][0] for heap in (future, later) if heap), default=None)
 
-    def _is_future(self, item: tuple[int, int, Position]) -> bool:
+    def _is_current(self, item: tuple[object, int, Position]) -> bool:
         entry = self._waiting.get(item[2])
         return entry is not None and entry.number == item[1]
 
@@ -229,6 +245,7 @@ class JobQueue(Generic[Position]):
     def _start(self, position: Position, group: _Group[Position], now: int) -> None:
         heappop(group.ready)
         entry = self.running[position] = self._waiting.pop(position)
+        self._first_of(group, entry.schedule)
         entry.pool = entry.schedule.pool
         self._pools[entry.pool] += 1
         group.running += 1
@@ -245,14 +262,13 @@ class JobQueue(Generic[Position]):
         while self._future and self._future[0][0] <= now:
             if (most := most - 1) < 0:
                 return False
-            if self._is_future(item := heappop(self._future)):
+            if self._is_current(item := heappop(self._future)):
                 entry = self._waiting[item[2]]
                 wanted, name = entry.schedule, _group_of(entry.schedule)
                 group = self._groups.get(name) or self._groups.setdefault(name, _Group())
                 turn, number = group.turn_of(wanted.fair), self._next_number()
                 entry.rank = _Rank(-wanted.priority, wanted.delay > 0, turn, number)
-                heappush(group.ready, (entry.rank, item[2]))
-                self._offer(name)
+                self._add_ready(item[2], entry)
         while self._later and self._later[0][0] <= now:
             if (most := most - 1) < 0:
                 return False
@@ -264,14 +280,51 @@ class JobQueue(Generic[Position]):
                 self._offer(name)
         return True
 
+    def _add_ready(self, position: Position, entry: _Entry) -> None:
+        assert entry.rank is not None
+        wanted, name = entry.schedule, _group_of(entry.schedule)
+        group = self._groups[name]
+        heappush(group.ready, (entry.rank, position))
+        if wanted.order is not None:
+            fifo = group.fifos.setdefault(wanted.fifo, [])
+            heappush(fifo, (wanted.order, entry.number, position))
+        self._offer(name)
+
+    def _first_of(self, group: _Group[Position], wanted: JobSchedule) -> Position | None:
+        """Return the first ready job that is ordered like `wanted`, and drop stale items."""
+        if wanted.order is None:
+            return None
+        fifo = group.fifos.get(wanted.fifo, [])
+        while fifo and not self._is_current(fifo[0]):
+            heappop(fifo)
+        if not fifo:
+            group.fifos.pop(wanted.fifo, None)
+        return fifo[0][2] if fifo else None
+
+    def _restore_order(self, group: _Group[Position]) -> None:
+        """Give the best rank of a group to the first of the jobs that are ordered with its holder.
+
+        Ranks follow the order in which this node has heard of the jobs.
+        """
+        rank, holder = group.ready[0]
+        first = self._first_of(group, self._waiting[holder].schedule)
+        if first is None or first == holder:
+            return
+        heappop(group.ready)
+        for position, taken in ((holder, self._waiting[first].rank), (first, rank)):
+            assert taken is not None
+            taken = self._waiting[position].rank = taken._replace(exchange=self._next_number())
+            heappush(group.ready, (taken, position))
+
     def _offer(self, name: Hashable) -> None:
         """List a group under the pool of its first job. Delete it once it has no more use."""
         group = self._groups[name]
         while group.ready and not self._is_ready(group.ready[0]):
             heappop(group.ready)
         if group.ready:
+            self._restore_order(group)
             first, location = group.ready[0]
-            rank = _Rank(*first[:2], 0, max(first.number, group.last_start))
+            rank = _Rank(*first[:2], 0, max(first.number, group.last_start), first.exchange)
             if group.offered != rank:
                 wanted, group.offered = self._waiting[location].schedule, rank
                 self._capacities[wanted.pool] = wanted.capacity
@@ -331,9 +384,17 @@ class JobQueue(Generic[Position]):
         group.blocked_until = until
         if entry.schedule.rate and group.window is not None:
             group.window.remove_last()
-        assert entry.rank is not None
         self._waiting[position] = entry
-        heappush(group.ready, (entry.rank, position))
+        self._add_ready(position, entry)
+
+    def postpone(self, position: Position, until: int) -> None:
+        """Let a ready job and those that are ordered with it wait, but no others of its key."""
+        wanted = self._waiting[position].schedule
+        name = _group_of(wanted)
+        for item in self._groups[name].fifos.pop(wanted.fifo, ()):
+            if self._is_current(item):
+                self._waiting[item[2]].rank = None
+                heappush(self._future, (until, *item[1:]))
         self._offer(name)
 
     def _stop(self, position: Position) -> Hashable:

@@ -2,22 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..base import limits
 from ..executor.job_binding import is_outside
+from ..storage.fetching import gather
+from ..storage.hints import hinted
+from ..txn.job_order import PositionReader
+from ..txn.job_ranks import POSITION
 from ..txn.ledger_records import AttemptRecord
 from ..txn.transaction import CURRENT, prefetch
+from .outbox_feed import JobRef
 from .transactions import commit
 
 if TYPE_CHECKING:
     from ..executor.app import App
+    from ..storage.interface import Reader, TableHandle
     from ..storage.rows import TableEntry
     from ..txn.job_outbox import Job
     from .due_queue import JobSchedule
     from .job_selection import OutboxSelection
-    from .outbox_feed import JobRef
 
 
 class ClaimRequest(NamedTuple):
@@ -38,20 +44,35 @@ class Claim(NamedTuple):
     record: AttemptRecord
 
 
-Verdict = Claim | int | None
-"""A claim; or the time until which a limit blocks the job; or None if it has changed."""
+class Behind(NamedTuple):
+    """The job must wait for `ahead`. If that `is_stalled`, this node cannot start it now."""
+
+    ahead: JobRef
+    is_stalled: bool = False
+
+
+Verdict = Claim | Behind | int | None
+"""An int is the time until which a limit blocks the job. None says that the job has changed."""
 
 
 async def claim_jobs(
-    app: App, outbox: OutboxSelection, requests: Sequence[ClaimRequest]
+    app: App,
+    outboxes: Mapping[TableHandle, OutboxSelection],
+    requests: Sequence[ClaimRequest],
 ) -> list[Verdict]:
-    """Claim jobs in order. The lease is valid on return. Raises SomaError."""
+    """Claim jobs of one outbox in order. The lease is valid on return. Raises SomaError."""
+    outbox = outboxes[requests[0].ref.table]
     ledger, lease = outbox.maintenance.ledger, outbox.maintenance.lease
+    tables = [table for table, box in outboxes.items() if box.maintenance.ledger is ledger]
+    ordered = [request.ref for request in requests if request.schedule.order is not None]
+    ahead = await hinted(app.engine, partial(_jobs_ahead, tables, ordered)) if ordered else {}
+    rows = [row for request in requests for row in ledger.rows_of_claim(request.ref, request.slot)]
+    rows += [row for ref in ahead.values() for row in ledger.rows_of_claim(ref)]
 
     def claim_all() -> tuple[list[Verdict], float | None]:
-        prefetch(row for one in requests for row in ledger.rows_of_claim(one.ref, one.slot))
+        prefetch(rows)
         now = app.engine.clock()
-        verdicts = [_claim(app, outbox, request, now) for request in requests]
+        verdicts = [_claim(app, outboxes, r, ahead.get(r.ref), now) for r in requests]
         renews = lease.is_aging and any(type(verdict) is Claim for verdict in verdicts)
         return verdicts, lease.write_renewal() if renews else None
 
@@ -63,19 +84,55 @@ async def claim_jobs(
             return list(verdicts)  # otherwise the attempts may have been taken over already
 
 
-def _claim(app: App, outbox: OutboxSelection, request: ClaimRequest, now: int) -> Verdict:
-    ref, schedule, slot, number = request
-    ledger, me = outbox.maintenance.ledger, outbox.maintenance.lease.id
-    found, record = outbox.rows.read(ref), ledger.attempt(ref)
-    if found is None:
+def _jobs_ahead(
+    tables: Sequence[TableHandle], refs: Sequence[JobRef], reader: Reader
+) -> dict[JobRef, JobRef]:
+    """Return the job directly ahead of each of `refs` that has one.
+
+    No transaction is needed, because the jobs ahead of a job have committed before it.
+    """
+    entries = zip(refs, gather(partial(reader.get, *ref) for ref in refs), strict=True)
+    positions = {ref: row.value[POSITION] for ref, row in entries if row and POSITION in row.value}
+    last_before = PositionReader(reader, tables).last_before
+    rows = gather(partial(last_before, position) for position in positions.values())
+    return {ref: JobRef(*row) for ref, row in zip(positions, rows, strict=True) if row}
+
+
+def _behind(outbox: OutboxSelection, ahead: JobRef, is_serial: bool, now: int) -> Behind | None:
+    """Return a verdict unless `ahead` has started, and with it all jobs that are ahead of it."""
+    stored = outbox.rows.read(ahead)
+    if stored is None or POSITION not in stored[0].value:
+        return Behind(ahead) if is_serial else None  # it may have been cancelled: look again
+    job = stored[1]
+    if not job.is_ordered or outbox.rows.ledger.attempt(ahead) is not None:
         return None
-    entry, job = found
+    return Behind(ahead, job.due > now or not outbox.may_claim(job, CURRENT.get()))
+
+
+def _claim(
+    app: App,
+    outboxes: Mapping[TableHandle, OutboxSelection],
+    request: ClaimRequest,
+    ahead: JobRef | None,
+    now: int,
+) -> Verdict:
+    ref, schedule, slot, number = request
+    outbox = outboxes[ref.table]
+    ledger, me = outbox.maintenance.ledger, outbox.maintenance.lease.id
+    stored, record = outbox.rows.read(ref), ledger.attempt(ref)
+    if stored is None:
+        return None
+    entry, job = stored
     if record is not None:  # this runner's own, if the commit is repeated
         return Claim(ref, entry, job, record) if record[:2] == (me, number) else None
     if job.version != schedule.version or not outbox.may_claim(job, CURRENT.get()):
         return None
     if slot and not ledger.is_free(slot):
         return now + limits.SLOT_RECHECK_MS
+    is_serial = schedule.at_once == 1
+    behind = ahead and _behind(outboxes[ahead.table], ahead, is_serial, now)
+    if behind and job.is_ordered:
+        return behind
     if schedule.rate and (free := ledger.take_rate(job.by, schedule.rate, schedule.per, now)) > now:
         return free
     key = job.by if job.is_limited else None

@@ -14,6 +14,7 @@ from ..executor.workflow_jobs import pause_switch
 from ..storage.hints import hinted
 from ..storage.rows import TableEntry
 from ..txn.job_outbox import Job, decode_job, job_entry
+from ..txn.job_ranks import PER_MILLISECOND
 from ..txn.transaction import CURRENT
 from .attempt_ledger import AttemptLedger
 from .due_queue import JobSchedule
@@ -191,13 +192,13 @@ class OutboxSelection:
 
     def schedule_of(self, ref: JobRef, job: Job) -> JobSchedule:
         """Return a job's due time and limits. The limits apply only to its own handler."""
-        policy, found = job.policy, find_handler(self._app, job, job.runs)
+        policy, handler = job.policy, find_handler(self._app, job, job.runs)
         due = job.due
         if job.is_immediate:
             due = 0
         elif job.tried:  # another node's clock may have set the end of the backoff
             due = min(due, self._app.engine.clock() + max(policy.longest, job.delay))
-        capacity = (found[0].capacity or 0) if found else 0
+        capacity = (handler[0].capacity or 0) if handler else 0
         pool, capacity = (SUSPECTS, 1) if job.is_suspect else (pool_of(job), capacity)
         schedule = partial(
             JobSchedule,
@@ -212,7 +213,15 @@ class OutboxSelection:
         first = self.maintenance.limits_start_at
         if self._ownership is not None:
             first = max(first, self._ownership.limits_start_at(self.owner))
-        return schedule(max(due, first), job.by, policy.at_once, policy.rate, policy.per)
+        limited = job.by, policy.at_once, policy.rate, policy.per
+        return schedule(max(due, first), *limited, order=_order_of(job))
+
+
+def _order_of(job: Job) -> tuple[int, int] | None:
+    """Return the place of a job with limits in this node's queue. A retry has none."""
+    if job.is_ordered:
+        return job.sequence, 0
+    return None if job.tried else ((job.due or job.made) * PER_MILLISECOND, job.made)
 
 
 def pool_of(job: Job) -> str:

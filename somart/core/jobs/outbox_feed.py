@@ -7,6 +7,7 @@ in `update`, a bounded number between checkpoints, so a backlog does not stall t
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import NamedTuple, Protocol
 
 from ..base import limits
@@ -70,6 +71,7 @@ class OutboxFeed:
         self._policy = policy
         self._window = JobWindow()
         self._changed: dict[Key, None] = {}
+        self._awaited: dict[Key, None] = {}
         self._search: _Search | None = None
         self._outdated = True
 
@@ -77,7 +79,7 @@ class OutboxFeed:
     def has_work(self) -> bool:
         """Whether `update` has more to read."""
         searching = self._outdated or self._search is not None
-        return searching or bool(self._changed) or self._window.is_low
+        return searching or bool(self._changed or self._awaited) or self._window.is_low
 
     def changed(self, key: Key | None) -> None:
         """Note that a job has changed, or with None that any may have become runnable or not."""
@@ -85,6 +87,10 @@ class OutboxFeed:
             self._outdated = True
         else:
             self._changed[key] = None
+
+    def admit(self, key: Key) -> None:
+        """Read a job that others wait for, even if it is not its lane's turn."""
+        self._awaited[key] = None
 
     def withdraw(self, key: Key) -> None:
         """Take a job out of the queue and the window."""
@@ -98,6 +104,8 @@ class OutboxFeed:
             known = (*self._queue.queued(), *self._queue.running)
             self._changed.update({ref.key: None for ref in known if ref.table is self._table})
         await read_changed(self._store, self._table, self._changed, self._offer)
+        admit = partial(self._offer, is_turn=True)
+        await read_changed(self._store, self._table, self._awaited, admit)
         for _ in range(limits.SEARCH_PAGES):
             if self._search is None:
                 break

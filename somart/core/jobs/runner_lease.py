@@ -116,7 +116,7 @@ class RunnerMonitor:
     def turn_at(self, concurrency_key: Hashable, now: int) -> int:
         """Return when this runner's next turn at a key begins, or `now` during its turn.
 
-        One runner at a time starts a key's jobs, so that they keep their order.
+        One runner at a time starts a key's jobs, so that their claims do not conflict.
         """
         period = now // limits.KEY_TURN_MS
         position = self._position(concurrency_key, period)

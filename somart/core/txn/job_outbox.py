@@ -13,6 +13,7 @@ from hashlib import blake2b
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..base import limits
+from ..base.key_digest import key_digest
 from ..base.log_escaping import masked
 from ..base.url_credentials import without_url_paths
 from ..context.call_context import SYSTEM, Identity, JobAudience, JobIdentity
@@ -27,7 +28,18 @@ from ..storage.rows import Item, Key, TableEntry
 from ..storage.value_codec import storable
 from ..values import Value, Variant, text
 from ..values.string_format import excerpt
-from .job_ranks import DEAD, MANY_KEYS, ONE_KEY, RANK, UNKEYED, lane_named, rank_of
+from .job_ranks import (
+    DEAD,
+    MANY_KEYS,
+    ONE_KEY,
+    PER_MILLISECOND,
+    POSITION,
+    RANK,
+    UNKEYED,
+    lane_named,
+    order_position,
+    rank_of,
+)
 
 if TYPE_CHECKING:
     from .transaction import Transaction
@@ -45,10 +57,13 @@ CALL, ANSWER, FAILURE = "call", "answer", "failure"
 CANCELLED, CANCELLED_LATE = 1, 2
 """How a job was cancelled: before it was known to have started, or while it was running."""
 
+UNNUMBERED = -1
+"""The `sequence` of an ordered job until its transaction commits."""
+
 _FORMAT = 1
 _OPTIONAL = frozenset(
     {"unique", "fair", "params", "callbacks", "crashes", "delay", "attempts", "caller", "audience"}
-    | {"rejected"}
+    | {"rejected", "sequence"}
 )
 """The fields that version 0.1 lacks. It ignores them, and rows omit them if they are empty."""
 _LISTS = frozenset({"args", "policy", "params", "callbacks", "audience"})
@@ -59,10 +74,11 @@ _MATCH = "match"
 
 BY_RANK, BY_DUE = index_of(".rank:String"), index_of(".stopped:Bool, .due:Float")
 _BY_ATTEMPTS, _BY_MATCH = index_of(".stopped:Bool, .tried:Int"), index_of(".match:Value")
+BY_POSITION = index_of(".position:String")
 
 
 def outbox_indexes() -> list[Index]:
-    return [BY_RANK, BY_DUE, _BY_ATTEMPTS, _BY_MATCH]
+    return [BY_RANK, BY_DUE, _BY_ATTEMPTS, _BY_MATCH, BY_POSITION]
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,6 +105,8 @@ class Job:
     * `audience`: the fields of its `JobAudience`. Version 0.3 ignores and drops them.
     * `rejected`: whether all attempts so far are known to have had no effect. Version 0.3 drops it,
       so the outcome of its attempts is unknown.
+    * `sequence`: its number in commit order (`job_order.py`), or 0 if it has none or an attempt has
+      failed. Version 0.4 drops it.
     """
 
     cell: str
@@ -116,6 +134,7 @@ class Job:
     caller: Mapping[str, Value] | None = None
     audience: Sequence[Value] = ()
     rejected: bool = False
+    sequence: int = 0
 
     @property
     def owner(self) -> JobAudience | None:
@@ -168,6 +187,16 @@ class Job:
     def is_limited(self) -> bool:
         """Whether its next attempt counts towards a concurrency limit or a rate limit."""
         return self.stage == CALL and not self.cancelled and self.policy.counted
+
+    @property
+    def is_ordered(self) -> bool:
+        """Whether later jobs with its `order_key` must not start before it."""
+        return self.sequence > 0 and self.is_limited and not self.stopped
+
+    @property
+    def order_key(self) -> str:
+        """What the jobs that start in commit order have in common."""
+        return key_digest(ascii((self.by, self.policy.priority, self.fair)), 12)
 
     @property
     def is_immediate(self) -> bool:
@@ -227,7 +256,8 @@ class Job:
             error = f"`retry_in` takes a duration, got {excerpt(chosen)}; {error}"
         delay, error = int(min(retry_after, limits.RETRY_DELAY_MS)), error[: limits.STORED_ERROR]
         due = now + max(backoff, delay)
-        return replace(self, tried=self.tried + 1, crashes=0, error=error, due=due, delay=delay)
+        job = replace(self, tried=self.tried + 1, crashes=0, sequence=0)
+        return replace(job, error=error, due=due, delay=delay)
 
     def crashed(self, blamed: bool, now: int, draw: float, has_callback: bool) -> Job:
         """Return the job after an attempt that ended with its node.
@@ -247,7 +277,7 @@ class Job:
     def _given_up(self, why: Mapping[str, Value], now: int, has_callback: bool) -> Job:
         """Return the job for its `_failed` handler if it has one, or else as a dead letter."""
         tried = self.tried + 1
-        job = replace(self, tried=tried, crashes=0, error=public_error(why))
+        job = replace(self, tried=tried, crashes=0, sequence=0, error=public_error(why))
         if self.stage == CALL and has_callback:
             callback = storable({**why, "tries": tried, OUTCOME_UNKNOWN: not self.rejected})
             return replace(job, stage=FAILURE, tried=0, told=callback, due=now)
@@ -280,7 +310,11 @@ def job_entry(key: Key, job: Job, position: int = 0) -> TableEntry:
     alike = job.signature, job.policy.priority, job.node, state
     keys = (job.by if job.is_limited else "", job.fair) if kind == ONE_KEY else ()
     row = job.row()
-    row[RANK] = rank_of(lane_named(kind, alike, keys), due, job.made, position, job_id_of(key))
+    made = job.made
+    if job.is_ordered:
+        row[POSITION] = order_position(job.order_key, job.sequence, job_id_of(key))
+        made, position = divmod(job.sequence, PER_MILLISECOND)
+    row[RANK] = rank_of(lane_named(kind, alike, keys), due, made, position, job_id_of(key))
     if (match := _match_of(job.cell, job.handler, job.args)) is not None:
         row[_MATCH] = match
     return TableEntry(row)
@@ -356,6 +390,9 @@ def enqueue_job(transaction: Transaction, table: TableHandle, mark: str, call: J
     else:
         pending = transaction.writes.get(table)
         position = size + (len(pending.data) if pending else 0)
+        has_order = call.by != call.queue or call.policy.at_once == 1
+        if has_order and call.is_limited and not call.due:
+            call = replace(call, sequence=UNNUMBERED)
         transaction.write(table, key, job_entry(key, call, position))
     return key
 

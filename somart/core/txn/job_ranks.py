@@ -12,6 +12,12 @@ from hashlib import blake2b
 RANK = "rank"
 """The field of a job's row. Rows that version 0.1 wrote last do not have it."""
 
+POSITION = "position"
+"""The field of an ordered job's row: its order key and sequence number (`job_order.py`)."""
+
+PER_MILLISECOND = 1_000
+"""Sequence numbers are about the time of the commit, in this unit."""
+
 UNKEYED, ONE_KEY, MANY_KEYS, DEAD = "u", "k", "m", "x"
 """The kinds of lane. Delayed jobs with different keys (`by`, `fair`) share a lane of kind
 MANY_KEYS, since otherwise each key would take memory until its job is due.
@@ -35,6 +41,21 @@ def _digest(value: object) -> str:
 def rank_of(lane: str, due: int, made: int, position: int, job_id: str) -> str:
     """Return a unique rank. `position` orders the jobs that are enqueued within one millisecond."""
     return f"{lane}.{_time(due)}{_time(made)}{position:06x}{job_id[:32]}"
+
+
+def order_position(order_key: str, sequence: int, job_id: str) -> str:
+    """Return a unique position, which sorts by `sequence` among those of one order key."""
+    return f"{order_key}.{sequence:020d}{job_id[:32]}"
+
+
+def order_key_of(position: str) -> str:
+    """Return the order key of a position. It sorts before all of its positions."""
+    return position.partition(".")[0]
+
+
+def order_end(order_key: str) -> str:
+    """Return a position after those of all jobs with an order key."""
+    return order_key + ".~"
 
 
 def _time(milliseconds: int) -> str:

@@ -20,7 +20,9 @@ class Stage(IntEnum):
     SCHEDULE = 0
     CHECK = 1
     ENCODE = 2
-    """Last, because checks must see rows as the program declares them."""
+    """After the checks, which must see rows as the program declares them."""
+    SEQUENCE = 3
+    """Last, so that nothing waits between the numbering of jobs and their commit."""
 
 
 class LoopExtension:

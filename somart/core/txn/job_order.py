@@ -1,0 +1,118 @@
+"""The order of the jobs that share a concurrency key (design/jobs.md). No I/O.
+
+A job gets a sequence number just before its transaction commits. The index on its position then
+finds the job before it, which a claim requires to have started.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from functools import partial
+from zlib import crc32
+
+from ..base import limits
+from ..storage.fetching import gather
+from ..storage.index_ranges import IndexUnusable, select
+from ..storage.indexes import key_of
+from ..storage.interface import KeyRange, Reader, RowKey, TableHandle
+from ..storage.rows import Key, TableEntry
+from .job_outbox import BY_POSITION, UNNUMBERED, Job, decode_job, job_entry
+from .job_ranks import PER_MILLISECOND, POSITION, order_end, order_key_of
+from .loop_extension import LoopExtension, Stage
+from .owner import StorageHost
+from .transaction import Transaction, fetched
+
+COUNTER = "o"
+"""The kind of row in a table of attempts that holds the last sequence number of some keys."""
+
+
+class PositionReader:
+    """Looks up jobs by their positions. Reads may raise `NotFetched`."""
+
+    def __init__(self, reader: Reader, outboxes: Iterable[TableHandle]) -> None:
+        self._reader = reader
+        self._outboxes = list(outboxes)
+        self._scanned: dict[TableHandle, list[tuple[str, Key]]] = {}
+
+    def last_before(self, position: str) -> RowKey | None:
+        """Return the job with the same order key that directly precedes a position."""
+        low = order_key_of(position)
+        reads = (partial(self._last_in, outbox, low, position) for outbox in self._outboxes)
+        rows = [(*row, box) for row, box in zip(gather(reads), self._outboxes, strict=True) if row]
+        if not rows:
+            return None
+        _, key, outbox = max(rows, key=lambda row: row[0])
+        return outbox, key
+
+    def _last_in(self, outbox: TableHandle, low: str, high: str) -> tuple[str, Key] | None:
+        if outbox not in self._scanned:
+            wanted = select(BY_POSITION, (), [(">", low), ("<", high)]).reading("rows", 1, True)
+            try:
+                matches = self._reader.read_index(outbox, wanted).matches
+                return next(((row.value[POSITION], key_of(at)) for at, row in matches), None)
+            except IndexUnusable:  # the table is small or encrypted, or the index is being built
+                rows = self._reader.scan(outbox, KeyRange(limit=limits.ORDER_SCAN_ROWS))
+                self._scanned[outbox] = [(row.value.get(POSITION, ""), key) for key, row in rows]
+        return max((row for row in self._scanned[outbox] if low < row[0] < high), default=None)
+
+
+class JobSequencer(LoopExtension):
+    """Numbers the ordered jobs that a transaction enqueues.
+
+    A number is a time in microseconds, raised above the earlier numbers that are known. For jobs
+    that run one at a time, those include a counter, whose read the commit validates.
+    """
+
+    stage = Stage.SEQUENCE
+
+    def __init__(self, app: StorageHost) -> None:
+        self._app = app
+        self._last = 0
+
+    async def before_commit(self, transaction: Transaction) -> None:
+        ledgers = self._app.attempt_tables
+        if ledgers.keys().isdisjoint(transaction.writes):
+            return
+        jobs = {
+            (outbox, key): decode_job(entry.value)
+            for outbox, pending in transaction.writes.items()
+            if outbox in ledgers
+            for key, entry in pending.data.items()
+            if entry is not None and entry.value.get("sequence") == UNNUMBERED
+        }
+        if not jobs:
+            return
+        counters = self._counters_of(transaction, jobs)
+        reads = [partial(transaction.base.get, *row) for row in counters]
+        counted = [entry.value for entry in await fetched(gather, reads) if entry is not None]
+        now = self._app.engine.clock() * PER_MILLISECOND
+        self._last = max(self._last, now, *counted, *self._last_stored(transaction, jobs))
+        for (outbox, key), job in jobs.items():
+            self._last += 1
+            transaction.write(outbox, key, job_entry(key, replace(job, sequence=self._last)))
+        for row in counters:
+            transaction.write(*row, TableEntry(self._last))
+
+    def _counters_of(self, transaction: Transaction, jobs: Mapping[RowKey, Job]) -> list[RowKey]:
+        if transaction.final:  # a conflict at a counter would repeat its external effect
+            return []
+        rows = (
+            (self._app.attempt_tables[outbox], _counter_key(job))
+            for (outbox, _), job in jobs.items()
+            if job.policy.at_once == 1 and (outbox.strong or outbox.remote)
+        )
+        return list(dict.fromkeys(rows))
+
+    def _last_stored(self, transaction: Transaction, jobs: Mapping[RowKey, Job]) -> list[int]:
+        """Return the numbers of the jobs that these will follow, where no round trip is needed."""
+        reader = transaction.app.hints()
+        positions = PositionReader(reader, (t for t in self._app.attempt_tables if not t.remote))
+        ends = {order_end(job.order_key) for job in jobs.values()}
+        rows = filter(None, map(positions.last_before, sorted(ends)))
+        return [entry.value["sequence"] for row in rows if (entry := reader.get(*row))]
+
+
+def _counter_key(job: Job) -> str:
+    """Keys share a fixed number of rows, so none has to expire by a clock."""
+    return f"{COUNTER} {crc32(job.order_key.encode()) % limits.ORDER_COUNTERS}"
