@@ -15,10 +15,10 @@ import pytest
 import yaml
 
 from somac.cli import run_command
-from somart.base import limits
 from somart.cluster import decommission
-from somart.cluster.bus import channel
-from somart.node.workers import supervisor
+from somart.core.base import limits
+from somart.core.bus import channel
+from somart.postgres.workers import supervisor
 
 STRONG = "replicas: 3, consistency: strong, tolerance: 1"
 

@@ -20,15 +20,15 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App
-from somart.base import limits
-from somart.base.editions import LATEST
-from somart.executor.operator_actions import QUEUE
-from somart.jobs.dispatcher import JobDispatcher
+from somart.core.base import limits
+from somart.core.base.editions import LATEST
+from somart.core.executor.operator_actions import QUEUE
+from somart.core.jobs.dispatcher import JobDispatcher
+from somart.core.storage.interface import ALL
+from somart.core.storage.rows import TableEntry
+from somart.core.txn.job_ranks import POSITION
+from somart.core.txn.transaction import CURRENT
 from somart.sim.trio_scheduler import deterministic_scheduling
-from somart.storage.interface import ALL
-from somart.storage.rows import TableEntry
-from somart.txn.job_ranks import POSITION
-from somart.txn.transaction import CURRENT
 
 pytestmark = pytest.mark.slow
 
