@@ -28,13 +28,13 @@ from somart.core.model.stored_types import (
 )
 from somart.core.model.timeout_identity import delay_of, predecessors
 from somart.core.schema.comparison import (
-    Difference,
     conversion_line,
     differences,
     drop_line,
     is_validated_later,
     unsafe_writes,
 )
+from somart.core.schema.difference import Difference
 from somart.core.schema.job_changes import callbacks, positions
 from somart.core.schema.migrated import PendingMigrations
 from somart.core.schema.model import JOBS, SLOT, Declaration, Schema, Table, schema_of

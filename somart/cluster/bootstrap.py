@@ -34,7 +34,7 @@ from .membership.duplicate_ids import is_duplicate_id
 from .membership.member_table import JOINING, REMOVED, Change, Superseded
 from .node_assembly import NodeComponents, NodeSettings, voter_count
 from .replication.core import ClusterCore
-from .replication.status import raft_status
+from .replication.status import raft_status, status_of
 from .replication.version_vector import member_of
 from .timer_leadership import TimerLeadership
 
@@ -503,7 +503,7 @@ class ClusterNode:
         assert self.core is not None
         core = self.core
         service = self.engine.log.service
-        found: dict[str, object] = dict(core.status())
+        found: dict[str, object] = status_of(core)
         if self.engine.halted:
             found["ready"], found["halted"] = False, self.engine.halted
         found["cluster"] = core.membership.cluster_identity.name or None

@@ -34,12 +34,8 @@ from somart.core.protocols.wire.frames import HEADER, FrameWriter
 from somart.core.protocols.wire.io_actions import Send
 from somart.core.protocols.wire.log_throttle import INTERVAL_MS, LINES, RateLimitedLog
 from somart.core.protocols.wire.messages import Handled, Heartbeat
-from somart.core.protocols.wire.transport_security import (
-    BusSecurity,
-    BusSecurityError,
-    MutualTls,
-    SecretFile,
-)
+from somart.core.protocols.wire.secret_files import SecretFile
+from somart.core.protocols.wire.transport_security import BusSecurity, BusSecurityError, MutualTls
 
 pytestmark = pytest.mark.slow
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from core_network import cluster
 
+from somart.cluster.replication.status import status_of
 from somart.cluster.replication.timer_owner import TimerOwnership
 from somart.core.protocols.wire.messages import TimerRan
 
@@ -81,7 +82,7 @@ def test_a_new_node_learns_which_timers_have_run() -> None:
 @pytest.mark.slow
 def test_the_status_shows_members_lag_and_phase() -> None:
     net = cluster(3)
-    status = net.hosts["n1"].core.status()
+    status = status_of(net.hosts["n1"].core)
     assert status["node"] == "n1"
     assert status["leader"] == "n1"
     assert status["term"] is None
@@ -93,11 +94,11 @@ def test_the_status_shows_members_lag_and_phase() -> None:
         ("n3", "n3", "alive"),
     ]
     assert sum(m["share"] for m in members) == 1
-    net.until(lambda: net.hosts["n1"].core.status()["phase"] == "distributed")
+    net.until(lambda: status_of(net.hosts["n1"].core)["phase"] == "distributed")
     net.hosts["n3"].crash()
     net.hosts["n1"].call("put", "notes", "k", "v")
     net.run(20_000)
-    status = net.hosts["n1"].core.status()
+    status = status_of(net.hosts["n1"].core)
     assert status["phase"] == "partitioned"
     members = status["members"]
     assert isinstance(members, list)
@@ -105,14 +106,14 @@ def test_the_status_shows_members_lag_and_phase() -> None:
     assert (dead["status"], dead["outbox"], dead["linked"]) == ("dead", 1, False)
     assert dead["lag_ms"] == 20_000
     net.hosts["n3"].start()
-    net.until(lambda: net.hosts["n1"].core.status()["phase"] == "recovering")
-    net.until(lambda: net.hosts["n1"].core.status()["phase"] == "distributed")
-    assert net.hosts["n1"].core.status()["outbox"] == 0
+    net.until(lambda: status_of(net.hosts["n1"].core)["phase"] == "recovering")
+    net.until(lambda: status_of(net.hosts["n1"].core)["phase"] == "distributed")
+    assert status_of(net.hosts["n1"].core)["outbox"] == 0
 
 
 def test_a_single_node_reports_the_single_phase() -> None:
     net = cluster(1)
-    assert net.hosts["n1"].core.status()["phase"] == "single"
+    assert status_of(net.hosts["n1"].core)["phase"] == "single"
     net.hosts["n1"].call("put", "notes", "k", "v")
     net.run(100)
-    assert net.hosts["n1"].core.status()["outbox"] == 0
+    assert status_of(net.hosts["n1"].core)["outbox"] == 0

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from somart.cluster.replication.status import CatchUpTracker
+from somart.cluster.replication.catch_up import CatchUpTracker
 
 
 def caught_up(*others: str) -> CatchUpTracker:

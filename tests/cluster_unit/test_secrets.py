@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from somart.core.protocols.wire.handshake import Handshake, HandshakeError, Hello
-from somart.core.protocols.wire.transport_security import SecretFile, parse_secrets
+from somart.core.protocols.wire.secret_files import SecretFile, parse_secrets
 
 OLD, NEW, BOTH_OLD, BOTH_NEW = (
     b"the old secret of all\n",

@@ -10,6 +10,7 @@ import pytest
 from core_network import CoreNetwork, cluster
 
 from somart.cluster.replication import segment_handoff, status
+from somart.cluster.replication.status import status_of
 from somart.core.protocols.conflict_resolution import BEGINNING
 from somart.core.protocols.ring_hash import segment_of
 from somart.core.protocols.wire.cluster_config import ClusterConfig
@@ -93,7 +94,7 @@ def test_a_key_written_by_a_non_owner_stays_until_all_owners_have_it() -> None:
     net.run(8_000)
     assert net.hosts[owners[0]].value("stock", "new") == 1
     assert stranger.value("stock", "new") == 1
-    assert stranger.core.status()["not_own"] == {"segments": 1, "keys": 1, "bytes": 68}
+    assert status_of(stranger.core)["not_own"] == {"segments": 1, "keys": 1, "bytes": 68}
     net.heal()
     net.until(net.same)
     assert stranger.value("stock", "new") is None
@@ -120,7 +121,7 @@ def test_many_keys_are_dropped_in_chunks(monkeypatch: pytest.MonkeyPatch) -> Non
     net.add("n3", "n1")
     while not dropped:
         net.run(20)
-        found = net.hosts["n1"].core.status()["not_own"]
+        found = status_of(net.hosts["n1"].core)["not_own"]
         if found["keys"]:
             assert 60 * found["keys"] < found["bytes"] < 80 * found["keys"]
             shown += 1

@@ -1,4 +1,4 @@
-"""The compiler's modules form no import cycle, counting type-only and function-level imports."""
+"""The modules form no import cycle, counting type-only and function-level imports."""
 
 import ast
 from graphlib import CycleError, TopologicalSorter
@@ -32,9 +32,13 @@ def import_graph(package: Path) -> dict[str, set[str]]:
 
 
 @pytest.mark.slow
-def test_the_compiler_has_no_import_cycle():
-    graph = import_graph(ROOT / "somac")
-    assert "somac.frontend.nodes" in graph["somac.codegen.lowering"]
+@pytest.mark.parametrize(
+    ("importer", "imported"),
+    [("somac.frontend.load", "somac.frontend.nodes"), ("somart.core.parts", "somart.core.errors")],
+)
+def test_a_package_has_no_import_cycle(importer, imported):
+    graph = import_graph(ROOT / importer.partition(".")[0])
+    assert imported in graph[importer]
     TopologicalSorter(graph).prepare()  # a CycleError lists the modules
 
 

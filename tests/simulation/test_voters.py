@@ -10,7 +10,7 @@ from scripted import STEP_MS, Stage
 
 from somart.cluster.membership.member_table import REMOVED
 from somart.cluster.quorum_loss_recovery import recovery_rejection_reason
-from somart.cluster.replication.status import raft_status
+from somart.cluster.replication.status import raft_status, status_of
 from somart.cluster.replication.version_vector import member_of
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.sim.client_operations import ERROR, OK
@@ -161,7 +161,7 @@ def test_one_of_two_voters_loses_its_disk() -> None:
         group = raft_status(node.core, node.engine.log.service, 3, ["n2"])
         assert isinstance(group["consensus"], dict)
         assert (group["consensus"]["present"], group["consensus"]["tolerates"]) == (1, 0)
-        status = {**node.core.status(), **group}
+        status = {**status_of(node.core), **group}
         asked = recovery_rejection_reason(status, [])
         assert asked.startswith("'n2' restarted without data. Only if they are permanently lost")
         assert asked.endswith("with --lost n2")

@@ -53,6 +53,7 @@ from .anti_entropy_sessions import SyncSessions
 from .batch_inbox import BatchInbox
 from .batch_log import JOURNAL, STATE, BatchJournal
 from .batch_streams import BatchOutbox
+from .catch_up import CatchUpTracker
 from .causal_delivery import Causality
 from .causal_retention import RetainedWrites
 from .context import ReplicationContext
@@ -65,7 +66,6 @@ from .ring_segment_fetch import SegmentFetcher
 from .segment_handoff import SegmentHandoff
 from .stale_restore import StaleRestoreGuard
 from .startup_barrier import StartupGate
-from .status import CatchUpTracker, status_of
 from .system_rows import ReplicationEngine, SystemRowCache
 from .timer_owner import TimerOwnership
 from .tombstone_gc import COLLECTED, TombstoneCollector
@@ -564,7 +564,3 @@ class ClusterCore:
         self.context.wake()
 
     # --- status -----------------------------------------------------------------------------------
-
-    def status(self) -> dict[str, object]:
-        """Return the JSON-serializable body of `/__soma/cluster`."""
-        return status_of(self)

@@ -27,7 +27,7 @@ from ..timer_queue import ScheduledAction
 from .segment_digests import lacks
 
 if TYPE_CHECKING:
-    from .remote_reads import ReadCoordinator
+    from .read_source import ReadSource
 
 WHOLE = -1
 """A pseudo-segment for the whole of a fully replicated table."""
@@ -84,7 +84,7 @@ class KeyRead:
 
     def __init__(
         self,
-        reads: ReadCoordinator,
+        reads: ReadSource,
         table: str,
         key: str,
         on_result: Callable[[Write | SomaError | None], None],

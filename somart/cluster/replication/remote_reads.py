@@ -20,7 +20,8 @@ from .anti_entropy import KEYS_MOST
 from .causal_delivery import Causality
 from .context import ReplicationContext
 from .read_repair import KeyRead
-from .remote_scans import DIGESTS, KEYS, LEN, VALUES, ScanPlan, SegmentScan, TableScan
+from .read_source import ScanPlan
+from .remote_scans import DIGESTS, KEYS, LEN, VALUES, SegmentScan, TableScan
 from .remote_searches import TableSearch, respond_to_search
 from .ring_segment_fetch import SegmentFetcher
 from .segment_handoff import SegmentHandoff

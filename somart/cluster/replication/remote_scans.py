@@ -8,7 +8,7 @@ versions win, as for a single key. Consistent replicas thus cost one digest per 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from ...core.errors import SomaError
 from ...core.protocols.wire.messages import GetReply, Values, ValuesReply, VectorWire, Write
@@ -16,23 +16,12 @@ from ..timer_queue import ScheduledAction
 from .read_repair import WHOLE, keep_newest, unavailable
 
 if TYPE_CHECKING:
-    from .remote_reads import ReadCoordinator
+    from .read_source import ReadSource, ScanPlan
 
 KEYS, VALUES, LEN, DIGESTS = "keys", "values", "len", "digests"
 
 SegmentSummaries = dict[int, tuple[int, int]]
 """Per segment, the key count and digest, excluding deleted keys."""
-
-
-class ScanPlan(NamedTuple):
-    """Where each segment of a table is read from."""
-
-    local: list[int]
-    requested: dict[str, list[int]]
-    orphans: list[int]
-    """The segments that no connected node has."""
-    checked: dict[str, list[int]]
-    """Per owner, the segments for which it sends only digests."""
 
 
 class SegmentScan:
@@ -110,7 +99,7 @@ class TableScan:
 
     def __init__(
         self,
-        reads: ReadCoordinator,
+        reads: ReadSource,
         table: str,
         what: str,
         on_result: Callable[[list[Write] | int | SomaError], None],

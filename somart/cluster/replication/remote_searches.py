@@ -40,7 +40,7 @@ from .read_repair import keep_newest, unavailable
 from .remote_scans import DIGESTS
 
 if TYPE_CHECKING:
-    from .remote_reads import ReadCoordinator
+    from .read_source import ReadSource
 
 _ALL_SEGMENTS = (1 << SEGMENTS) - 1
 _GROWTH = 4
@@ -52,7 +52,7 @@ def _bitmap(segments: frozenset[int]) -> int:
     return sum(1 << segment for segment in segments)
 
 
-def respond_to_search(reads: ReadCoordinator, message: Values, search: Search) -> ValuesReply:
+def respond_to_search(reads: ReadSource, message: Values, search: Search) -> ValuesReply:
     """Return this node's page of matching rows in the segments that it serves."""
     replica, table = reads.context.replica, message.table
     served = reads.served_segments(table)
@@ -89,7 +89,7 @@ class TableSearch:
 
     def __init__(
         self,
-        reads: ReadCoordinator,
+        reads: ReadSource,
         table: str,
         query: ShardQuery,
         limit: int | None,

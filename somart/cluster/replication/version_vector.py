@@ -9,14 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import lru_cache
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from ...core.protocols.conflict_resolution import covers
 from ..eventual.replica_state import SystemRows
 from .system_rows import SystemRowCache
-
-if TYPE_CHECKING:
-    from .batch_log import BatchJournal
 
 RECEIVED = "received"
 """The system table with the last applied batch number of each origin."""
@@ -33,10 +30,20 @@ def load_received(store: SystemRowCache) -> dict[str, int]:
     return {origin: int(number) for origin, number in store.rows(RECEIVED).items()}
 
 
+class OwnBatches(Protocol):
+    """The numbers of the first and last batch that this node can send (`batch_log.py`)."""
+
+    @property
+    def first(self) -> int: ...
+
+    @property
+    def last(self) -> int: ...
+
+
 class VersionVector:
     """This node's version vector. Its own entry is the number of its last batch."""
 
-    def __init__(self, store: SystemRowCache, journal: BatchJournal) -> None:
+    def __init__(self, store: SystemRowCache, journal: OwnBatches) -> None:
         self._store = store
         self._journal = journal
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from ..base import limits
 from ..errors import DEPOSED, SomaError
@@ -22,8 +22,17 @@ from .transactions import transact
 
 if TYPE_CHECKING:
     from ..executor.app import App
+    from ..model.program_spec import TimerInfo
     from ..storage.interface import Reader, TableHandle
-    from .timers import Timer
+    from ..txn.cell import Cell
+
+
+class TimerBlock(Protocol):
+    """What identifies and schedules a `Timer`."""
+
+    cell: Cell
+    info: TimerInfo
+    key: str
 
 
 class TimerDueTimes:
@@ -41,14 +50,14 @@ class TimerDueTimes:
         self._seen: dict[str, int] = {}
         """Each timer's stored due time. Another value means that another node has run the block."""
 
-    def keeps(self, timer: Timer) -> bool:
+    def keeps(self, timer: TimerBlock) -> bool:
         """Return whether a timer's due time survives a restart."""
         table = self._table
         return timer.info.kind == "every" and table is not None and table.durable
 
     # --- Delays -----------------------------------------------------------------------------------
 
-    def first(self, timer: Timer, hints: Reader | None) -> int:
+    def first(self, timer: TimerBlock, hints: Reader | None) -> int:
         """Return the delay until a timer's first run. Without `hints`, ignore stored times."""
         info = timer.info
         if info.kind == "stay":
@@ -60,7 +69,7 @@ class TimerDueTimes:
         self._known[timer.key] = stored or self._next(timer)
         return self._until(timer)
 
-    def wait(self, timer: Timer, hints: Reader) -> int:
+    def wait(self, timer: TimerBlock, hints: Reader) -> int:
         """Return the remaining delay of a timer that appears to be due, or 0 if it is due."""
         stored = self._stored(timer, hints)
         if stored and stored != self._seen.get(timer.key):
@@ -68,7 +77,7 @@ class TimerDueTimes:
             return self._until(timer)
         return 0 if timer.info.calendar is None else self._until(timer)
 
-    def again(self, timer: Timer) -> int | None:
+    def again(self, timer: TimerBlock) -> int | None:
         """Return the delay after a run, or None to use the timer's interval."""
         if timer.info.calendar is None or self._agreed:
             return None
@@ -76,7 +85,7 @@ class TimerDueTimes:
             self._known[timer.key] = self._next(timer)
         return self._until(timer)
 
-    def elsewhere(self, timer: Timer, hints: Reader) -> int | None:
+    def elsewhere(self, timer: TimerBlock, hints: Reader) -> int | None:
         """Return the delay until rechecking a timer that another node should run.
 
         That node may be down, in which case this one may have to take over.
@@ -85,7 +94,7 @@ class TimerDueTimes:
             return self.again(timer)
         return self.wait(timer, hints) or limits.TIMER_RETRY_MS
 
-    def _until(self, timer: Timer) -> int:
+    def _until(self, timer: TimerBlock) -> int:
         """Return the delay until the known due time, allowing for a wall clock that was set back.
 
         The delay is at most one interval. A calendar time beyond the second occurrence from now is
@@ -98,13 +107,13 @@ class TimerDueTimes:
             due = self._known[timer.key] = calendar.after(now)
         return min(max(due - now, 0), limits.CLOCK_LOOK_MS)
 
-    def _next(self, timer: Timer) -> int:
+    def _next(self, timer: TimerBlock) -> int:
         now, calendar = self._app.engine.clock(), timer.info.calendar
         return now + timer.info.milliseconds if calendar is None else calendar.after(now)
 
     # --- Storage ----------------------------------------------------------------------------------
 
-    def is_unset(self, timer: Timer) -> bool:
+    def is_unset(self, timer: TimerBlock) -> bool:
         """Return whether a replicated timer has no due time yet on this node.
 
         Other replicas may have one, which a write from this node would replace.
@@ -112,13 +121,13 @@ class TimerDueTimes:
         is_merged = self._table is not None and self._table.merges_increments
         return is_merged and self.keeps(timer) and self._seen.get(timer.key) == 0
 
-    async def begin(self, timer: Timer) -> None:
+    async def begin(self, timer: TimerBlock) -> None:
         """Store the first due time of a new timer. Raises SomaError."""
         if self.keeps(timer) and not await hinted(self._app.engine, partial(self._stored, timer)):
             first = self._known[timer.key]
             await transact(self._app, timer.cell, partial(self._store_due, timer, first))
 
-    async def failed(self, timer: Timer, error: SomaError) -> bool:
+    async def failed(self, timer: TimerBlock, error: SomaError) -> bool:
         """Advance the stored due time after a failed run. Raises SomaError.
 
         Return False instead if a remote store was at fault: its due time shows whether to run
@@ -133,7 +142,7 @@ class TimerDueTimes:
         await transact(self._app, timer.cell, partial(self.record_run, timer))
         return True
 
-    def guard(self, timer: Timer) -> Callable[[], None]:
+    def guard(self, timer: TimerBlock) -> Callable[[], None]:
         """Return a check for a run's transaction, which raises SomaError if another node was
         first."""
         seen = self._seen.get(timer.key, 0)
@@ -144,7 +153,7 @@ class TimerDueTimes:
 
         return check
 
-    def record_run(self, timer: Timer, has_steps: bool = False) -> None:
+    def record_run(self, timer: TimerBlock, has_steps: bool = False) -> None:
         """Store the next due time, unless the block runs often and wrote nothing durable.
 
         This saves a disk write each time that a polling block finds nothing to do.
@@ -160,12 +169,12 @@ class TimerDueTimes:
         ):
             self._store_due(timer, self._next(timer))
 
-    def _store_due(self, timer: Timer, due: int) -> None:
+    def _store_due(self, timer: TimerBlock, due: int) -> None:
         assert self._table is not None
         CURRENT.get().write(self._table, timer.key, TableEntry(due))
         self._known[timer.key] = self._seen[timer.key] = due
 
-    def _stored(self, timer: Timer, hints: Reader) -> int:
+    def _stored(self, timer: TimerBlock, hints: Reader) -> int:
         """Return the stored due time, or 0 if there is none."""
         if self._table is None or not self.keeps(timer):
             return 0

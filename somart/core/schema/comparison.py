@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Hashable, Iterator
-from dataclasses import dataclass, field
+from collections.abc import Hashable, Iterator
 from functools import partial
 
 from ..base import limits
@@ -16,6 +15,8 @@ from ..values import Value, Variant
 from ..values.json_codec import looks_like_json
 from ..values.slot_keys import unescaped
 from ..values.tuple_keys import decode_key
+from .difference import Difference
+from .job_changes import job_differences
 from .model import JOBS, MACHINE, SLOT, Schema, Table
 from .type_changes import (
     CONSTRAINS,
@@ -28,37 +29,11 @@ from .type_changes import (
     shape_of,
     swapped_back,
 )
+from .workflow_changes import workflow_differences
 
 REUSES_IDS, CHANGES_STATES, UNFINISHED = "ids", "initial", "unfinished"
 EXPIRES, VOLATILE = "expires", "volatile"
 _UNITS = (("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1))
-
-RowTest = Callable[[Key, Value], bool]
-
-
-@dataclass(frozen=True)
-class Difference:
-    """A way in which a program would lose or misread the rows of a stored table.
-
-    `line` is the source line that settles it, and `advice` the way out if there is no such line.
-    `affects` tests a stored row; without it, every row is affected. `is_legacy` marks a difference
-    that concerns only rows which earlier versions of Soma or older editions could store.
-    With a `lifetime`, it affects the rows that would expire earlier.
-    """
-
-    table: str
-    harm: str
-    text: str
-    line: str = ""
-    advice: str = ""
-    affects: RowTest | None = field(default=None, compare=False)
-    is_legacy: bool = False
-    lifetime: int | None = None
-
-    @property
-    def remedy(self) -> str:
-        """What to do about it."""
-        return ", or ".join(filter(None, [self.line and f"write `{self.line}`", self.advice]))
 
 
 def differences(old: Schema, new: Schema) -> list[Difference]:
@@ -134,8 +109,6 @@ def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Di
     if not after.kept:
         return
     if before.workflow and after.workflow:
-        from .workflow_changes import workflow_differences
-
         yield from workflow_differences(old, new, name)
     elif before.kind == SLOT:
         changes = TypeChanges(old.types, new.types)
@@ -151,8 +124,6 @@ def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Di
     elif before.kind == MACHINE:
         yield from _of_machine(name, before, after, _steps_of(new, after))
     else:
-        from .job_changes import job_differences
-
         yield from job_differences(old, new, name)
     yield from _of_counters(old, new, name)
 

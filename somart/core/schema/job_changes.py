@@ -13,7 +13,7 @@ from ..model.stored_types import parse_type
 from ..model.workflow_spec import PREFIX, in_steps, is_generated, is_of_step
 from ..storage.rows import Key
 from ..values import Value
-from .comparison import Difference
+from .difference import Difference
 from .model import Schema, Signature
 from .type_changes import MISREADS, ORPHANS, TypeChange, TypeChanges
 

@@ -7,7 +7,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..executor.schema_tables import is_shared
-from .comparison import EXPIRES, REUSES_IDS, VOLATILE, Difference, differences, is_validated_later
+from .comparison import EXPIRES, REUSES_IDS, VOLATILE, differences, is_validated_later
+from .difference import Difference
 from .model import Schema, SchemaRecord
 from .survey import Finding, Survey
 from .type_changes import ORPHANS, WIDENS

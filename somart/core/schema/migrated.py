@@ -14,7 +14,8 @@ from ..storage.rows import Key
 from ..txn.cell import Cell
 from ..txn.program import ProgramSpec
 from ..values import Value
-from .comparison import REUSES_IDS, UNFINISHED, Difference, differences
+from .comparison import REUSES_IDS, UNFINISHED, differences
+from .difference import Difference
 from .model import Schema, Table, converted_tables
 from .type_changes import MISNAMES, MISREADS
 

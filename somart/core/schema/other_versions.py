@@ -20,7 +20,7 @@ from .unknown_fields import UnknownFields
 
 if TYPE_CHECKING:
     from ..executor.app import App
-    from .comparison import Difference
+    from .difference import Difference
 
 _ANNOUNCEMENT = "announcement"
 """The key of the last completed version's schema in the table of the stored schema."""

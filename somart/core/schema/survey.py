@@ -16,7 +16,8 @@ from ..storage.hints import checkpoint, hinted, pages
 from ..storage.interface import Reader, TableHandle
 from ..storage.lifetime import outlives
 from ..storage.rows import Item
-from .comparison import CHANGES_STATES, Difference, differences
+from .comparison import CHANGES_STATES, differences
+from .difference import Difference
 from .lifetimes import replica_of
 from .model import KEY, Schema, decode_record
 

@@ -9,7 +9,7 @@ from ..model import workflow_spec as w
 from ..model.stored_types import parse_type
 from ..storage.rows import Key
 from ..values import Value
-from .comparison import Difference
+from .difference import Difference
 from .model import Schema, StoredStep, StoredWorkflow
 from .type_changes import ORPHANS, TypeChange, TypeChanges
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple, Protocol
 
-from .interface import Reader, TableHandle
 from .overlay import Overlay
+from .readers import Reader, TableHandle
 from .rows import Key, Move, TableEntry
 
 

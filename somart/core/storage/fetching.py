@@ -8,10 +8,23 @@ from typing import Any, TypeVar
 
 from ..base import limits
 from ..errors import SomaError
-from .interface import NotFetched
 
 T = TypeVar("T")
 Source = Callable[[list[Any]], Awaitable[None]]
+
+
+class NotFetched(BaseException):
+    """A read needs data from elsewhere. It succeeds when it is repeated after `await fetch()`.
+
+    `fetch` raises SomaError if the data cannot be obtained, or NotFetched to restart the handler.
+    This is not an `Exception`, so that no error handling between the read and the code that waits
+    can swallow it. `weight` is its share of `limits.READ_BATCH_ITEMS`.
+    """
+
+    weight = limits.RANGE_READ_WEIGHT
+
+    def __init__(self, fetch: Callable[[], Awaitable[None]]) -> None:
+        self.fetch = fetch
 
 
 class Missing(NotFetched):

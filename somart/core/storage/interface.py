@@ -14,23 +14,28 @@ the end of this module, in which a table is only a `TableHandle`.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar, runtime_checkable
+from collections.abc import Callable, Hashable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar, runtime_checkable
 
-from ..base import limits
 from ..errors import CONFLICT, NO_QUORUM, STORAGE, UNAVAILABLE, UNKNOWN
 from ..model.slot_properties import SlotRules
-from .rows import Event, Item, Key, TableEntry
+from .fetching import NotFetched as NotFetched
+from .readers import ALL as ALL
+from .readers import KeyRange as KeyRange
+from .readers import Reader as Reader
+from .readers import ReaderOf as ReaderOf
+from .readers import TableHandle as TableHandle
+from .readers import TransactionReader as TransactionReader
+from .readers import TransactionReaderOf as TransactionReaderOf
+from .rows import Event, Key
 from .table_writes import TableWrites
 
 if TYPE_CHECKING:
     from .entities import Entities, MachineLayout
-    from .index_ranges import IndexPage, IndexRange
     from .indexes import Index
 
 # `T` is a `TableHandle`. mypy rejects the table classes if that protocol is declared as a bound.
 T = TypeVar("T")
-T_contra = TypeVar("T_contra", contravariant=True)
 R = TypeVar("R", bound="TransactionReaderOf[Any]")
 R_co = TypeVar("R_co", covariant=True)
 
@@ -62,118 +67,12 @@ class Busy(Conflict):
         self.row = row
 
 
-class NotFetched(BaseException):
-    """A read needs data from elsewhere. It succeeds when it is repeated after `await fetch()`.
-
-    `fetch` raises SomaError if the data cannot be obtained, or NotFetched to restart the handler.
-    This is not an `Exception`, so that no error handling between the read and the code that waits
-    can swallow it. `weight` is its share of `limits.READ_BATCH_ITEMS`.
-    """
-
-    weight = limits.RANGE_READ_WEIGHT
-
-    def __init__(self, fetch: Callable[[], Awaitable[None]]) -> None:
-        self.fetch = fetch
-
-
-class TableHandle(Protocol):
-    """Identifies a table. Its rows are reached only through a `Reader`."""
-
-    name: str
-    rules: SlotRules
-    log: bool
-    """Whether its keys come from `Store.record_key`."""
-    strong: bool
-    """Whether transactions on it are strictly serializable across nodes."""
-    remote: bool
-    """Whether reads of it may raise `NotFetched`."""
-    merges_increments: bool
-    """Whether concurrent additions on several nodes are summed (see `IncrementEntry`)."""
-    many: int
-    on_many: Callable[[int], None]
-    """Called for each write once a transaction has written `many` keys. May raise SomaError."""
-
-    @property
-    def durable(self) -> bool:
-        """Whether its rows survive a restart."""
-
-
 @runtime_checkable
 class Placing(Protocol):
     """The `TableHandle` of an outbox whose rows are spread over databases by their keys."""
 
     def placed(self, mark: str, beside: Any) -> str:
         """Return the end of a key whose row is kept with the rows of the key `beside`."""
-
-
-class KeyRange(NamedTuple):
-    """The first `limit` keys between `after` and `before`, both exclusive. None is unbounded.
-
-    `last` selects the last `limit` keys instead.
-    """
-
-    after: Key | None = None
-    before: Key | None = None
-    limit: int | None = None
-    last: bool = False
-
-
-ALL = KeyRange()
-
-
-class ReaderOf(Protocol[T_contra]):
-    """A view of the rows of a store's tables.
-
-    Expired rows are invisible, and only `get` finds reserved keys. Results belong to the caller.
-    Each method may raise SomaError, and `NotFetched` for a `remote` table.
-    """
-
-    def get(self, table: T_contra, key: Key) -> TableEntry | None:
-        """Return the entry of a key, or None."""
-
-    def keys(self, table: T_contra, wanted: KeyRange = ALL) -> list[Key]:
-        """Return the keys in a range, in ascending order."""
-
-    def scan(self, table: T_contra, wanted: KeyRange = ALL) -> list[Item]:
-        """Return the keys in a range with their entries, in ascending order."""
-
-    def stream(self, table: T_contra) -> Iterable[Item]:
-        """Return the same as `scan` of all keys; lazily if the table is larger than memory."""
-
-    def read_index(self, table: T_contra, wanted: IndexRange) -> IndexPage:
-        """Read a page of an index, for `cursor.py`. Raises IndexUnusable."""
-
-    def count(self, table: T_contra, local: bool = False) -> int:
-        """Return the number of keys. With `local`, a sharded table counts this node's share."""
-
-    def estimate(self, table: T_contra) -> int:
-        """Return the approximate number of keys, without waiting and without recording a read."""
-
-
-class TransactionReaderOf(ReaderOf[T], Protocol[T]):
-    """A reader as its transaction sees it. It records its reads, for validation at commit."""
-
-    @property
-    def has_reads(self) -> bool:
-        """Whether it has recorded a read that a concurrent commit could invalidate."""
-
-    def has(self, table: T, key: Key, local: bool = False) -> bool:
-        """Return whether `count` has counted a key. This records no further read."""
-
-    def key_version(self, table: T, local: bool = False) -> Hashable:
-        """Return a value that changes whenever the result of `has` does for some key."""
-
-    def touch(self, table: T, key: Key) -> None:
-        """Record a use of a row, for its table's eviction policy."""
-
-    def victims(self, table: T) -> Iterator[Key]:
-        """Return the keys in the order in which the table's policy evicts them."""
-
-    def tolerate(self, writes: Mapping[T, TableWrites]) -> Callable[[], None]:
-        """Keep the reads valid across the commit of `writes`; call the result right after it."""
-
-    def abort(self) -> None:
-        """Undo the effect of `touch`, because the transaction will not commit."""
 
 
 class Commit(Protocol[T, R_co]):
@@ -369,8 +268,6 @@ class StoreOf(Catalog[T], HintSourceOf[T], Transactional[T, R], Protocol[T, R]):
         """
 
 
-Reader = ReaderOf[TableHandle]
-TransactionReader = TransactionReaderOf[TableHandle]
 HintSource = HintSourceOf[TableHandle]
 Store = StoreOf[TableHandle, TransactionReader]
 

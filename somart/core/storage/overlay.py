@@ -13,7 +13,7 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from .fetching import gather
-from .interface import ALL, KeyRange, TransactionReaderOf
+from .readers import ALL, KeyRange, TransactionReaderOf
 from .rows import Item, Key, TableEntry, is_reserved_key
 from .table_writes import Changed, TableWrites
 

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from .compare import equal, equals_strictly, order
+from .compare import equal, order
+from .debug_format import debug
 from .numbers import I64_MAX, I64_MIN, is_big, parse_float, parse_int
-from .string_format import debug, quote, text
-from .value_types import Lambda, Value, Variant, operand_type_name, type_name
+from .string_format import quote, text
+from .value_types import Lambda, Value, Variant, equals_strictly, operand_type_name, type_name
 
 __all__ = [
     "I64_MAX",

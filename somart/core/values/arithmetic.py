@@ -6,10 +6,11 @@ import math
 from decimal import Decimal
 
 from ..errors import SomaError, type_error
+from .debug_format import debug
 from .decimals import calculate, is_exact_pair, mixed_with_float
 from .markup import is_markup, sum_of
 from .numbers import I64_MAX, I64_MIN, int_to_float
-from .string_format import debug, text
+from .string_format import text
 from .value_types import Value, operand_type_name
 
 _PLURALS: dict[type, str] = {str: "strings", list: "lists", bool: "bools"}

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from decimal import Decimal
 
 from ..errors import SomaError, type_error
+from .debug_format import debug
 from .decimals import is_exact_pair, mixed_with_float
 from .markup import is_markup, plain
-from .string_format import debug
 from .string_order import sortable
-from .value_types import Value, Variant, operand_type_name
+from .value_types import Value, Variant, equals_strictly, operand_type_name
 
 
 def equal(a: Value, b: Value) -> bool:
@@ -48,39 +48,6 @@ def _equal_maps(a: dict[str, Value], b: dict[str, Value]) -> bool:
         return False
     for key, x in a.items():  # noqa: SIM110
         if key not in b or not equal(x, b[key]):
-            return False
-    return True
-
-
-def equals_strictly(a: Value, b: Value) -> bool:
-    """Compare variant payloads: like `equal`, but without mixing types (2 differs from 2.0)."""
-    if type(a) is not type(b):
-        return False
-    if type(a) is Variant:
-        return (
-            a.type_name == b.type_name
-            and a.name == b.name
-            and _same_payload(a.items, b.items)
-            and _same_payload(a.fields, b.fields)
-        )
-    if type(a) is list:
-        return _same_payload(a, b)
-    if type(a) is dict:
-        return _same_payload(a, b)
-    return bool(a == b)
-
-
-def _same_payload(a: Value, b: Value) -> bool:
-    if a is None or b is None:
-        return a is b
-    if len(a) != len(b):
-        return False
-    if isinstance(a, dict):
-        if a.keys() != b.keys():
-            return False
-        a, b = a.values(), [b[key] for key in a]
-    for x, y in zip(a, b, strict=True):  # noqa: SIM110
-        if not equals_strictly(x, y):
             return False
     return True
 

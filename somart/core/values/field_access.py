@@ -6,8 +6,9 @@ from collections.abc import Sequence
 
 from ..errors import type_error
 from .byte_strings import base64_of
+from .debug_format import debug
 from .json_codec import looks_like_json
-from .string_format import debug, text
+from .string_format import text
 from .value_types import Value, type_name
 
 

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import re
 
-from .value_types import Value, Variant
+from .value_types import MARKUP_TYPE, Value, Variant
 
-TYPE = "text/html"
+TYPE = MARKUP_TYPE
 _NAME = "markup"
 _HTMX = '<script src="https://unpkg.com/htmx.org@2.0.4"></script>'
 _NOT_IN_XML = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")

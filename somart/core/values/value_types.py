@@ -6,13 +6,19 @@ from collections.abc import Callable
 from decimal import Decimal
 from typing import Any
 
+from .string_format import Printable, text
+
 Value = Any
 """A Soma value: int, float, Decimal, str, bytes, bool, None, list, dict with str keys, Lambda or
 Variant.
 """
 
 
-class Lambda:
+MARKUP_TYPE = "text/html"
+"""The type name of the variants that hold markup (`markup.py`)."""
+
+
+class Lambda(Printable):
     """A lambda `param => body`. `fn` takes the argument and returns the value or an awaitable.
 
     If it is `batched`, it has no effects. `keys` is its key method, if any, followed by the first
@@ -32,11 +38,11 @@ class Lambda:
     def __call__(self, argument: Value) -> Value:
         return self.fn(argument)
 
-    def __repr__(self) -> str:
+    def printed(self) -> str:
         return f"<lambda({self.param})>"
 
 
-class Variant:
+class Variant(Printable):
     """A value of a sum type: a tuple variant has `items`, a struct `fields`, and a unit neither.
 
     Equality follows the language: the same type, the same variant and strictly equal payloads.
@@ -68,17 +74,53 @@ class Variant:
         return Variant(self.type_name, self.name, None, payload) if payload else self
 
     def __eq__(self, other: object) -> bool:
-        from .compare import equals_strictly
-
         return equals_strictly(self, other) if type(other) is Variant else NotImplemented
 
     def __hash__(self) -> int:
         return hash((self.type_name, self.name))
 
-    def __repr__(self) -> str:
-        from .string_format import text
+    def printed(self) -> str:
+        if self.items is not None:
+            if self.type_name == MARKUP_TYPE:
+                return str(self.items[0])
+            return f"{self.name}({', '.join([text(item) for item in self.items])})"
+        if self.fields is not None:
+            fields = [f"{name}: {text(value)}" for name, value in self.fields.items()]
+            return f"{self.name} {{ {',  '.join(fields)} }}"
+        return self.name
 
-        return text(self)
+
+def equals_strictly(a: Value, b: Value) -> bool:
+    """Compare variant payloads: like `equal`, but without mixing types (2 differs from 2.0)."""
+    if type(a) is not type(b):
+        return False
+    if type(a) is Variant:
+        return (
+            a.type_name == b.type_name
+            and a.name == b.name
+            and _same_payload(a.items, b.items)
+            and _same_payload(a.fields, b.fields)
+        )
+    if type(a) is list:
+        return _same_payload(a, b)
+    if type(a) is dict:
+        return _same_payload(a, b)
+    return bool(a == b)
+
+
+def _same_payload(a: Value, b: Value) -> bool:
+    if a is None or b is None:
+        return a is b
+    if len(a) != len(b):
+        return False
+    if isinstance(a, dict):
+        if a.keys() != b.keys():
+            return False
+        a, b = a.values(), [b[key] for key in a]
+    for x, y in zip(a, b, strict=True):  # noqa: SIM110
+        if not equals_strictly(x, y):
+            return False
+    return True
 
 
 _TYPE_NAMES: dict[type, str] = {

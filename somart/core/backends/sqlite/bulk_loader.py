@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Generator, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from ...errors import SomaError
 from ...storage.hints import pages
@@ -14,7 +14,23 @@ from ..tables.durable_table import StoredTable
 from .staging_tables import NEXT, STEPS, Step, staging_step
 
 if TYPE_CHECKING:
-    from .engine import StandaloneEngine
+    from pathlib import Path
+
+    from .database import Changes, Storage
+
+
+class LoadedEngine(Protocol):
+    """What a bulk load uses of `StandaloneEngine`."""
+
+    data_dir: Path | None
+    database: Storage | None
+    revision: int
+
+    def write(self, changes: Changes) -> None: ...
+
+    def flush(self) -> bool: ...
+
+    def index_some(self) -> bool: ...
 
 
 class EmbeddedLoader(BulkLoader):
@@ -22,7 +38,7 @@ class EmbeddedLoader(BulkLoader):
 
     identity = ""
 
-    def __init__(self, engine: StandaloneEngine) -> None:
+    def __init__(self, engine: LoadedEngine) -> None:
         self._engine, self.folder = engine, engine.data_dir
         self._versions: dict[StoredTable, int] = {}
 

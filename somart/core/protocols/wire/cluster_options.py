@@ -12,7 +12,7 @@ from typing import Literal
 from urllib.parse import urlsplit
 
 from .cluster_config import ClusterConfig
-from .transport_security import LEAST_BYTES, parse_secrets
+from .secret_files import LEAST_BYTES, parse_secrets
 
 MAX_PORT = 65_535
 _HOST = re.compile(r"[\w.-]*")

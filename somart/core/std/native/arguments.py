@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from ...errors import type_error
-from ...values.string_format import debug, text
+from ...values.debug_format import debug
+from ...values.string_format import text
 from ...values.value_types import Value
 from .numeric import as_float, as_int
 

@@ -1,0 +1,113 @@
+"""The part of the storage interface through which the rows of tables are read."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
+
+from ..model.slot_properties import SlotRules
+from .rows import Item, Key, TableEntry
+from .table_writes import TableWrites
+
+if TYPE_CHECKING:
+    from .index_ranges import IndexPage, IndexRange
+
+# `T` is a `TableHandle`. mypy rejects the table classes if that protocol is declared as a bound.
+T = TypeVar("T")
+T_contra = TypeVar("T_contra", contravariant=True)
+
+
+class TableHandle(Protocol):
+    """Identifies a table. Its rows are reached only through a `Reader`."""
+
+    name: str
+    rules: SlotRules
+    log: bool
+    """Whether its keys come from `Store.record_key`."""
+    strong: bool
+    """Whether transactions on it are strictly serializable across nodes."""
+    remote: bool
+    """Whether reads of it may raise `NotFetched`."""
+    merges_increments: bool
+    """Whether concurrent additions on several nodes are summed (see `IncrementEntry`)."""
+    many: int
+    on_many: Callable[[int], None]
+    """Called for each write once a transaction has written `many` keys. May raise SomaError."""
+
+    @property
+    def durable(self) -> bool:
+        """Whether its rows survive a restart."""
+
+
+class KeyRange(NamedTuple):
+    """The first `limit` keys between `after` and `before`, both exclusive. None is unbounded.
+
+    `last` selects the last `limit` keys instead.
+    """
+
+    after: Key | None = None
+    before: Key | None = None
+    limit: int | None = None
+    last: bool = False
+
+
+ALL = KeyRange()
+
+
+class ReaderOf(Protocol[T_contra]):
+    """A view of the rows of a store's tables.
+
+    Expired rows are invisible, and only `get` finds reserved keys. Results belong to the caller.
+    Each method may raise SomaError, and `NotFetched` for a `remote` table.
+    """
+
+    def get(self, table: T_contra, key: Key) -> TableEntry | None:
+        """Return the entry of a key, or None."""
+
+    def keys(self, table: T_contra, wanted: KeyRange = ALL) -> list[Key]:
+        """Return the keys in a range, in ascending order."""
+
+    def scan(self, table: T_contra, wanted: KeyRange = ALL) -> list[Item]:
+        """Return the keys in a range with their entries, in ascending order."""
+
+    def stream(self, table: T_contra) -> Iterable[Item]:
+        """Return the same as `scan` of all keys; lazily if the table is larger than memory."""
+
+    def read_index(self, table: T_contra, wanted: IndexRange) -> IndexPage:
+        """Read a page of an index, for `cursor.py`. Raises IndexUnusable."""
+
+    def count(self, table: T_contra, local: bool = False) -> int:
+        """Return the number of keys. With `local`, a sharded table counts this node's share."""
+
+    def estimate(self, table: T_contra) -> int:
+        """Return the approximate number of keys, without waiting and without recording a read."""
+
+
+class TransactionReaderOf(ReaderOf[T], Protocol[T]):
+    """A reader as its transaction sees it. It records its reads, for validation at commit."""
+
+    @property
+    def has_reads(self) -> bool:
+        """Whether it has recorded a read that a concurrent commit could invalidate."""
+
+    def has(self, table: T, key: Key, local: bool = False) -> bool:
+        """Return whether `count` has counted a key. This records no further read."""
+
+    def key_version(self, table: T, local: bool = False) -> Hashable:
+        """Return a value that changes whenever the result of `has` does for some key."""
+
+    def touch(self, table: T, key: Key) -> None:
+        """Record a use of a row, for its table's eviction policy."""
+
+    def victims(self, table: T) -> Iterator[Key]:
+        """Return the keys in the order in which the table's policy evicts them."""
+
+    def tolerate(self, writes: Mapping[T, TableWrites]) -> Callable[[], None]:
+        """Keep the reads valid across the commit of `writes`; call the result right after it."""
+
+    def abort(self) -> None:
+        """Undo the effect of `touch`, because the transaction will not commit."""
+
+
+Reader = ReaderOf[TableHandle]
+TransactionReader = TransactionReaderOf[TableHandle]
