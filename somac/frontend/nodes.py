@@ -16,6 +16,11 @@ class Node(Frozen):
 
     span: Span = field(default=NOWHERE, kw_only=True, compare=False, repr=False)
 
+    @property
+    def site(self) -> Span:
+        """Where the node's own operation is written. For a pipeline, that is its last stage."""
+        return self.span
+
 
 # --- expressions ---------------------------------------------------------------------------------
 
@@ -121,7 +126,9 @@ class Audience(Node):
 class Call(Node):
     """A call, `f(a, b)`. A capitalized name constructs a tuple variant.
 
-    In a loaded program, `name` may be qualified with a cell: "Users.find".
+    In a loaded program, `name` may be qualified with a cell: "Users.find". Loading also turns
+    `x |> f(a)` into the `piped` call `f(x, a)`. Its span is the whole pipe, and its `stage` that of
+    `f(a)`. A `bare` stage has no parentheses: `x |> f`.
     """
 
     name: str
@@ -129,6 +136,13 @@ class Call(Node):
     audience: tuple[Audience, ...] = ()
     machine: str = field(default="", repr=False)
     """The state machine of a `transition` or `forget` that a workflow is lowered to."""
+    piped: bool = field(default=False, kw_only=True)
+    bare: bool = field(default=False, kw_only=True, compare=False, repr=False)
+    stage: Span | None = field(default=None, kw_only=True, compare=False, repr=False)
+
+    @property
+    def site(self) -> Span:
+        return self.stage or self.span
 
     @property
     def sugar(self) -> bool:
@@ -137,7 +151,7 @@ class Call(Node):
         `{ a: 1, ...u, b }` is `merge(map("a", 1), with(u, "b", b))`. Handlers and variables never
         shadow these builtins.
         """
-        return self.span.source.text.startswith("{", self.span.start)
+        return not self.piped and self.span.source.text.startswith("{", self.span.start)
 
 
 class NamedArgument(Node):
@@ -219,18 +233,24 @@ class Pipe(Node):
     """A pipe, `left |> right`.
 
     An operator after a piped call applies to the pipe's result: `v |> f(a) > 3` is parsed as
-    `Binary(">", Pipe(v, f(a)), 3)`. `right` should be a `Call` or a `Name`. Other expressions
-    parse, but fail at run time.
+    `Binary(">", Pipe(v, f(a)), 3)`. Loading replaces each pipe into a `Call` or a `Name` by a call.
+    Of those that remain, only `key |> slot.operation` does not fail at run time.
     """
 
     left: Expr
     right: Expr
 
 
-class IfExpr(Node):
+class If(Node):
+    """An `if`, which is both a statement and an expression. Without `else`, its value may be `()`.
+
+    `is_operand` says that it was written where a value is expected, which requires an `else`.
+    """
+
     condition: Expr
     then: Block
-    otherwise: Block | IfExpr
+    otherwise: Block | If | None
+    is_operand: bool = False
 
 
 class RowRange(Node):
@@ -309,7 +329,7 @@ Expr = (
     | Binary
     | Unary
     | Pipe
-    | IfExpr
+    | If
     | ForRows
     | Match
     | Try
@@ -420,12 +440,6 @@ class Assign(Node):
 
 class Return(Node):
     value: Expr
-
-
-class If(Node):
-    condition: Expr
-    then: Block
-    otherwise: Block | If | None
 
 
 class For(Node):

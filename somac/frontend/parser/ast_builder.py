@@ -1097,16 +1097,16 @@ class AstBuilder:
     def visit_try(self, tree: ParseTree) -> n.Try:
         return n.Try(self.only(tree), span=self.span(tree))
 
-    def visit_if_expr(self, tree: ParseTree) -> n.IfExpr:
+    def visit_if_expr(self, tree: ParseTree) -> n.If:
         condition, then, *rest = tree.kids
         self._check_chain(tree, rest)
-        otherwise: n.Block | n.IfExpr = self._branch(rest.pop())
+        otherwise: n.Block | n.If = self._branch(rest.pop())
         for branch in reversed(rest):
             test, block = branch.kids
             span = self.span_between(self._after_else(branch), tree.end)
-            otherwise = n.IfExpr(self.build(test), self._branch(block), otherwise, span=span)
+            otherwise = n.If(self.build(test), self._branch(block), otherwise, True, span=span)
         then_block = self._branch(then)
-        return n.IfExpr(self.build(condition), then_block, otherwise, span=self.span(tree))
+        return n.If(self.build(condition), then_block, otherwise, True, span=self.span(tree))
 
     def _branch(self, tree: ParseTree) -> n.Block:
         """Build a branch of an `if` expression. A final `legacy` return is just its value."""
