@@ -58,7 +58,7 @@ def compile_code(request: dict[str, Any]) -> dict[str, str]:
     _reject(errors)
     (body,) = (b for c in program.all_cells for b in handler_bodies(c) if b.name == HANDLER)
     for node, problem in _problems(program, body, request["write"]):
-        raise Rejected(f"line {node.span.line - 1}: {problem}")
+        raise Rejected(f"line {node.site.line - 1}: {problem}")
     try:
         generated = generate(program, Manifest(), runtime=request["runtime"])
     except CompileError as error:
@@ -177,12 +177,12 @@ def _problems(program: Program, body: Body, write: bool) -> Iterator[tuple[n.Nod
     for node in foreign_transitions(program, body):
         yield node, "only a workflow can move its runs"
     generated = {span for flow in program.workflows for span in flow.spans}  # wake-ups
-    for name, args, node in calls(resolution.nodes(body)):
-        target = resolution.call(body, node, name, args)
+    for node in calls(resolution.nodes(body)):
+        target = resolution.call(body, node)
         if isinstance(target, HandlerCall) and node.span not in generated:
-            yield node, f"the handler '{name}' cannot be called: {_ALLOWED}"
+            yield node, f"the handler '{node.name}' cannot be called: {_ALLOWED}"
         elif isinstance(target, UnresolvedCall):
-            yield node, f"undefined function: {name}"
+            yield node, f"undefined function: {node.name}"
 
 
 if __name__ == "__main__":

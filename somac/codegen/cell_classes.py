@@ -624,7 +624,7 @@ def _assertion_text(node: n.Node) -> str:
     """Return an asserted expression as `soma test` prints it."""
     if isinstance(node, n.Binary):
         return f"{_assertion_text(node.left)} {node.op} {_assertion_text(node.right)}"
-    if isinstance(node, n.Call):
+    if isinstance(node, n.Call) and not node.piped:
         return f"{node.name}({', '.join(_assertion_text(a) for a in node.args)})"
     if isinstance(node, n.Name):
         return node.name
