@@ -42,9 +42,9 @@ def upgrade_fixes(program: Program) -> Iterator[tuple[str, Fix]]:
     for routine in routines:
         for name, node, owner in ambiguous_calls(context, routine.source):
             word = _JOB.match(node.span.source.text, node.span.start)
-            start = word.end() if word and isinstance(node, n.Later) else node.span.start
+            start = word.end() if word and isinstance(node, n.Later) else node.site.start
             edit = Edit(start, start, f"{owner.name}.")
-            yield _fix(node.span, f"qualified call: {owner.name}.{name}", edit)
+            yield _fix(node.site, f"qualified call: {owner.name}.{name}", edit)
         if routine.source.kind == "invariant" and not _cannot_fail(routine.body):
             span = _with_parentheses(routine.body.span)
             edits = _around(span, "try { ", " }.value ?? true")

@@ -129,6 +129,13 @@ def _fix(source: Source, edit: Edit) -> Fix:
     return Fix("habit", message, source.position(edit.start)[0], (edit,))
 
 
+def _is_piped(node: n.Node, parent: n.Node) -> bool:
+    """Return whether `node` is written on one side of a `|>`."""
+    if isinstance(parent, n.Call):
+        return parent.piped and parent.args[0] is node
+    return isinstance(parent, n.Pipe)
+
+
 class _RewrittenProgram:
     """Decides whether a replaced token means what the original did."""
 
@@ -155,13 +162,13 @@ class _RewrittenProgram:
         if token in _LOGICAL:
             return isinstance(node, n.Binary) and self._is_same_logic(node)
         if not token:  # `[0; n]` is not a List of two items
-            around = [one for one in self.nodes if one.span.start < offset < one.span.end]
+            around = [one for one in self.nodes if one.site.start < offset < one.site.end]
             return not around or not isinstance(around[-1], n.ListLit | n.Call | n.Binary)
         return True
 
     def _is_same_negation(self, node: n.Unary | n.Not) -> bool:
         parent = self.parents[id(node)]
-        if isinstance(parent, n.Pipe) or (isinstance(node, n.Not) and negates_all(node)):
+        if _is_piped(node, parent) or (isinstance(node, n.Not) and negates_all(node)):
             return False
         if isinstance(parent, n.Binary) and parent.op not in _LOGICAL:
             return False
@@ -171,10 +178,10 @@ class _RewrittenProgram:
         outer: n.Node = node
         while isinstance(parent := self.parents[id(outer)], n.Binary) and parent.op in _LOGICAL:
             outer = parent
-        if isinstance(parent, n.Pipe) or (isinstance(parent, n.Not) and negates_all(parent)):
+        if _is_piped(outer, parent) or (isinstance(parent, n.Not) and negates_all(parent)):
             return False  # these bind more loosely than `&&` and `||`
         kinds = {self._kind(node.left), self._kind(node.right)}
-        is_condition = isinstance(parent, n.If | n.IfExpr | n.While)
+        is_condition = isinstance(parent, n.If | n.While)
         return kinds == {"Bool"} or (is_condition and kinds.isdisjoint(MAPS))
 
     def _kind(self, node: n.Node) -> str:

@@ -76,12 +76,12 @@ class CheckContext:
 
 def error(code: str, kind: str, message: str, node: n.Node, fix: str, **more: str) -> Diagnostic:
     """Return an error located at `node`. `more` may contain a hint."""
-    return Diagnostic(code, Severity.ERROR, message, node.span, kind, fix=fix, **more)  # type: ignore[arg-type]
+    return Diagnostic(code, Severity.ERROR, message, node.site, kind, fix=fix, **more)  # type: ignore[arg-type]
 
 
 def warning(code: str, message: str, node: n.Node, fix: str) -> Diagnostic:
     """Return a warning that is counted in the summary."""
-    return Diagnostic(code, Severity.WARNING, message, node.span, fix=fix)
+    return Diagnostic(code, Severity.WARNING, message, node.site, fix=fix)
 
 
 def error_or_warning(code: str, is_error: bool, message: str, node: n.Node, fix: str) -> Diagnostic:
@@ -98,10 +98,10 @@ def proven(code: str, message: str, node: n.Node, notes: Sequence[str] = ()) -> 
     """Return a `✓ …` or `≈ …` note, which is not counted in the summary."""
     fix = "no action is needed"
     return Diagnostic(
-        code, Severity.NOTE, message, node.span, fix=fix, notes=tuple(notes), counted=False
+        code, Severity.NOTE, message, node.site, fix=fix, notes=tuple(notes), counted=False
     )
 
 
 def advice(code: str, message: str, node: n.Node, fix: str, hint: str | None = None) -> Diagnostic:
     """Return advice (codes `A…`), which is not counted in the summary."""
-    return Diagnostic(code, Severity.WARNING, message, node.span, fix=fix, hint=hint, counted=False)
+    return Diagnostic(code, Severity.WARNING, message, node.site, fix=fix, hint=hint, counted=False)

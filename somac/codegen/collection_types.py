@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 
 from ..frontend import nodes as n
 from ..frontend.slot_operations import HIDDEN_FIELDS
+from ..resolve.call_syntax import is_inline_list
 
 NONE = ""  # the bottom type, from which fixpoint iteration starts
 ANY = "Any"
@@ -149,11 +150,7 @@ def list_shape(name: str, args: tuple[n.Expr, ...], kinds: list[str]) -> str:
         items = join(items, kind)
     if not args:
         return list_of(NONE)
-    first, written = args[0], False
-    if name == "list":
-        written = isinstance(first, n.ListLit) or (
-            isinstance(first, n.Call) and first.name == "list"
-        )
+    written = name == "list" and is_inline_list(args[0])
     if len(args) < 2 or written or kinds[0] not in (LIST, ANY, NONE):
         return list_of(join(items, kinds[0]))
     if kinds[0] == LIST:

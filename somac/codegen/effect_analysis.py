@@ -17,7 +17,6 @@ from ..frontend.program import Program
 from ..frontend.slot_operations import WRITES
 from ..plan.pipelines import Run, pipelines_of
 from ..resolve.bodies import Body
-from ..resolve.call_syntax import pipe_parts
 from ..resolve.effects import call_effects
 from ..resolve.jobs import is_unique
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall
@@ -41,7 +40,7 @@ class RoutineEffect(NamedTuple):
 
 
 NOTHING = RoutineEffect(False, False)
-_ACTING = {n.Call, n.Pipe, n.Field, n.Method, n.Emit, n.PythonCall, n.Later, n.Cancel, n.Name}
+_ACTING = {n.Call, n.Field, n.Method, n.Emit, n.PythonCall, n.Later, n.Cancel, n.Name}
 _CHANGES = Effect.CHANGES | Effect.NETWORK
 
 
@@ -142,13 +141,8 @@ class EffectAnalysis:
         """Return the effect of the node's own operation, excluding its operands."""
         if type(node) not in _ACTING or routine.source.kind == "test":  # see `scenario_lowering`
             return NOTHING
-        # a piped call lacks its first argument; the Pipe node covers it
         if isinstance(node, n.Call):
-            piped = id(node) in routine.scopes.piped
-            return NOTHING if piped else self._call(routine, node, node.name, node.args)
-        if isinstance(node, n.Pipe):
-            parts = pipe_parts(node)
-            return NOTHING if parts is None else self._call(routine, *parts)
+            return self._call(routine, node)
         if isinstance(node, n.Field | n.Method):
             return self._slot(routine, node)
         if isinstance(node, n.Emit):
@@ -184,16 +178,14 @@ class EffectAnalysis:
         writes = node.name in WRITES
         return RoutineEffect(self.routines.shares(*found), writes, changes=writes)
 
-    def _call(
-        self, routine: Routine, node: n.Node, name: str, args: tuple[n.Expr, ...]
-    ) -> RoutineEffect:
-        target = self.routines.call(routine, node, name, args)
+    def _call(self, routine: Routine, node: n.Call) -> RoutineEffect:
+        target = self.routines.call(routine, node)
         if isinstance(target, HandlerCall):
             return self._of_bodies((target.body,))
         if isinstance(target, LocalCall):
             return self.lambdas._replace(writes=True)
         if isinstance(target, BuiltinCall):
-            return self._builtin(routine, target, name, args)
+            return self._builtin(routine, target, node.name, node.args)
         return NOTHING
 
     def _of_bodies(self, bodies: Iterable[Body]) -> RoutineEffect:

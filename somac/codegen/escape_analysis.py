@@ -8,12 +8,10 @@ from __future__ import annotations
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children
-from ..resolve.call_syntax import calls
-from ..resolve.name_resolution import BuiltinCall
 from ..resolve.scopes import Var
 from .routines import Routine, Routines
 
-_MAKERS = frozenset({"list", "push", "map", "with", "range"})
+_MAKERS = frozenset({"list", "push", "map", "with", "range", "filter"})
 _READERS = frozenset(
     [
         "len",
@@ -129,16 +127,11 @@ class EscapeAnalysis:
         """Return whether an expression evaluates to a new, unaliased List or Map."""
         if isinstance(value, n.ListLit):
             return True
-        name, args = self._builtin(value)
-        if isinstance(value, n.Pipe):
-            return name in ("push", "with", "filter") or (name == "map" and len(args) == 2)
-        return name in _MAKERS
+        return self._builtin(value)[0] in _MAKERS
 
     def _is_non_escaping(self, node: n.Name, parent: n.Node | None) -> bool:
         """Return whether this use of a variable cannot create an alias of its value."""
-        if isinstance(parent, n.Call | n.Pipe):
-            if id(parent) in self.routine.scopes.piped:
-                return False  # the piped value is the first argument, so the positions differ
+        if isinstance(parent, n.Call):
             name, args = self._builtin(parent)
             return name in _READERS and (args[0] is node or name in ("print", "join"))
         if isinstance(parent, n.Field | n.Method):
@@ -153,9 +146,7 @@ class EscapeAnalysis:
         The name is empty for any other expression, including a handler call, which may retain its
         arguments.
         """
-        found = next(calls((node,)), None)
-        if found is None:
+        if not isinstance(node, n.Call):
             return "", ()
-        name, args, callee = found
-        target = self.routines.call(self.routine, callee, name, args)
-        return (name, args) if isinstance(target, BuiltinCall) else ("", ())
+        is_builtin = self.routines.resolution.builtin(self.routine.source, node)
+        return (node.name, node.args) if is_builtin else ("", ())

@@ -25,7 +25,7 @@ from ..frontend.slot_operations import OPERATIONS
 from ..frontend.source import Span
 from ..plan.pipelines import Instance, pipelines_of
 from ..resolve.bodies import Body
-from ..resolve.call_syntax import is_piped, pipe_parts
+from ..resolve.call_syntax import is_inline_list
 from ..resolve.each_sources import EachSources, RowSource
 from ..resolve.fresh_keys import inserting_handlers
 from ..resolve.html_contexts import UNWRITTEN, read_template
@@ -353,8 +353,8 @@ class RoutineLowering:
             case n.Unary():
                 return self.unary(node)
             case n.Pipe():
-                return self.pipe(node)
-            case n.IfExpr():
+                return self._invalid_pipe(node)
+            case n.If():
                 return self.if_value(node)
             case n.Match():
                 return self.match_value(node)
@@ -374,7 +374,7 @@ class RoutineLowering:
             return self.deliver_match(node, dest)
         if isinstance(node, n.Try):
             return self.deliver_try(node, dest)
-        if isinstance(node, n.IfExpr) and dest.kind != "into":
+        if isinstance(node, n.If) and dest.kind != "into":
             return self.deliver_if(node, dest)
         ex = self.expr(node)
         return self.deliver(ex, dest)
@@ -655,7 +655,7 @@ class RoutineLowering:
 
     def _iterable(self, node: n.Expr) -> str:
         if isinstance(node, n.Call) and node.name == "range" and len(node.args) >= 2:
-            target = self.routines.call(self.routine, node, node.name, node.args)
+            target = self.routines.call(self.routine, node)
             if isinstance(target, BuiltinCall):
                 low, high, *more = self.operands(node.args)
                 self.after(more, UNIT)
@@ -757,7 +757,7 @@ class RoutineLowering:
         waits |= any(
             self.effects.single_builtin(self.routine, target, stage.name, stage.args)
             for stage in source.filters
-            if isinstance(target := self.routines.call(self.routine, *stage), BuiltinCall)
+            if isinstance(target := self.routines.call(self.routine, stage), BuiltinCall)
         )
         name, rows = self.temp("current"), self.temp("batch")
         head = f"{'async def' if waits else 'def'} {name}({rows}: {self.use('Value')}) -> Value:"
@@ -767,7 +767,7 @@ class RoutineLowering:
             for stage in source.filters:
                 self.out.add(f"{rows} = {found.text}")
                 self.substitutes[id(stage.args[0])] = PyExpr(rows, k.LIST, pure=True)
-                found = self.call_of(*stage)
+                found = self.call_of(stage)
                 del self.substitutes[id(stage.args[0])]
             self.out.add(f"return {found.text}")
         return name, waits
@@ -1338,17 +1338,6 @@ class RoutineLowering:
 
     # --- calls and pipes ---
 
-    def call(self, node: n.Call) -> PyExpr:
-        return self.call_of(node, node.name, node.args)
-
-    def pipe(self, node: n.Pipe) -> PyExpr:
-        parts = pipe_parts(node)
-        if parts is None:
-            return self._invalid_pipe(node)
-        self.out.span = node.right.span
-        callee, name, args = parts
-        return self.call_of(callee, name, args)
-
     def _invalid_pipe(self, node: n.Pipe) -> PyExpr:
         if isinstance(node.right, n.Field):
             found = self.routines.slot(self.routine, node.right.target)
@@ -1356,14 +1345,18 @@ class RoutineLowering:
                 return self.slot_operation(found, node.right.name, (node.left,))
         return self.after(self.operands((node.left,)), self.type_error(_BAD_PIPE))
 
-    def call_of(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> PyExpr:
-        """Lower a call by name. `node` is the AST node that holds the name."""
+    def call(self, node: n.Call) -> PyExpr:
+        if node.piped:
+            self.out.span = node.site
+        return self.call_of(node)
+
+    def call_of(self, node: n.Call) -> PyExpr:
+        name, args, piped = node.name, node.args, node.piped
         if name in HIGHER_ORDER and self.routines.program.records and not self.trusted:
-            fused = RecordPipeline(self).lower(node, name, args)
+            fused = RecordPipeline(self).lower(node)
             if fused is not None:
                 return fused
-        target = self.routines.call(self.routine, node, name, args)
-        piped = is_piped(node, args)
+        target = self.routines.call(self.routine, node)
         if isinstance(target, BuiltinCall):
             if not target.builtin.supported:
                 error = f"unsupported({string(name)}, {string(target.builtin.family)})"
@@ -1556,10 +1549,7 @@ class RoutineLowering:
         """Lower `list(…)`. A List as first argument is extended, unless it is written inline."""
         values = self.operands(args)
         listed = ", ".join(v.text for v in values)
-        written = args and (
-            isinstance(args[0], n.ListLit)
-            or (isinstance(args[0], n.Call) and args[0].name == "list")
-        )
+        written = args and is_inline_list(args[0])
         if len(args) < 2 or written or values[0].kind not in (k.ANY, k.NONE, k.LIST):
             return PyExpr(f"[{listed}]", k.LIST)
         if values[0].kind == k.LIST:
@@ -1715,11 +1705,12 @@ class RoutineLowering:
 
     # --- if ---
 
-    def if_value(self, node: n.IfExpr) -> PyExpr:
+    def if_value(self, node: n.If) -> PyExpr:
         """Lower `if` to a conditional expression if both branches allow it, else to statements."""
         condition = self.truth(self.expr(node.condition))
         kind = self.kind(node) or k.ANY
         branches = self._single(node.then), self._single(node.otherwise)
+        assert node.otherwise is not None
         if branches[0] is None or branches[1] is None:
             name = self._branch_target()
             self._if_suites(condition, node, into(name))
@@ -1742,22 +1733,23 @@ class RoutineLowering:
                 self.deliver(value, into(name))
         return PyExpr(name, kind, constant=True, pure=True)
 
-    def _single(self, block: n.Block | n.IfExpr) -> n.Expr | None:
+    def _single(self, block: n.Block | n.If | None) -> n.Expr | None:
         """Return the expression of a branch that consists of exactly one, or None."""
-        if isinstance(block, n.IfExpr):
+        if not isinstance(block, n.Block):
             return None
         if len(block.statements) == 1 and isinstance(block.statements[0], n.ExprStmt):
             return block.statements[0].value
         return None
 
-    def deliver_if(self, node: n.IfExpr, dest: Dest) -> bool:
+    def deliver_if(self, node: n.If, dest: Dest) -> bool:
         return self._if_suites(self.truth(self.expr(node.condition)), node, dest)
 
-    def _if_suites(self, condition: PyExpr, node: n.IfExpr, dest: Dest) -> bool:
+    def _if_suites(self, condition: PyExpr, node: n.If, dest: Dest) -> bool:
+        assert node.otherwise is not None
         with self.out.suite(f"if {condition.text}:"):
             ends = self.block(node.then.statements, dest)
         with self.out.suite("else:"):
-            if isinstance(node.otherwise, n.IfExpr):
+            if isinstance(node.otherwise, n.If):
                 return self.deliver_if(node.otherwise, dest) and ends
             return self.block(node.otherwise.statements, dest) and ends
 

@@ -380,7 +380,7 @@ class NativeLowering(RoutineLowering):
         """Write a call such as `hm_set(m, k, v)` as an item assignment, if that is equivalent."""
         if not isinstance(node, n.Call) or node.name not in _ITEMS:
             return False
-        target = self.routines.call(self.routine, node, node.name, node.args)
+        target = self.routines.call(self.routine, node)
         if not isinstance(target, BuiltinCall) or not isinstance(node.args[0], n.Name):
             return False
         bounded = node.name.startswith("buf_")
@@ -403,10 +403,10 @@ def _pure_recursion(routines: Routines, routine: Routine) -> bool:
     pending, seen, recursive = [routine], {routine}, False
     while pending:
         current = pending.pop()
-        for name, args, node in calls(walk(current.body)):
-            if name in _IMPURE:
+        for node in calls(walk(current.body)):
+            if node.name in _IMPURE:
                 return False
-            target = routines.call(current, node, name, args)
+            target = routines.call(current, node)
             if isinstance(target, HandlerCall):
                 callee = routines.of(target.body.root)
                 recursive = recursive or callee is routine

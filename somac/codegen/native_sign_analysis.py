@@ -11,7 +11,6 @@ from collections.abc import Callable, Iterator, Sequence
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..resolve.call_syntax import pipe_parts
 from ..resolve.name_resolution import BuiltinCall
 from ..resolve.scopes import Var
 from . import type_inference as k
@@ -127,13 +126,11 @@ class SignAnalysis:
                 return ANY
             return _combined(node.op, self.of(node.left), self.of(node.right))
         if isinstance(node, n.Call):
-            return self._call(node, node.name, node.args)
-        if isinstance(node, n.Pipe) and (parts := pipe_parts(node)) is not None:
-            return self._call(*parts)
+            return self._call(node)
         return ANY
 
-    def _call(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> int:
-        target = self.native.routines.call(self.routine, node, name, args)
+    def _call(self, node: n.Call) -> int:
+        target, name, args = self.native.routines.call(self.routine, node), node.name, node.args
         if not isinstance(target, BuiltinCall):
             return ANY
         known = [self.of(a) for a in args]

@@ -6,7 +6,6 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.builtins import NATIVE
 from ..frontend.operators import BOOLEAN_OPERATORS
-from ..resolve.call_syntax import pipe_parts
 from ..resolve.name_resolution import BuiltinCall, HandlerCall
 from ..resolve.scopes import Var
 from . import collection_types as k
@@ -75,9 +74,7 @@ class NativeTypes:
     def _statement(self, node: n.Node | None) -> str:
         if isinstance(node, n.ExprStmt):
             return self.expr(node.value)
-        if isinstance(node, n.If):
-            return self._statement(node.then.statements[-1] if node.then.statements else None)
-        return k.UNIT
+        return self.expr(node) if isinstance(node, n.If) else k.UNIT
 
     # --- expressions ---
 
@@ -94,12 +91,10 @@ class NativeTypes:
             return self._binary(node)
         if isinstance(node, n.Unary):
             return k.BOOL if node.op == "!" else self.expr(node.operand)
-        if isinstance(node, n.IfExpr):
+        if isinstance(node, n.If):
             return self._statement(node.then.statements[-1] if node.then.statements else None)
         if isinstance(node, n.Call):
-            return self.called(node, node.name, node.args)
-        if isinstance(node, n.Pipe) and (parts := pipe_parts(node)) is not None:
-            return self.called(*parts)
+            return self.called(node)
         return k.INT if isinstance(node, n.Field) else k.ANY
 
     def _binary(self, node: n.Binary) -> str:
@@ -107,12 +102,12 @@ class NativeTypes:
             return k.BOOL
         return binary_result_type(node.op, self.expr(node.left), self.expr(node.right))
 
-    def called(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> str:
+    def called(self, node: n.Call) -> str:
         """Return the result type of a call."""
-        target = self.routines.call(self.routine, node, name, args)
+        target = self.routines.call(self.routine, node)
         if isinstance(target, HandlerCall):
             return self._called(self.routines.of(target.body.root))
-        return self.builtin(name, args) if isinstance(target, BuiltinCall) else k.ANY
+        return self.builtin(node.name, node.args) if isinstance(target, BuiltinCall) else k.ANY
 
     def builtin(self, name: str, args: tuple[n.Expr, ...]) -> str:
         """Return the result type of a builtin."""

@@ -18,7 +18,7 @@ from .routines import Routine
 from .type_facts import param_default
 from .type_inference import TypeInference
 
-_BRANCHING = (n.IfExpr, n.Match, n.Try)
+_BRANCHING = (n.If, n.Match, n.Try)
 """Expressions for which mypy infers a specific type even when Soma's type inference does not."""
 
 
@@ -77,11 +77,11 @@ def _value_text(value: object, use: Callable[[str], str]) -> str:
 def _mistyped_parameters(kinds: TypeInference) -> Iterator[tuple[int, int]]:
     """Yield `(body id, position)` for each parameter that a call passes another type to."""
     for routine in kinds.routines:
-        for name, args, node in calls(routine.nodes):
-            target = kinds.routines.call(routine, node, name, args)
+        for node in calls(routine.nodes):
+            target = kinds.routines.call(routine, node)
             handler = target.body.handler if isinstance(target, HandlerCall) else None
             if handler is not None:
-                for at, (arg, param) in enumerate(zip(args, handler.params, strict=False)):
+                for at, (arg, param) in enumerate(zip(node.args, handler.params, strict=False)):
                     if not _matches_type(kinds, routine, arg, param.type):
                         yield id(handler.body), at
 

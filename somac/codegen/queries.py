@@ -71,7 +71,7 @@ class QueryLowering:
             is_planned = bool(run.last or run.pipelines[0].policies)
             return is_planned or not self._code.source(self._body, run.node)
         if id(node) in instance.deferred:
-            return not isinstance(node, n.Name | n.IfExpr | n.Match)
+            return not isinstance(node, n.Name | n.If | n.Match)
         return id(node) in instance.calls
 
     def stream(self, loop: n.For) -> Run | None:
@@ -124,8 +124,8 @@ class QueryLowering:
 
     def _value(self, node: n.Node) -> PyExpr:
         lowering, instance = self._lowering, self._instance
-        if isinstance(node, n.Pipe):
-            lowering.out.span = node.right.span
+        if isinstance(node, n.Call) and node.piped:
+            lowering.out.span = node.site
         if source := self._code.source(self._body, node):
             pipeline, *_ = instance.deferred.get(id(node)) or instance.runs[id(node)].pipelines
             args = [lowering.slot_path(*source.slot), string(source.part)]

@@ -13,7 +13,7 @@ from typing import NamedTuple, Protocol
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.slot_operations import HIDDEN_FIELDS
-from ..resolve.call_syntax import is_plain, pipe_parts
+from ..resolve.call_syntax import is_plain
 from ..resolve.name_resolution import BuiltinCall
 from ..resolve.scopes import Var
 from ..typecheck import infer
@@ -38,7 +38,7 @@ class Lowering(Protocol):
     @property
     def queries(self) -> Container[n.Node]: ...
     def expr(self, node: n.Node) -> PyExpr: ...
-    def call_of(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> PyExpr: ...
+    def call_of(self, node: n.Call) -> PyExpr: ...
     def truth(self, ex: PyExpr) -> PyExpr: ...
     def spill(self, ex: PyExpr, hint: str) -> PyExpr: ...
     def temp(self, hint: str) -> str: ...
@@ -63,18 +63,18 @@ class RecordPipeline:
         self._fields: dict[str, PyExpr] = {}  # those of the row that have been tested
         self._tests: list[str] = []  # of the values that are the same for all rows
 
-    def lower(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> PyExpr | None:
+    def lower(self, node: n.Call) -> PyExpr | None:
         """Emit the pipeline that ends in this call, or return None if it is no such pipeline."""
         lowering = self._lowering
-        stage = self._stage(node, name, args)
+        stage = self._stage(node)
         if stage is None:
             return None
-        stages, source = [stage], args[0]
-        while (parts := _call_parts(source)) and parts[1] == "filter":
-            if source in lowering.queries or (stage := self._stage(*parts)) is None:
+        stages, source = [stage], node.args[0]
+        while isinstance(source, n.Call) and source.name == "filter":
+            if source in lowering.queries or (stage := self._stage(source)) is None:
                 break
             stages.insert(0, stage)
-            source = parts[2][0]
+            source = source.args[0]
         # An index leaves few rows, and a source with a substitute is being lowered as the fallback.
         if id(source) in lowering.substitutes or source in lowering.queries:
             return None
@@ -91,26 +91,26 @@ class RecordPipeline:
             lowering.out.add(f"{result}: {lowering.use('Value')} = {fast}")
         with lowering.out.suite("except (KeyError, TypeError):"):
             lowering.substitutes[id(source)] = items
-            dynamic = lowering.call_of(node, name, args)
+            dynamic = lowering.call_of(node)
             del lowering.substitutes[id(source)]
             lowering.out.add(f"{result} = {dynamic.text}")
         return PyExpr(result, dynamic.kind, constant=True, pure=True)
 
     # --- Recognition ------------------------------------------------------------------------------
 
-    def _stage(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> _Stage | None:
-        function = args[1] if len(args) == 2 else None
+    def _stage(self, node: n.Call) -> _Stage | None:
+        name, function = node.name, node.args[1] if len(node.args) == 2 else None
         if name not in ("filter", "map", "count") or not isinstance(function, n.Lambda):
             return None
-        if isinstance(function.body, n.Block) or not self._is_builtin(node, name, args):
+        if isinstance(function.body, n.Block) or not self._is_builtin(node):
             return None
         if not all(map(self._is_simple, walk(function.body))):
             return None
         return _Stage(name, self._scopes.variables[id(function)], function.body)
 
-    def _is_builtin(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> bool:
+    def _is_builtin(self, node: n.Call) -> bool:
         lowering = self._lowering
-        return isinstance(lowering.routines.call(lowering.routine, node, name, args), BuiltinCall)
+        return isinstance(lowering.routines.call(lowering.routine, node), BuiltinCall)
 
     def _is_simple(self, node: n.Node) -> bool:
         if isinstance(node, n.Name):
@@ -123,7 +123,7 @@ class RecordPipeline:
             return declared and isinstance(node.target, n.Name) and node.name not in HIDDEN_FIELDS
         if isinstance(node, n.Call):
             literal = all(isinstance(key, n.Str) for key in node.args[::2])
-            return node.name == "map" and literal and self._is_builtin(node, "map", node.args)
+            return node.name == "map" and literal and self._is_builtin(node)
         if isinstance(node, n.Str):
             return is_plain(node)
         return isinstance(node, _PLAIN) or (isinstance(node, n.Binary) and node.op != "??")
@@ -179,12 +179,6 @@ class RecordPipeline:
         self._clauses.append(f"for {local} in [{found.text}] if {test}")
         self._fields[node.name] = PyExpr(local, kind, pure=True)
         return self._fields[node.name]
-
-
-def _call_parts(node: n.Expr) -> tuple[n.Node, str, tuple[n.Expr, ...]] | None:
-    if isinstance(node, n.Call):
-        return node, node.name, node.args
-    return pipe_parts(node) if isinstance(node, n.Pipe) else None
 
 
 def _conjuncts(node: n.Expr) -> list[n.Expr]:

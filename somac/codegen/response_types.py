@@ -12,7 +12,6 @@ from ..frontend import nodes as n
 from ..frontend.program import sections
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import calls, literal_string
-from ..resolve.name_resolution import BuiltinCall
 from .collection_types import BOOL, FLOAT, INT, LIST, MAP, NAT, STRING
 from .inferred_results import inferred_shape, inferred_type
 from .routines import Routine
@@ -93,9 +92,9 @@ class ResponseAnalysis:
                 yield str(node.refusal.status)
             elif isinstance(node, n.Require | n.Ensure):
                 yield _REJECTED
-        for name, args, node in calls(resolution.nodes(body)):
-            if name in _MAKERS and isinstance(resolution.call(body, node, name, args), BuiltinCall):
-                yield _MAKERS[name](args)
+        for node in calls(resolution.nodes(body)):
+            if node.name in _MAKERS and resolution.builtin(body, node):
+                yield _MAKERS[node.name](node.args)
 
 
 def _declared(routine: Routine) -> n.TypeRef | None:

@@ -16,7 +16,7 @@ from ..frontend.ast_walk import walk
 from ..frontend.builtins import HIGHER_ORDER
 from ..frontend.operators import BOOLEAN_OPERATORS
 from ..frontend.slot_operations import OPERATIONS
-from ..resolve.call_syntax import calls, pipe_parts
+from ..resolve.call_syntax import calls
 from ..resolve.jobs import job_calls
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, VariantCall
 from ..resolve.scopes import Var
@@ -100,7 +100,6 @@ class LambdaApplication(NamedTuple):
     start: n.Expr | None
 
 
-_CALLING = (n.Pipe, n.Call)
 _BINDING = (n.Let, n.Assign, n.For, n.Binding, n.Lambda, n.PrefixPattern)
 
 
@@ -113,14 +112,13 @@ class TypeInference:
         self.types = infer(routines.program)
         self.enforced = validated and self.types.are_enforced
         # Markup passes for a String, but is no `str`.
-        has_markup = any(name == "markup" for one in routines for name, *_ in calls(one.nodes))
+        has_markup = any(call.name == "markup" for one in routines for call in calls(one.nodes))
         self._provable = {INT, FLOAT, BOOL, LIST} | (set() if has_markup else {STRING})
         self.effects = effects
         self.variables: dict[Var, str] = {}
         self.assumed = dict(self._checked_parameters()) if validated else {}
         self._known: dict[int, str] = {}
         self._applied: dict[int, LambdaApplication] = {}
-        self._piped: set[int] = set()
         self._changed = True
         while self._changed:
             self._changed = False
@@ -187,7 +185,7 @@ class TypeInference:
             routine.result = infer_native_types(self.routines, routine).result
             return
         for node in routine.nodes:
-            if isinstance(node, _CALLING):  # calls come before the lambdas inside them
+            if isinstance(node, n.Call):  # calls come before the lambdas inside them
                 self._record_lambda(routine, node)
             elif isinstance(node, _BINDING):
                 self._writes(routine, node)
@@ -236,7 +234,7 @@ class TypeInference:
 
     def _item(self, routine: Routine, iterable: n.Expr) -> str:
         if isinstance(iterable, n.Call) and len(iterable.args) >= 2:
-            target = self.routines.call(routine, iterable, iterable.name, iterable.args)
+            target = self.routines.call(routine, iterable)
             if isinstance(target, BuiltinCall) and iterable.name == "range":
                 low = self.expr(routine, iterable.args[0])
                 return NAT if low == NAT else INT
@@ -268,19 +266,12 @@ class TypeInference:
 
     def _record_lambda(self, routine: Routine, node: n.Node) -> None:
         """Record which list a lambda is applied to, if `node` passes it directly to a builtin."""
-        if isinstance(node, n.Pipe):
-            parts = pipe_parts(node)
-            self._piped.add(id(node.right))  # this call also receives the piped value
-        else:
-            parts = (node, node.name, node.args) if isinstance(node, n.Call) else None
-        if parts is None:
+        if not isinstance(node, n.Call):
             return
-        callee, name, args = parts
-        if isinstance(node, n.Call) and id(node) in self._piped:
-            return
+        name, args = node.name, node.args
         if name not in HIGHER_ORDER or len(args) != (3 if name == "reduce" else 2):
             return
-        target = self.routines.call(routine, callee, name, args)
+        target = self.routines.call(routine, node)
         if isinstance(args[-1], n.Lambda) and isinstance(target, BuiltinCall):
             start = args[1] if name == "reduce" else None
             self._applied[id(args[-1])] = LambdaApplication(args[0], start)
@@ -327,12 +318,7 @@ class TypeInference:
         if isinstance(node, n.ExprStmt):
             return self.expr(routine, node.value)
         if isinstance(node, n.If):
-            kind = self.block(routine, node.then)
-            if node.otherwise is None:
-                return join(kind, UNIT)
-            if isinstance(node.otherwise, n.If):
-                return join(kind, self.statement(routine, node.otherwise))
-            return join(kind, self.block(routine, node.otherwise))
+            return self._if(routine, node)
         if isinstance(node, n.For):
             return join(UNIT, self.block(routine, node.body))
         if isinstance(node, n.Each):
@@ -388,11 +374,9 @@ class TypeInference:
             return BOOL
         return arithmetic("-", NAT, self.expr(routine, node.operand))
 
-    def _if(self, routine: Routine, node: n.IfExpr) -> str:
-        other = node.otherwise
-        kind = (
-            self._if(routine, other) if isinstance(other, n.IfExpr) else self.block(routine, other)
-        )
+    def _if(self, routine: Routine, node: n.If) -> str:
+        other = node.otherwise or n.Block(())
+        kind = self._if(routine, other) if isinstance(other, n.If) else self.block(routine, other)
         return join(self.block(routine, node.then), kind)
 
     def _match(self, routine: Routine, node: n.Match) -> str:
@@ -406,15 +390,11 @@ class TypeInference:
         return join(kind, UNIT)
 
     def _call(self, routine: Routine, node: n.Call) -> str:
-        return self.called(routine, node, node.name, node.args)
+        return self.called(routine, node)
 
-    def _pipe(self, routine: Routine, node: n.Pipe) -> str:
-        parts = pipe_parts(node)
-        return self.called(routine, *parts) if parts is not None else ANY
-
-    def called(self, routine: Routine, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> str:
+    def called(self, routine: Routine, node: n.Call) -> str:
         """Return the result type of a call."""
-        target = self.routines.call(routine, node, name, args)
+        target, name, args = self.routines.call(routine, node), node.name, node.args
         if isinstance(target, HandlerCall):
             callee = self.routines.of(target.body.root)
             return self.call_result(callee) if callee.source.takes(len(args)) else ANY
@@ -523,7 +503,6 @@ class SpecializedTypes(TypeInference):
         self.result = NONE
         self._known = {}
         self._applied = {}
-        self._piped = set()
         self._changed = True
         while self._changed:
             self._changed = False
@@ -537,13 +516,13 @@ class SpecializedTypes(TypeInference):
             self.result = joined
             self._changed = True
 
-    def called(self, routine: Routine, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> str:
-        target = self.routines.call(routine, node, name, args)
+    def called(self, routine: Routine, node: n.Call) -> str:
+        target = self.routines.call(routine, node)
         if isinstance(target, HandlerCall) and self.routines.of(target.body.root) is self.routine:
-            kinds = [self.expr(routine, a) for a in args]
+            kinds = [self.expr(routine, a) for a in node.args]
             if NONE in kinds or self.fits(kinds):
                 return self.result
-        return super().called(routine, node, name, args)
+        return super().called(routine, node)
 
     def fits(self, kinds: list[str]) -> bool:
         """Return whether arguments of these types may be passed to the specialization unchecked."""
@@ -604,10 +583,9 @@ _RULES: dict[type[n.Node], Callable[..., str]] = {
     n.Name: TypeInference._name,
     n.Binary: TypeInference._binary,
     n.Unary: TypeInference._unary,
-    n.IfExpr: TypeInference._if,
+    n.If: TypeInference._if,
     n.Match: TypeInference._match,
     n.Call: TypeInference._call,
-    n.Pipe: TypeInference._pipe,
     n.Field: TypeInference._member,
     n.Method: TypeInference._member,
 }

@@ -55,9 +55,9 @@ def _sent_fields(program: Program, route: Body) -> set[tuple[str, str]]:
     types = infer(program)
     pending: list[Type] = [types.result(route)]
     if not _has_declared_result(program, route):
-        for name, args, _ in calls(resolve(program).nodes(route)):
-            if (at := _SENT_ARGUMENT.get(name)) is not None:
-                pending += map(types.of, args[at : at + 1])
+        for call in calls(resolve(program).nodes(route)):
+            if (at := _SENT_ARGUMENT.get(call.name)) is not None:
+                pending += map(types.of, call.args[at : at + 1])
     fields: set[tuple[str, str]] = set()
     while pending:
         kind = pending.pop()

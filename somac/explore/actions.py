@@ -314,8 +314,6 @@ def tested_roles(program: Program) -> Iterator[str]:
         match node:
             case n.Call(_, (n.Field(_, "roles"), n.Str(role))):
                 yield role
-            case n.Pipe(n.Field(_, "roles"), n.Call(_, (n.Str(role),))):
-                yield role
 
 
 def _claim_names(program: Program) -> Iterator[str]:

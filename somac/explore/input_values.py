@@ -24,7 +24,6 @@ from ..frontend.builtins import Effect, builtins_with
 from ..frontend.operators import COMPARISONS
 from ..frontend.program import Program, sections
 from ..resolve import resolve
-from ..resolve.call_syntax import calls
 
 if TYPE_CHECKING:
     from somart.core.validation.codecs import Codecs
@@ -203,15 +202,17 @@ def _collect_string_hints(node: n.Node, found: ValueHints) -> None:
 
 
 def _collect_formats(node: n.Node, found: ValueHints) -> None:
-    for name, args, _ in calls([node]):
-        match name, args:
-            case "from_json", (n.Name(source), n.Str(declared)) if declared != "Any":
-                found.decoded.setdefault(source, []).append(declared)
-        examples: Sequence[str] = _PARSERS.get(name, ())
-        if name == "regex_test" and len(args) == 2 and isinstance(args[1], n.Str):
-            examples = _matching(args[1].value)
-        if examples and args:
-            found.formats.update((inner.name, examples) for inner in _names(args[0]))
+    if not isinstance(node, n.Call):
+        return
+    name, args = node.name, node.args
+    match name, args:
+        case "from_json", (n.Name(source), n.Str(declared)) if declared != "Any":
+            found.decoded.setdefault(source, []).append(declared)
+    examples: Sequence[str] = _PARSERS.get(name, ())
+    if name == "regex_test" and len(args) == 2 and isinstance(args[1], n.Str):
+        examples = _matching(args[1].value)
+    if examples and args:
+        found.formats.update((inner.name, examples) for inner in _names(args[0]))
 
 
 def _matching(pattern: str) -> list[str]:

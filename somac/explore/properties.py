@@ -187,7 +187,7 @@ class StateProperties:
         if rule.of_changes:
             return frozenset({change_of(rule.value).slot})
         nodes = list(walk(rule.value))
-        called = {name.rpartition(".")[2] for name, _, _ in calls(nodes)}
+        called = {call.name.rpartition(".")[2] for call in calls(nodes)}
         names = {node.name for node in nodes if isinstance(node, n.Name | n.Field)}
         handlers = {name for cell in self._world.app.cells.values() for name in cell.soma_handlers}
         if "delegate" in called or called & handlers:

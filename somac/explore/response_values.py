@@ -113,9 +113,9 @@ class ResponseShape:
                 return self._paths(body, inner)
             case n.Propagate(inner) | n.ExprStmt(inner) | n.Block((*_, inner)):
                 return self._paths(body, inner)
-            case n.Binary("??", one, other) | n.IfExpr(_, one, other) | n.If(_, one, other):
+            case n.Binary("??", one, other) | n.If(_, one, other):
                 return self._paths(body, one) | self._paths(body, other)
-            case n.Call() | n.Pipe():
+            case n.Call():
                 callees = (edge.callee.root for edge in self._graph.edges_at(body, node))
                 return {path for root in callees for path in self._held[id(root), _RESULT]}
         return set()
@@ -128,7 +128,7 @@ class ResponseShape:
                 held[here, name] |= self._paths(body, value)
             case n.Return(value):
                 held[here, _RESULT] |= self._paths(body, value)
-            case n.For(name, items) | n.Pipe(items, n.Call(_, (n.Lambda(name), *_))):
+            case n.For(name, items) | n.Call(_, (items, n.Lambda(name), *_)):
                 held[here, name] |= _inside(self._paths(body, items), _ITEM)
             case n.Method(target, "set" | "put", (_, value)):
                 if found := self._graph.resolution.slot(body, target):
@@ -147,7 +147,7 @@ class ResponseShape:
                 self._note(self._paths(body, node))
             case n.Call(name, (inner, *_)) if name in _CONVERSIONS:
                 self._note(self._paths(body, inner), _CONVERSIONS[name])
-            case n.If(test) | n.IfExpr(test) | n.Require(test) | n.Not(test) | n.Unary("!", test):
+            case n.If(test) | n.Require(test) | n.Not(test) | n.Unary("!", test):
                 self._note(self._paths(body, test) - {()}, True)
             case n.Binary(op, left, right):
                 for one, other in ((left, right), (right, left)):

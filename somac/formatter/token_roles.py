@@ -55,7 +55,6 @@ class _RoleAssigner:
         self.after = {end: index + 1 for index, end in enumerate(tokens.ends)}
         self.visitors = {
             n.Block: self.block,
-            n.IfExpr: self.construct,
             n.If: self.construct,
             n.For: self.construct,
             n.While: self.construct,

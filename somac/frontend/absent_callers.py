@@ -117,7 +117,6 @@ class _Body:
         self._program, self.cell, self.handler = program, cell, handler
         self.calls: dict[object, _Use] = {}
         nodes = list(walk(handler.body))
-        self._piped = {node.right.span for node in nodes if isinstance(node, n.Pipe)}
         rebound = {name for node in nodes for name in bound_names(node)}
         self._types = {p.name: p.type for p in handler.params if p.name not in rebound}
         self._origins = {p.name: origin for p, origin in zip(handler.params, origins, strict=False)}
@@ -146,15 +145,8 @@ class _Body:
                 yield from ((function.param, self._part_of(args[0])) for function in lambdas)
 
     def call_at(self, node: n.Node) -> tuple[str, tuple[n.Expr, ...]]:
-        """Return the name and the arguments of a plain or piped call."""
-        match node:
-            case n.Pipe(left, n.Call(name, args)):
-                return name, (left, *args)
-            case n.Pipe(left, n.Name(name)):
-                return name, (left,)
-            case n.Call(name, args) if node.span not in self._piped:
-                return name, args
-        return "", ()
+        """Return the name and the arguments of a call, or none for another node."""
+        return (node.name, node.args) if isinstance(node, n.Call) else ("", ())
 
     def callee(self, name: str) -> tuple[n.Cell, n.Handler] | None:
         """Return the handler that a name calls, with its cell."""
@@ -272,7 +264,8 @@ def _guarded(node: n.Expr, name: str, required: list[n.Expr]) -> n.Expr:
         test = n.Binary("==" if is_negated else "!=", _fresh(value), n.Unit(span=span), span=span)
         if name == "index_of":
             arms = (n.ExprStmt(arm, span=span) for arm in (node, n.Int(-1, span=span)))
-            node = n.IfExpr(test, *(n.Block((arm,), span=span) for arm in arms), span=span)
+            then, otherwise = (n.Block((arm,), span=span) for arm in arms)
+            node = n.If(test, then, otherwise, is_operand=True, span=span)
         else:
             node = n.Binary("||" if is_negated else "&&", test, node, span=span)
     return node

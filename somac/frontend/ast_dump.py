@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from dataclasses import fields
 
-from .nodes import Node
+from .nodes import If, Node
 
-_UNSHOWN = frozenset(("span", "name_span", "error", "digits", "is_tuple"))
+_UNSHOWN = frozenset(("name_span", "error", "digits", "is_tuple", "is_operand"))
+_SHOWN_IF_SET = frozenset(("optional", "partial", "sugar", "machine"))
 
 
 def dump(node: Node) -> str:
@@ -16,14 +17,19 @@ def dump(node: Node) -> str:
     return "\n".join(lines)
 
 
+def written_class(node: Node) -> str:
+    """Return the name of a node's class. An `if` that is written as an operand has its own."""
+    return "IfExpr" if isinstance(node, If) and node.is_operand else type(node).__name__
+
+
 def _node(node: Node, label: str, depth: int, lines: list[str]) -> None:
     plain: list[str] = []
     nested: list[tuple[str, object]] = []
     for attribute in fields(node):
         value = getattr(node, attribute.name)
-        if attribute.name in _UNSHOWN or value is None or value == ():
+        if attribute.kw_only or attribute.name in _UNSHOWN or value is None or value == ():
             continue
-        if attribute.name in ("optional", "partial", "sugar", "machine") and not value:
+        if attribute.name in _SHOWN_IF_SET and not value:
             continue
         if _holds_node(value):
             nested.append((attribute.name, value))
@@ -31,7 +37,7 @@ def _node(node: Node, label: str, depth: int, lines: list[str]) -> None:
             plain.append(f"{attribute.name}={value!r}")
     location = f" @{node.span.line}:{node.span.column}" if node.span.source.path else ""
     head = f"{label}: " if label else ""
-    text = f"{head}{type(node).__name__}{location} {' '.join(plain)}".rstrip()
+    text = f"{head}{written_class(node)}{location} {' '.join(plain)}".rstrip()
     lines.append("  " * depth + text)
     for name, value in nested:
         _value(value, name, depth + 1, lines)

@@ -10,6 +10,7 @@ from . import nodes as n
 from .ast_walk import bound_names, rewrite, walk
 from .builtins import BUILTINS
 from .diagnostics import Diagnostic, Severity
+from .pipes import pipe_as_call
 from .program import Program, sections
 from .shorthands import list_with_spread
 
@@ -42,7 +43,7 @@ class Constants:
 
     def report(self, code: str, message: str, node: n.Node, fix: str) -> None:
         if len(self.errors) < limits.DIAGNOSTICS:
-            self.errors.append(Diagnostic(code, Severity.ERROR, message, node.span, fix=fix))
+            self.errors.append(Diagnostic(code, Severity.ERROR, message, node.site, fix=fix))
 
 
 class ConstantScope:
@@ -160,14 +161,10 @@ class ConstantScope:
         return isinstance(part, n.Hole) and any(map(self._problem, walk(part)))
 
     def _validated(self, const: n.Const, value: n.Expr) -> n.Expr:
-        nodes = list(walk(value))
-        if len(nodes) > limits.CONSTANT_NODES:
+        if sum(1 for _ in walk(value)) > limits.CONSTANT_NODES:
             return self._invalid(const, const, f"has more than {limits.CONSTANT_NODES} parts")
-        piped = {id(node.right) for node in nodes if isinstance(node, n.Pipe)}
-        for node in nodes:
-            called = id(node) in piped and isinstance(node, n.Name)
-            reason = self._problem(n.Call(getattr(node, "name", ""), ()) if called else node)
-            if reason is not None:
+        for node in walk(rewrite(value, pipe_as_call)):
+            if (reason := self._problem(node)) is not None:
                 return self._invalid(const, node, reason)
         return value
 

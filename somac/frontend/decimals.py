@@ -20,7 +20,7 @@ def has_decimals(program: Program) -> bool:
     if program.has.decimals:
         return True
     return BUILTIN not in program.handlers and any(
-        isinstance(node, n.Call) and node.name == BUILTIN
+        isinstance(node, n.Call) and node.name == BUILTIN and not node.bare
         for cell in program.cells
         for node in walk(cell)
     )

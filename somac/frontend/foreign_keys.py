@@ -211,12 +211,12 @@ def _rule(key: ForeignKey, is_optional: bool) -> n.DataRule:
         other, target = f"{target}_target", f"{target}.{key.target_field}"
         is_same = n.Binary("==", n.Field(n.Name(other), key.target_field), value(depth))
         candidates = n.Field(n.Name(key.target), "values")
-        test = n.Pipe(candidates, n.Call("any", (n.Lambda(other, is_same),)))
+        test = n.Call("any", (candidates, n.Lambda(other, is_same)), piped=True)
     outermost = min(depth, 0 if key.slot.type.args[1].optional else 1)
     for at in range(depth, outermost - 1, -1) if is_optional else ():
         test = n.Binary("||", n.Binary("==", value(at), n.Unit()), test)
     rows = n.Field(n.Name(key.slot.name), "keys" if fields is None else "values")
-    whole = n.Pipe(rows, n.Call("all", (n.Lambda(row, test),)))
+    whole = n.Call("all", (rows, n.Lambda(row, test)), piped=True)
     marks = ("enforced", REFERENCES, *filter(None, [key.on_delete]))
     rule = n.DataRule(f"{key.slot.name}.{key.path}{ARROW}{target}", whole, marks)
     return rewrite(rule, lambda node: replace(node, span=key.declaration.span))

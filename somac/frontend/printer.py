@@ -17,6 +17,7 @@ from .ast_walk import rewrite
 from .builtins import SETTING
 from .lexer import HARD_KEYWORDS
 from .operators import PRECEDENCE
+from .pipes import as_written
 
 COMPARISON = PRECEDENCE["=="]
 PREFIX, POSTFIX = 7, 8  # higher precedence than any binary operator
@@ -64,12 +65,13 @@ class ExpressionPrinter:
         return f"({text})" if level < minimum else text
 
     def _expr(self, expr: n.Expr) -> tuple[str, int]:
+        expr = as_written(expr)
         match expr:
             case n.Binary(op, left, right):
                 return self._binary(op, left, right)
             case n.Pipe(left, right):
                 level = 0 if isinstance(right, n.Call | n.Name) else POSTFIX
-                start = 0 if isinstance(left, n.Pipe | n.Binary) else PREFIX
+                start = 0 if isinstance(as_written(left), n.Pipe | n.Binary) else PREFIX
                 text = f"{self.expr(left, start)} |> {self._piped(right, level)}"
                 return text, 0
             case n.Unary(op, operand):
@@ -81,8 +83,8 @@ class ExpressionPrinter:
             case n.Lambda(param):
                 head = f"({param})" if len(expr.params) > 1 else param
                 return f"{head} => {self.body(expr.written)}", -1
-            case n.IfExpr():
-                return self._if_expr(expr), -1
+            case n.If():
+                return self._if(expr), -1
             case n.Match():
                 return self._match(expr), -1
             case n.Int(value) if value < 0:
@@ -105,7 +107,7 @@ class ExpressionPrinter:
                 break
             parts.append(f" {left.op} {self.expr(left.right, level + 1)}")
             left = left.left
-        start = level + 1 if level == COMPARISON or isinstance(left, n.Pipe) else level
+        start = level + 1 if level == COMPARISON or isinstance(as_written(left), n.Pipe) else level
         parts.append(self.expr(left, max(start, 1)))
         return "".join(reversed(parts)), level
 
@@ -114,7 +116,7 @@ class ExpressionPrinter:
         inner: n.Expr = right
         while isinstance(inner, n.Field | n.Method | n.Propagate) and not n.is_call(inner):
             inner = inner.value if isinstance(inner, n.Propagate) else inner.target
-        if inner is not right and n.is_call(inner):
+        if inner is not right and n.is_call(as_written(inner)):
             return f"({self.expr(right)})"
         return self.expr(right, level)
 
@@ -179,7 +181,7 @@ class ExpressionPrinter:
                 return f"try {{ {self.expr(body)} }}"
             case n.PythonCall(target, args):  # only for messages: it has no source form
                 return f"{target}({self.args(args)})"
-        if isinstance(expr, _OPERATORS | n.Lambda | n.IfExpr | n.Match | n.Float | n.ForRows):
+        if isinstance(expr, _OPERATORS | n.Lambda | n.If | n.Match | n.Float | n.ForRows):
             raise AssertionError(f"not a primary: {type(expr).__name__}")
         assert_never(expr)
 
@@ -222,15 +224,6 @@ class ExpressionPrinter:
             return self.block(body)
         text = self.expr(body)
         return f"({text})" if text.startswith("{}") else text
-
-    def _if_expr(self, expr: n.IfExpr) -> str:
-        parts = []
-        branch: n.Block | n.IfExpr = expr
-        while isinstance(branch, n.IfExpr):
-            parts.append(f"if {self.header(branch.condition)} {self.block(branch.then)}")
-            branch = branch.otherwise
-        parts.append(self.block(branch))
-        return " else ".join(parts)
 
     # --- match -------------------------------------------------------------------------------
 
@@ -367,7 +360,7 @@ class ExpressionPrinter:
         text = self.expr(expr)
         word = _IDENTIFIER.match(text)
         invalid = (
-            text.startswith(("-", "{}")) or _AMOUNT_START.match(text) or isinstance(expr, n.IfExpr)
+            text.startswith(("-", "{}")) or _AMOUNT_START.match(text) or isinstance(expr, n.If)
         )
         if closed or invalid or (word and word.group() in ("emit", "signal", "later", "cancel")):
             return f"({text})"

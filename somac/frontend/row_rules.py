@@ -130,7 +130,7 @@ def _expression(block: n.Block) -> n.Expr:
     match block.statements:
         case (n.ExprStmt(value),):
             return value
-    return n.IfExpr(n.Bool(True), block, n.Block((n.ExprStmt(n.Bool(True)),)))
+    return n.If(n.Bool(True), block, n.Block((n.ExprStmt(n.Bool(True)),)), is_operand=True)
 
 
 def _quantified(
@@ -154,7 +154,7 @@ def _quantified(
         part = "list" if slot.type.name == "List" else "values"
         function = n.Lambda(rows.row.name, test, span=span)
     source = n.Field(rows.slot, part, span=rows.slot.span)
-    return n.Pipe(source, n.Call(builtin, (function,), span=span), span=span)
+    return n.Call(builtin, (source, function), piped=True, span=span)
 
 
 def _key(rows: n.RowRange) -> str:

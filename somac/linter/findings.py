@@ -8,8 +8,7 @@ from ..frontend import nodes as n
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program, handlers_of
 from ..resolve.bodies import Body
-from ..resolve.call_syntax import calls
-from ..resolve.name_resolution import BuiltinCall, resolve
+from ..resolve.name_resolution import resolve
 from ..typecheck import infer
 
 WARNING, INFO = "warning", "info"
@@ -52,11 +51,8 @@ class LintContext:
         that name. The author may have meant the handler, and advice A304 reports which one is
         called.
         """
-        found = next(calls((node,)), None)
-        if found is None or found[0] != builtin or len(found[1]) != 1:
+        if not (isinstance(node, n.Call) and node.name == builtin and len(node.args) == 1):
             return None
         if builtin in handlers_of(self.body.cell):
             return None
-        name, args, callee = found
-        target = self._resolution.call(self.body, callee, name, args)
-        return args[0] if isinstance(target, BuiltinCall) else None
+        return node.args[0] if self._resolution.builtin(self.body, node) else None

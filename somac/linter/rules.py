@@ -74,7 +74,7 @@ def if_chain(context: LintContext) -> Iterator[Lint]:
     """Report `if x == 1 … else if x == 2 … else if x == 3`, or a run of such ifs that return."""
     inner: set[int] = set()
     for node in context.nodes:
-        if isinstance(node, n.If | n.IfExpr) and id(node) not in inner:
+        if isinstance(node, n.If) and id(node) not in inner:
             tests = list(_else_ifs(node))
             inner.update(id(test) for test in tests)
             yield from _chain(tests)
@@ -84,16 +84,16 @@ def if_chain(context: LintContext) -> Iterator[Lint]:
                 yield from _chain(run)
 
 
-def _else_ifs(node: n.If | n.IfExpr) -> Iterator[n.If | n.IfExpr]:
+def _else_ifs(node: n.If) -> Iterator[n.If]:
     following: n.Node | None = node
-    while isinstance(following, n.If | n.IfExpr):
+    while isinstance(following, n.If):
         yield following
         following = following.otherwise
 
 
-def _runs(block: n.Block) -> Iterator[list[n.If | n.IfExpr]]:
+def _runs(block: n.Block) -> Iterator[list[n.If]]:
     """Yield runs of consecutive `if` statements that return and have no `else`."""
-    run: list[n.If | n.IfExpr] = []
+    run: list[n.If] = []
     for statement in block.statements:
         if isinstance(statement, n.If) and statement.otherwise is None and _returns(statement.then):
             run.append(statement)
@@ -109,7 +109,7 @@ def _returns(block: n.Block) -> bool:
     return bool(block.statements) and isinstance(block.statements[-1], n.Return)
 
 
-def _chain(tests: list[n.If | n.IfExpr]) -> Iterator[Lint]:
+def _chain(tests: list[n.If]) -> Iterator[Lint]:
     """Report the first run of at least `CHAIN` comparisons of one variable with literals."""
     names = [_tested(test.condition) for test in tests]
     for index, name in enumerate(names):

@@ -19,7 +19,6 @@ from ..frontend.source import Source, Span
 from ..resolve import resolve
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import calls
-from ..resolve.name_resolution import BuiltinCall
 from ..typecheck import infer
 from ..typecheck.model import ANY, Type
 from .symbol_index import Occurrence, Symbol, SymbolIndex, SymbolKind
@@ -167,10 +166,9 @@ class FieldUses:
             for node in nodes:
                 self._scan_flow(body, node)
                 self._scan_access(body, node)
-            pipes = {id(node.right): node for node in nodes if isinstance(node, n.Pipe)}
-            for name, args, node in calls(nodes):
-                if isinstance(self._resolution.call(body, node, name, args), BuiltinCall):
-                    self._scan_builtin(name, args, self._types.of(pipes.get(id(node), node)))
+            for node in calls(nodes):
+                if self._resolution.builtin(body, node):
+                    self._scan_builtin(node.name, node.args, self._types.of(node))
 
     def _scan_written(self, node: n.Node) -> None:
         """Locate the keys that have no node of their own, and the shorthands `{ name }`."""
@@ -226,7 +224,7 @@ class FieldUses:
             case n.ListLit(items, is_tuple=False):
                 for item in items:
                     self._link(of(item), of(node).element)
-            case n.If(_, then, otherwise) | n.IfExpr(_, then, otherwise) if otherwise:
+            case n.If(_, then, otherwise) if otherwise:
                 self._link(of(then), of(node))
                 self._link(of(otherwise), of(node))
             case n.Match(subject, arms):

@@ -177,12 +177,12 @@ class _SymbolIndexer:
     def _use_variant(self, node: n.Node) -> None:
         if isinstance(node, n.Field | n.Method) and isinstance(node.target, n.Name):
             if symbol := self.variants.get((node.target.name, node.name)):
-                self._record_word(symbol, node.span, symbol.name)
+                self._record_word(symbol, node.site, symbol.name)
         elif isinstance(node, n.Name | n.Call | n.Record | n.VariantPattern):
             info = self.program.variants.get(node.name)
             if info is not None:
                 symbol = self.variants[info.type_name, info.decl.name]
-                self._record_word(symbol, node.span, symbol.name)
+                self._record_word(symbol, node.site, symbol.name)
 
     def _use_signals(self, cell: n.Cell) -> None:
         own = handlers_of(cell)
@@ -215,14 +215,14 @@ class _SymbolIndexer:
         for node in nodes:
             known = scopes.var(node)
             if known is not None and node.span.start < node.span.end:
-                self._record_variable(known, body, node.span)
+                self._record_variable(known, body, node.site)
             if isinstance(node, n.Method | n.Field):
                 slot = self.resolution.slot(body, node.target)
                 if slot is not None and id(slot[1]) in self.slots:
                     self._record_word(self.slots[id(slot[1])], node.target.span, slot[1].name)
             self._index_call(body, node)
-        for name, args, node in calls(nodes):
-            self._record_callee(body, node, name, args)
+        for node in calls(nodes):
+            self._record_callee(body, node)
 
     def _index_call(self, body: Body, node: n.Node) -> None:
         if isinstance(node, n.Later):
@@ -254,12 +254,12 @@ class _SymbolIndexer:
         """Return whether `node` is a `get_status` call or a variable assigned from one."""
         return _is_get_status(node) or id(self.resolution.scopes(body).var(node)) in self.statuses
 
-    def _record_callee(self, body: Body, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> None:
-        target = self.resolution.call(body, node, name, args)
+    def _record_callee(self, body: Body, node: n.Call) -> None:
+        target, name, args = self.resolution.call(body, node), node.name, node.args
         if isinstance(target, HandlerCall) and target.body.handler is not None:
             written = written_name(target.body.name)
             handler = handlers_of(target.body.cell)[written]
-            self._record_handler(handler, node.span, name.removesuffix(target.body.name) + written)
+            self._record_handler(handler, node.site, name.removesuffix(target.body.name) + written)
         elif name == "transition" and len(args) >= 2:
             self._record_state(body.cell, literal_string(args[1]), args[1].span)
         elif name == "delegate" and literal_string(args[0]) and len(args) > 1:

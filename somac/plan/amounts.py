@@ -200,7 +200,7 @@ class Amounts:
                 return self.of(value_node) if value_node else self._arguments.get(var)
             case n.Binary("+" | "-" | "*" | "??" as op, left, right):
                 return _operation(op, self.of(left), self.of(right))
-            case n.IfExpr(_, n.Block((*_, n.ExprStmt(a))), n.Block((*_, n.ExprStmt(b)))):
+            case n.If(_, n.Block((*_, n.ExprStmt(a))), n.Block((*_, n.ExprStmt(b)))):
                 return self.of(a) | self.of(b)
             case n.Field(target, name) | n.Method(target, name, ()):
                 if slot := self._code.resolution.slot(self._body, target):

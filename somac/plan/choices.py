@@ -18,7 +18,7 @@ def string_choices(
             return [value]
         case n.Block((n.ExprStmt(result),)):
             return string_choices(code, body, result, tests)
-        case n.IfExpr(test, then, otherwise):
+        case n.If(test, then, otherwise) if otherwise:
             branches.append(string_choices(code, body, then, (*tests, test)))
             branches.append(string_choices(code, body, otherwise, tests))
         case n.Match(_, arms):

@@ -12,7 +12,6 @@ from ..frontend.printer import expr_text
 from ..frontend.program import Program
 from ..frontend.slot_operations import OPERATIONS
 from ..resolve.bodies import Body
-from ..resolve.call_syntax import calls
 from ..resolve.effects import Operation, effects_of
 from ..resolve.name_resolution import BuiltinCall, FoundSlot, HandlerCall, Target
 from ..resolve.policies import bypasses, restricting
@@ -66,10 +65,9 @@ class Code:
         return bool(restricting(self.program, slot)) and rights_of(self.program).is_restricted(body)
 
     def call(self, body: Body, node: n.Node) -> tuple[Target | None, Args]:
-        """Return what a call or pipe calls, and its arguments."""
-        if isinstance(node, n.Call | n.Pipe) and id(node) not in self.resolution.scopes(body).piped:
-            for name, args, callee in calls([node]):
-                return self.resolution.call(body, callee, name, args), args
+        """Return what a node calls, or None, and the arguments."""
+        if isinstance(node, n.Call):
+            return self.resolution.call(body, node), node.args
         return None, ()
 
     def builtin(self, body: Body, node: n.Node) -> tuple[str, Args]:

@@ -161,7 +161,7 @@ class ConditionReader:
                 return self._junction((op == "&&") == holds, term.at(left), term.at(right), holds)
             case n.Binary(op, left, right) if op in COMPARISONS:
                 return self._comparison(term.at(left), op, term.at(right), holds)
-            case n.IfExpr(test, then, otherwise):
+            case n.If(test, then, otherwise) if otherwise:
                 return self._choice(term.at(test), term.at(then), term.at(otherwise), holds)
             case n.Block((n.If(test, then, otherwise), *rest)):
                 first, second = (term.at(followed(one, rest)) for one in (then, otherwise))

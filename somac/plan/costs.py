@@ -226,7 +226,7 @@ class _CallCost:
 
     def _own(self, node: n.Node) -> Cost:
         match node:
-            case n.If(test, then, otherwise) | n.IfExpr(test, then, otherwise):
+            case n.If(test, then, otherwise):
                 return self.of(test) + (self.of(then) | self.of(otherwise))
             case n.Match(subject, arms):
                 tests = self._all([subject, *(arm.guard for arm in arms)])

@@ -43,9 +43,7 @@ class DataFlow:
                 self.uses[var].append(node)
 
     def parent(self, node: n.Node) -> n.Node | None:
-        """Return the node that gets a value. The arguments of a piped call go to its pipe."""
-        found = self._parents.get(id(node))
-        return self._parents[id(found)] if id(found) in self.scopes.piped else found
+        return self._parents.get(id(node))
 
     def ancestors(self, node: n.Node) -> Iterator[n.Node]:
         while id(node) in self._parents:
@@ -60,12 +58,12 @@ class DataFlow:
                 return next(lambdas, self._body.root)
             case n.Block(statements) if statements[-1] is node:
                 return parent if parent is self._body.root else self.owner(parent)
-            case n.If(test) | n.Arm(guard=test) if test is not node:
+            case n.If(test, is_operand=False) | n.Arm(guard=test) if test is not node:
                 is_pattern = isinstance(node, n.Pattern)
                 return None if is_pattern else self.owner(parent)
             case n.ExprStmt():
                 return self.owner(parent)
-            case n.IfExpr(test) | n.Match(test) | n.For(iterable=test) if test is not node:
+            case n.If(test) | n.Match(test) | n.For(iterable=test) if test is not node:
                 return parent
         return parent if isinstance(parent, n.Lambda) else None
 
@@ -74,7 +72,7 @@ class DataFlow:
         """The expressions by the id of their `owner`."""
         found: defaultdict[int, list[n.Node]] = defaultdict(list)
         for node in self.nodes:
-            if isinstance(node, n.Expr):
+            if isinstance(node, n.Expr) and (not isinstance(node, n.If) or node.is_operand):
                 found[id(self.owner(node))].append(node)
         return found
 
@@ -89,8 +87,7 @@ class DataFlow:
             if id(node) in outside:
                 break
             if isinstance(node, n.Lambda | n.While | n.Try) or (
-                isinstance(node, n.For | n.If | n.IfExpr | n.Match)
-                and inner is not children(node)[0]
+                isinstance(node, n.For | n.If | n.Match) and inner is not children(node)[0]
             ):
                 found.append(node)
             inner = node

@@ -159,7 +159,7 @@ class _ExpressionReader:
                 return ["call", "!" if op == "!" else "negated", self.read(term.at(operand))]
             case n.Binary() as binary:
                 return self._binary(term, binary)
-            case n.IfExpr(test, then, otherwise):
+            case n.If(test, then, otherwise) if otherwise:
                 return ["if", *self._operands(term, (test, then, otherwise), compared=True)]
             case n.Block((n.If(test, then, otherwise), *rest)):
                 branches = test, followed(then, rest), followed(otherwise, rest)

@@ -318,7 +318,7 @@ class _Tracer:
             is_filtered = self._code.is_filtered(self._body, source.slot[1])
             policies = policy_filters(self._code, source) if is_filtered else ()
             return (Pipeline(source, instance, node, policies=policies),)
-        if isinstance(node, n.IfExpr | n.Match):
+        if isinstance(node, n.If | n.Match):
             return self._merged(self._flow.results[id(node)])
         if isinstance(node, n.Name):
             return self._variable(node)

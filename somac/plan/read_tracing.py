@@ -154,7 +154,7 @@ class _Frame:
                 value = self.value(expression)
         return value
 
-    def _if(self, node: n.If | n.IfExpr) -> Symbol:
+    def _if(self, node: n.If) -> Symbol:
         then, otherwise = (partial(self.value, x or n.Unit()) for x in (node.then, node.otherwise))
         return self._branch(self._build.term(self.value(node.condition)), then, otherwise)
 
@@ -248,11 +248,9 @@ class _Frame:
                 return build.negated(self.value(operand))
             case n.Binary():
                 return self._binary(node)
-            case n.IfExpr():
-                return self._if(node)
             case n.Match(subject, arms):
                 return self._arms(self.value(subject), arms)
-            case n.Call() | n.Pipe():
+            case n.Call():
                 return self._call(node)
             case n.Field() | n.Method():
                 return self._access(node)
@@ -324,7 +322,7 @@ class _Frame:
             raise Unplannable(f"it uses `{slot[1].name}.{name}`")
         return self._build.unknown(operation.node)
 
-    def _call(self, node: n.Call | n.Pipe) -> Symbol:
+    def _call(self, node: n.Call) -> Symbol:
         target, arguments = self._code.call(self._body, node)
         args, operation = list(map(self.value, arguments)), self._code.effects.at(self._body, node)
         if isinstance(target, HandlerCall):

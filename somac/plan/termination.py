@@ -18,6 +18,7 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.pipes import as_written
 from ..frontend.program import Program, per_program
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import calls
@@ -61,7 +62,7 @@ def _loops(program: Program, body: Body, nodes: Sequence[n.Node]) -> Iterator[Re
             yield Repetition(WHILE, node)
         elif isinstance(node, n.For) and node.loop_bound is None and not program.has.full_reports:
             # Every List is finite. Only the report without cost verdicts has this advisory.
-            is_plain = isinstance(node.iterable, n.Name | n.Field | n.Method | n.Call)
+            is_plain = isinstance(as_written(node.iterable), n.Name | n.Field | n.Method | n.Call)
             if not is_plain:
                 yield Repetition(FOR, node)
     if _passes_functions(nodes):
@@ -73,16 +74,16 @@ def _passes_functions(nodes: Sequence[n.Node]) -> bool:
     lambdas = [node for node in nodes if isinstance(node, n.Lambda)]
     if not lambdas:
         return False
-    called = {name for name, _, _ in calls(nodes)}
+    called = {call.name for call in calls(nodes)}
     bound = [node for node in nodes if isinstance(node, n.Let | n.Assign)]
     functions = called | {node.name for node in bound if isinstance(node.value, n.Lambda)}
     given = {node.param for node in lambdas} & called
     return any(
         isinstance(part, n.Name) and part.name in functions
         for node in lambdas
-        for name, args, _ in calls(walk(node.body))
-        if name in given
-        for arg in args
+        for call in calls(walk(node.body))
+        if call.name in given
+        for arg in call.args
         for part in walk(arg)
     )
 
@@ -137,7 +138,7 @@ def _unchanged_params(body: Body) -> list[str]:
 def _has_base_case(body: Body) -> bool:
     """Return whether a body has conditional code, so that a recursive call may be skipped."""
     for node in walk(body.root):
-        if isinstance(node, n.If | n.IfExpr | n.Match | n.Require | n.Ensure | n.For | n.Lambda):
+        if isinstance(node, n.If | n.Match | n.Require | n.Ensure | n.For | n.Lambda):
             return True
         if isinstance(node, n.Binary) and node.op in ("&&", "||", "??"):
             return True

@@ -10,6 +10,7 @@ from fractions import Fraction
 from ..frontend import nodes as n
 from ..frontend.builtins import HIGHER_ORDER, ROUND_PLACES, Builtin, Effect
 from ..frontend.settings import setting_read
+from ..resolve.call_syntax import is_inline_list
 from . import assumptions
 from . import terms as t
 from . import values as v
@@ -63,7 +64,7 @@ class Builtins:
             return code.unknown_call(f"`{name}` with a computed lambda", node)
         if code.context.enforces_types and (time := time_call(self._run, name, args)):
             return time
-        if name == "list" and written and _is_list_literal(written[0]):
+        if name == "list" and written and is_inline_list(written[0]):
             return v.of_elements(args)
         if name in _STORING:
             return self.update(name, args, node)
@@ -137,7 +138,7 @@ class Builtins:
         present = t.and_(*map(Value.is_, args, kinds))
         other = self._ops.opaque(t.and_(used, t.not_(present)), f"`{builtin.name}`", node, types)
         given = [arg.number if arg.may_be(INT) else arg.atom for arg in args]
-        self._run.gaps[builtin.name] = Gap(f"the exact result of `{builtin.name}`", node.span)
+        self._run.gaps[builtin.name] = Gap(f"the exact result of `{builtin.name}`", node.site)
         with self._run.when(t.and_(used, present)):
             return choice(present, applied(self._run, builtin.name, given, types), other)
 
@@ -348,7 +349,7 @@ class Builtins:
         self._run.fail(t.boolean(len(pairs) % 2 == 1))
         keys = [self._ops.text(key) for key in pairs[::2]]
         if any(key.op != "constant" for key in keys):
-            return self._run.unknown((MAP,), Gap("a computed key of a Map value", node.span))
+            return self._run.unknown((MAP,), Gap("a computed key of a Map value", node.site))
         fields = {key.data: value for key, value in zip(keys, pairs[1::2], strict=False)}
         if base.names is not None:
             return v.of_map(fields, t.number(len({*base.names, *fields})), base)
@@ -373,7 +374,3 @@ _STORING = frozenset({"list", "push", "with"})
 _NEVER_FAIL = frozenset({"now", "now_ms", "today", "utc_now", "print", "uuid"})
 _COUNTED = frozenset({"nth", "take", "top", "bottom", "drop"})
 """The builtins that take a List and an Int."""
-
-
-def _is_list_literal(node: n.Node) -> bool:
-    return isinstance(node, n.ListLit) or (isinstance(node, n.Call) and node.name == "list")

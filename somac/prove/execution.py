@@ -26,7 +26,7 @@ class Unmodelled(Exception):
 
     def __init__(self, what: str, node: n.Node) -> None:
         super().__init__(what)
-        self.gap = Gap(what, node.span)
+        self.gap = Gap(what, node.site)
 
 
 @dataclass(frozen=True)

@@ -283,11 +283,11 @@ class FallibleInterpreter(Interpreter):
         run.may_fail(t.not_(fits(self.context, conversion.wanted.ref, value, is_typed)))
         return result
 
-    def _call(self, node: n.Node, name: str, args: Sequence[n.Expr]) -> Value:
-        target = self._resolution.call(self.frame.body, node, name, args)
-        if not (isinstance(target, BuiltinCall) and name == "publish" and len(args) == 2):
-            return super()._call(node, name, args)
-        stream, payload = map(self.value, args)
+    def _call(self, node: n.Call) -> Value:
+        target = self._resolution.call(self.frame.body, node)
+        if not (isinstance(target, BuiltinCall) and node.name == "publish" and len(node.args) == 2):
+            return super()._call(node)
+        stream, payload = map(self.value, node.args)
         self.run.may_fail(t.or_(t.boolean(not stream.literal), payload.is_(v.OTHER)))
         return self.run.unknown()
 

@@ -13,7 +13,6 @@ from ..frontend import nodes as n
 from ..frontend.builtin_types import formatted_types
 from ..frontend.slot_operations import HIDDEN_FIELDS
 from ..resolve.bodies import Body
-from ..resolve.call_syntax import pipe_parts
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
 from ..resolve.rights import is_exempt
 from ..typecheck import infer
@@ -37,7 +36,7 @@ from .terms import FALSE, TRUE, Term
 from .times import time_call
 from .values import BOOL, INT, LIST, MAP, NOTHING, NULL, OTHER, STRING, UNIT, Value, choice
 
-_TYPED = n.Name | n.Field | n.Method | n.Call | n.Pipe | n.Binary
+_TYPED = n.Name | n.Field | n.Method | n.Call | n.Binary
 _Number = n.Int | n.Duration | n.Float | n.Percent
 _Constructor = _Number | n.Bool | n.Unit | n.ListLit | n.Record | n.Lambda | n.PythonCall
 
@@ -103,7 +102,7 @@ class Interpreter:
 
     def unknown_call(self, what: str, node: n.Node, bodies: Sequence[Body] | None = None) -> Value:
         """Run code that is not translated, which is one of `bodies` or else any code."""
-        self.run.write_anything(self.context.may_write(bodies), Gap(what, node.span))
+        self.run.write_anything(self.context.may_write(bodies), Gap(what, node.site))
         return self.ops.opaque(TRUE, what, node)
 
     def _enter(self, frame: Frame, root: n.Node) -> Value:
@@ -124,8 +123,8 @@ class Interpreter:
 
         return Value({OTHER: TRUE}, call=call)
 
-    def _call(self, node: n.Node, name: str, args: Sequence[n.Expr]) -> Value:
-        target = self._resolution.call(self.frame.body, node, name, args)
+    def _call(self, node: n.Call) -> Value:
+        target, name, args = self._resolution.call(self.frame.body, node), node.name, node.args
         if isinstance(target, BuiltinCall):
             return self._builtins.call(target.builtin, args, node)
         values = [self.value(arg) for arg in args]
@@ -250,15 +249,13 @@ class Interpreter:
                 return self._binary(node)
             case n.Method() | n.Field():
                 return self._member(node)
-            case n.Call(name, args):
-                return self._call(node, name, args)
-            case n.Pipe() if (parts := pipe_parts(node)) is not None:
-                return self._call(*parts)
+            case n.Call():
+                return self._call(node)
             case n.Block(statements):
                 return self._block(statements)
             case n.ExprStmt(value):
                 return self.value(value)
-            case n.If(condition, then, otherwise) | n.IfExpr(condition, then, otherwise):
+            case n.If(condition, then, otherwise):
                 return self.branch(
                     self.ops.truthy(self.value(condition)),
                     lambda: self.value(then),

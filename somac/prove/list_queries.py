@@ -108,7 +108,7 @@ class ListQueries:
         if one.is_exact or run.bound or one.finals[None].is_(*EXACT) is not TRUE:
             return one.finals[None]
         head = LoopHead(run, (), items)  # Only a loop invariant can bound the result.
-        gap = Gap("the exact result of `reduce`", node.span)
+        gap = Gap("the exact result of `reduce`", node.site)
         total = head.add_variable(start, v.union(one.finals[None].cases), gap)
         head.enter()
         with run.when(head.again):
@@ -132,7 +132,7 @@ class ListQueries:
             step(item, run.unknown())
             return FALSE
 
-        gap = Gap(f"the exact result of `{getattr(node, 'name', '|>')}`", node.span)
+        gap = Gap(f"the exact result of `{getattr(node, 'name', '')}`", node.site)
         one = iterate(run, items, {} if start is None else {None: start}, body, gap)
         if one.progress.writes:
             reached = run.unknown((LIST,)).member  # `find`, `any` and `all` may stop early.

@@ -19,7 +19,7 @@ from ..frontend.program import Program, per_program, sections
 from . import absence_values as a
 from .absence_values import EMPTY, UNKNOWN, Flow, Outcome, opaque, truth_of
 from .bodies import Body
-from .call_syntax import calls, literal_string
+from .call_syntax import literal_string
 from .effects import Operation, combined, effects_of
 from .policies import followed_slot, restricting
 from .rights import is_exempt, rights_of
@@ -154,8 +154,6 @@ class _Finder:
                 return self._binary(node)
             case n.Block(statements):
                 return self._block(statements)
-            case n.IfExpr(test, then, otherwise):
-                return self._branch(test, self._value(test), then, otherwise)
             case n.Match():
                 return self._match(node)
             case n.Lambda():
@@ -185,11 +183,9 @@ class _Finder:
         """Evaluate a node that evaluates all its operands first."""
         body, name, operands = self._frames[-1].body, getattr(node, "name", ""), children(node)
         operation = self._effects.at(body, node)
-        for called, arguments, _ in calls([node]):
-            name, operands = called, list(arguments)
         if operation and operation.slot:
             operands = list(operation.args)
-        elif isinstance(node, n.Later | n.Emit):
+        elif isinstance(node, n.Call | n.Later | n.Emit):
             operands = list(node.args)
         args = [self._value(operand) for operand in operands]
         if isinstance(node, n.Call) and (var := self._var(node)):
@@ -430,7 +426,7 @@ class _Finder:
         is_local = not any(
             read in frame.variables[x].absent for x in outer & frame.variables.keys()
         )
-        is_test = not isinstance(condition, n.Match | n.Stmt)
+        is_test = isinstance(condition, n.If) or not isinstance(condition, n.Match | n.Stmt)
         jumps = any(isinstance(one, n.Return | n.Propagate | n.Assign) for one in nodes)
         only_reads = combined(self._effects.within(frame.body, nodes)) in Effect.REPEATABLE
         return frame.lets if is_local and is_test and only_reads and not jumps else None
@@ -444,7 +440,7 @@ def _text(node: n.Node, name: str, args: list[Flow]) -> str:
         return f"{args[0].text}[{args[1].text}]"
     if isinstance(node, n.Str):
         name = repr([part if isinstance(part, str) else None for part in node.parts])
-    is_known = isinstance(node, n.Call | n.Pipe | n.ListLit | n.Str | n.Hole)
+    is_known = isinstance(node, n.Call | n.ListLit | n.Str | n.Hole)
     return f"{name}({', '.join(one.text for one in args)})" if is_known else ""
 
 

@@ -16,7 +16,7 @@ from ..frontend.ast_walk import children, walk
 from ..frontend.builtins import HIGHER_ORDER, Effect
 from ..frontend.program import Program, per_program, sections
 from .bodies import Body
-from .call_syntax import calls, pipe_parts
+from .call_syntax import calls
 from .effects import Operation, combined, effects_of
 from .name_resolution import BuiltinCall, FoundSlot, HandlerCall
 from .scale_settings import is_shared, is_shared_slot
@@ -34,7 +34,7 @@ _KEY_BUILTINS = frozenset(
 """A slice runs before the handler's own checks, so it may only call what is cheap for any input."""
 _KEY_NODES = (
     *(n.Int, n.Float, n.Bool, n.Unit, n.Duration, n.Str, n.Hole, n.ListLit, n.Field, n.Method),
-    *(n.Binary, n.Unary, n.IfExpr, n.Block, n.ExprStmt),
+    *(n.Binary, n.Unary, n.If, n.Block, n.ExprStmt),
 )
 
 
@@ -98,9 +98,9 @@ class BatchedReads:
             nodes = self.resolution.nodes(body)
             direct = {
                 id(arg)
-                for name, args, _ in calls(nodes)
-                if name in HIGHER_ORDER and args and not isinstance(args[0], n.Str)
-                for arg in args
+                for call in calls(nodes)
+                if call.name in HIGHER_ORDER and call.args and not isinstance(call.args[0], n.Str)
+                for arg in call.args
             }
             direct.update(id(c) for one in nodes if isinstance(one, n.Each) for c in children(one))
             stored = (one for one in nodes if isinstance(one, n.Lambda) and id(one) not in direct)
@@ -170,7 +170,7 @@ class _Slicer:
             return
         if isinstance(node, n.Let) and self._is_known(node.value) and self._learn(node):
             yield KeyStep(node, (node.value,))
-        elif isinstance(node, n.If | n.IfExpr) and self._is_known(node.condition):
+        elif isinstance(node, n.If) and self._is_known(node.condition):
             blocks = list(self._steps(node.then)), list(self._steps(node.otherwise))
             yield KeyStep(node, (node.condition,), blocks=blocks)
         elif isinstance(node, n.For) and (source := self._source(node)) and self._learn(node):
@@ -234,10 +234,9 @@ class _Slicer:
 
     def _target(self, node: n.Node) -> tuple[object, tuple[n.Expr, ...]]:
         """Return what a node calls, or None, and the arguments."""
-        parts = pipe_parts(node) if isinstance(node, n.Pipe) else None
-        if isinstance(node, n.Call) and id(node) not in self._scopes.piped:
-            parts = node, node.name, node.args
-        return (self._reads.resolution.call(self._body, *parts), parts[2]) if parts else (None, ())
+        if not isinstance(node, n.Call):
+            return None, ()
+        return self._reads.resolution.call(self._body, node), node.args
 
     def _is_known(self, node: n.Node) -> bool:
         """Return whether an expression can be evaluated early: cheaply, and without reads."""

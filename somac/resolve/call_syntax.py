@@ -1,38 +1,26 @@
-"""Helpers for the syntax of plain and piped calls and their literal arguments."""
+"""Helpers for the syntax of calls and their literal arguments."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 
 from ..frontend import nodes as n
 
 
-def calls(nodes: Iterable[n.Node]) -> Iterator[tuple[str, tuple[n.Expr, ...], n.Node]]:
-    """Yield (name, arguments, callee node) for each call. A piped value is the first argument."""
-    piped: set[int] = set()
-    for node in nodes:
-        if isinstance(node, n.Pipe):
-            parts = pipe_parts(node)
-            if parts is not None:
-                callee, name, args = parts
-                piped.add(id(callee))
-                yield name, args, callee
-        elif isinstance(node, n.Call) and id(node) not in piped:
-            yield node.name, node.args, node
+def calls(nodes: Iterable[n.Node]) -> Iterator[n.Call]:
+    """Yield the calls among `nodes`."""
+    return (node for node in nodes if isinstance(node, n.Call))
 
 
-def pipe_parts(node: n.Pipe) -> tuple[n.Node, str, tuple[n.Expr, ...]] | None:
-    """Return a pipe's callee node, name and arguments, or None if its right side is not a call."""
-    if isinstance(node.right, n.Call):
-        return node.right, node.right.name, (node.left, *node.right.args)
-    if isinstance(node.right, n.Name):
-        return node.right, node.right.name, (node.left,)
-    return None
+def is_pipe(node: n.Node) -> bool:
+    """Return whether `node` is written with `|>`, which binds more loosely than any operator."""
+    return isinstance(node, n.Pipe) or (isinstance(node, n.Call) and node.piped)
 
 
-def is_piped(node: n.Node, args: Sequence[n.Node]) -> bool:
-    """Return whether the first of `args` was piped in. `node` is the callee node."""
-    return not isinstance(node, n.Call) or len(node.args) < len(args)
+def is_inline_list(node: n.Node) -> bool:
+    """Return whether `node` is written as `[…]` or `list(…)`, which `list(node, x)` nests."""
+    is_call = isinstance(node, n.Call) and node.name == "list" and not node.piped
+    return is_call or isinstance(node, n.ListLit)
 
 
 def literal_string(node: n.Node) -> str | None:
@@ -48,7 +36,7 @@ def is_plain(text: n.Str) -> bool:
 def options(args: tuple[n.Node, ...]) -> dict[str, n.Node]:
     """Return the entries with literal keys of a final `map("key", value, …)` argument."""
     last = args[-1] if args else None
-    if not isinstance(last, n.Call) or last.name != "map":
+    if not isinstance(last, n.Call) or last.name != "map" or last.piped:
         return {}
     pairs = zip(last.args[::2], last.args[1::2], strict=False)
     return {key: value for k, value in pairs if (key := literal_string(k)) is not None}

@@ -19,7 +19,7 @@ from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program, per_program, sections
 from ..frontend.slot_operations import OPERATIONS, WRITES
 from .bodies import Body, all_bodies
-from .call_syntax import literal_string, pipe_parts
+from .call_syntax import literal_string
 from .name_resolution import BuiltinCall, HandlerCall, resolve
 
 
@@ -123,11 +123,7 @@ class CallGraph:
     def edges_at(self, body: Body, node: n.Node) -> Iterator[CallEdge]:
         """Yield the edges that start at `node`, excluding those of its descendants."""
         if isinstance(node, n.Call):
-            if id(node) not in self.resolution.scopes(body).piped:
-                yield from self._called(body, node, node.name, node.args)
-        elif isinstance(node, n.Pipe):
-            if (parts := pipe_parts(node)) is not None:
-                yield from self._called(body, *parts)
+            yield from self._called(body, node)
         elif isinstance(node, n.Emit):
             for callee in self.resolution.receivers(body.cell, node.name):
                 yield CallEdge(body, callee, node, "emit", node.args)
@@ -140,10 +136,8 @@ class CallGraph:
         callees = (edge.callee for node in walk(part) for edge in self.edges_at(body, node))
         return any(one.root is body.root for one in self.reachable(callees))
 
-    def _called(
-        self, body: Body, node: n.Node, name: str, args: tuple[n.Node, ...]
-    ) -> Iterator[CallEdge]:
-        target = self.resolution.call(body, node, name, args)
+    def _called(self, body: Body, node: n.Call) -> Iterator[CallEdge]:
+        target, name, args = self.resolution.call(body, node), node.name, node.args
         if isinstance(target, HandlerCall):
             yield CallEdge(body, target.body, node, "call", args)
         elif isinstance(target, BuiltinCall):

@@ -11,8 +11,8 @@ from ..frontend.ast_walk import bound_names, walk
 from ..frontend.migrations import steps_of
 from ..frontend.program import Program, slots_of
 from .bodies import handler_body
-from .call_syntax import literal_string, pipe_parts
-from .name_resolution import BuiltinCall, resolve
+from .call_syntax import literal_string
+from .name_resolution import resolve
 
 Path = tuple[str, ...]
 """The fields that lead to a part of a row. The whole row has none."""
@@ -52,12 +52,9 @@ def copied_fields(program: Program, cell: n.Cell, handler: n.Handler) -> Copies:
             return {} if origin is None else {(): origin}
         if isinstance(node, n.Record) and node.name in program.records:
             return written(list(node.fields), {})
-        parts = pipe_parts(node) if isinstance(node, n.Pipe) else None
-        if isinstance(node, n.Call):
-            parts = node, node.name, node.args
-        if parts is None or not isinstance(resolution.call(body, *parts), BuiltinCall):
+        if not (isinstance(node, n.Call) and resolution.builtin(body, node)):
             return {}
-        _, name, args = parts
+        name, args = node.name, node.args
         if name == "with" and args:
             return written(_pairs(args[1:]), copied(args[0]))
         if name == "without" and args:

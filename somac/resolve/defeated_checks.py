@@ -88,7 +88,7 @@ def _established(program: Program, check: AbsenceCheck) -> Iterator[Grounds]:
     for body in graph.reachable([check.entry], lambda x: () if is_exempt(x) else graph.callees(x)):
         requests = program.requests(body.handler) if body.handler else ()
         for node in effects.resolution.nodes(body):
-            if isinstance(node, n.Require | n.If | n.IfExpr):
+            if isinstance(node, n.Require | n.If):
                 test = node.constraint if isinstance(node, n.Require) else node.condition
                 yield _grounds(program, body, test, dict.fromkeys(requests, REQUEST_TEXT))
         for operation in () if is_exempt(body) else effects.own(body):
@@ -155,5 +155,5 @@ def _words(program: Program, node: n.Node) -> Iterator[str]:
         case n.Method(n.Name(name)) if name in program.slots:
             yield name
         case _:
-            yield from (name for name, _, _ in calls([node]) if isinstance(node, n.Call))
+            yield from (call.name for call in calls([node]))
             yield from (word for child in children(node) for word in _words(program, child))

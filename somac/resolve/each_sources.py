@@ -15,10 +15,9 @@ from ..frontend.builtins import HIGHER_ORDER, Effect
 from ..frontend.printer import type_text
 from ..frontend.slot_operations import OPERATIONS
 from .bodies import Body
-from .call_syntax import pipe_parts
 from .callgraph import CallGraph
 from .effects import combined, effects_of
-from .name_resolution import BuiltinCall, FoundSlot
+from .name_resolution import FoundSlot
 from .scopes import Var
 
 _FILTERS = frozenset({"filter", "filter_by"})
@@ -28,14 +27,6 @@ _SELECTIONS = _FILTERS | {
 }
 """The builtins that return some of their input's items unchanged."""
 _ROWS = frozenset({"values", "list"})
-
-
-class Stage(NamedTuple):
-    """A call in a pipeline. `node` is the callee, and the first argument is the input."""
-
-    node: n.Node
-    name: str
-    args: tuple[n.Expr, ...]
 
 
 class RowSource(NamedTuple):
@@ -49,7 +40,7 @@ class RowSource(NamedTuple):
     keys: bool
     each: n.Each
     bindings: tuple[n.Let, ...]
-    filters: tuple[Stage, ...]
+    filters: tuple[n.Call, ...]
 
     def reader(self, deferred: Container[int]) -> n.Each | n.Let:
         """Return the statement that reads the rows, given the ids of the deferred queries."""
@@ -79,7 +70,7 @@ class EachSources:
         """Return the rows that the steps of `each` read again, or None if they cannot."""
         bindings: list[n.Let] = []
         items: n.Expr = each.iterable
-        filters: list[Stage] = []
+        filters: list[n.Call] = []
         while True:
             if (stage := self._selection(items)) is not None:
                 filters[:0] = [stage] if stage.name in _FILTERS else []
@@ -129,14 +120,10 @@ class EachSources:
 
     # --- Pipelines --------------------------------------------------------------------------------
 
-    def _selection(self, node: n.Expr) -> Stage | None:
-        parts = pipe_parts(node) if isinstance(node, n.Pipe) else None
-        if isinstance(node, n.Call):
-            parts = node, node.name, node.args
-        if parts is None or parts[1] not in _SELECTIONS or not parts[2]:
+    def _selection(self, node: n.Expr) -> n.Call | None:
+        if not (isinstance(node, n.Call) and node.name in _SELECTIONS and node.args):
             return None
-        is_builtin = isinstance(self._resolution.call(self._body, *parts), BuiltinCall)
-        return Stage(*parts) if is_builtin else None
+        return node if self._resolution.builtin(self._body, node) else None
 
     def _binding(self, node: n.Expr, each: n.Each) -> n.Let | None:
         """Return the `let` that `node` names, if it runs in the transaction that reaches `each`."""
@@ -164,7 +151,7 @@ class EachSources:
 
     # --- Filters ----------------------------------------------------------------------------------
 
-    def _is_repeatable(self, stage: Stage, each: n.Each, between: Iterable[n.Node]) -> bool:
+    def _is_repeatable(self, stage: n.Call, each: n.Each, between: Iterable[n.Node]) -> bool:
         """Return whether a filter's result can change only through the row or other transactions.
 
         A filter that draws random numbers, or compares rows to a cursor that the loop advances,
@@ -177,7 +164,7 @@ class EachSources:
         )
         if combined(found) not in Effect.REPEATABLE:
             return False
-        if self._order[id(stage.node)] < self._order[id(each)] and self._may_differ(nodes, between):
+        if self._order[id(stage)] < self._order[id(each)] and self._may_differ(nodes, between):
             return False
         written = {
             id(use.slot) for use in self._slot_uses(self._walk(each.loop.body)) if use.writes

@@ -16,7 +16,7 @@ from ..frontend.foreign_keys import cascades_from
 from ..frontend.program import Program, per_program
 from ..frontend.slot_operations import WRITES, canonical_name
 from .bodies import Body, handler_body
-from .call_syntax import calls, literal_string
+from .call_syntax import literal_string
 from .callgraph import CallEdge, call_graph
 from .jobs import is_outside
 from .name_resolution import BuiltinCall, FoundSlot, LocalCall, may_hold_lambda
@@ -34,7 +34,7 @@ class Operation(NamedTuple):
     """A node of `body` that has effects of its own, apart from its operands and callees.
 
     `name` is that of the builtin, statement or Python function, or the canonical name of an
-    operation on `slot`. `args` include a piped value.
+    operation on `slot`.
     """
 
     body: Body
@@ -76,7 +76,7 @@ class ProgramEffects:
         self._operations: dict[int, dict[int, Operation]] = {}
 
     def at(self, body: Body, node: n.Node) -> Operation | None:
-        """Return the operation of one node. That of a piped call is at the pipe."""
+        """Return the operation of one node."""
         return self._by_node(body).get(id(node))
 
     def own(self, body: Body, wanted: Effect = Effect.ANY) -> list[Operation]:
@@ -134,7 +134,7 @@ class ProgramEffects:
     def _by_node(self, body: Body) -> dict[int, Operation]:
         if id(body.root) not in self._operations:
             found = self._operations[id(body.root)] = {}
-            covered = set(self.resolution.scopes(body).piped)
+            covered: set[int] = set()
             for node in self.resolution.nodes(body):
                 if id(node) not in covered and (one := self._classify(body, node)):
                     found[id(node)] = one
@@ -154,20 +154,19 @@ class ProgramEffects:
                 name = canonical_name(node.name)
                 args = node.args if isinstance(node, n.Method) else ()
                 return Operation(body, node, effects, name, args, slot)
-            case n.Call() | n.Pipe():
+            case n.Call():
                 return self._call(body, node)
             case n.PythonCall():
                 effects = Effect.PYTHON if node.pure else Effect.PYTHON | Effect.SEND
                 return Operation(body, node, effects, node.target)
         return None
 
-    def _call(self, body: Body, node: n.Node) -> Operation | None:
-        for name, args, callee in calls([node]):
-            target = self.resolution.call(body, callee, name, args)
-            if isinstance(target, LocalCall):
-                return Operation(body, callee, Effect.INDIRECT_CALL, name, args)
-            if isinstance(target, BuiltinCall) and (effects := call_effects(target.builtin, args)):
-                return Operation(body, callee, effects, name, args)
+    def _call(self, body: Body, call: n.Call) -> Operation | None:
+        target = self.resolution.call(body, call)
+        if isinstance(target, LocalCall):
+            return Operation(body, call, Effect.INDIRECT_CALL, call.name, call.args)
+        if isinstance(target, BuiltinCall) and (effects := call_effects(target.builtin, call.args)):
+            return Operation(body, call, effects, call.name, call.args)
         return None
 
 

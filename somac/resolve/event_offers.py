@@ -12,7 +12,6 @@ from .bodies import Body, handler_bodies
 from .call_syntax import calls
 from .callgraph import CallGraph, call_graph
 from .jobs import internal_handlers
-from .name_resolution import BuiltinCall
 from .routes import served_cell
 
 Parts = tuple[str, ...]
@@ -74,9 +73,9 @@ def _examines_caller(graph: CallGraph, body: Body, reached: Sequence[Body], guar
 
 def _streamed(graph: CallGraph, body: Body) -> Iterator[Parts]:
     nodes = graph.resolution.nodes(body)
-    for name, args, node in calls(nodes):
-        if name == "sse" and isinstance(graph.resolution.call(body, node, name, args), BuiltinCall):
-            yield from [literal_parts(_definition(graph, body, arg)) for arg in args] or [()]
+    for node in calls(nodes):
+        if node.name == "sse" and graph.resolution.builtin(body, node):
+            yield from [literal_parts(_definition(graph, body, arg)) for arg in node.args] or [()]
 
 
 def _definition(graph: CallGraph, body: Body, node: n.Expr) -> n.Expr:

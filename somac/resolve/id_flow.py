@@ -97,7 +97,7 @@ class _IdFlow:
                 yield self._held[id(body.root), node.name]
             elif self._draws(body, node):
                 yield {(self._names.counter(body), body.name)}
-            if isinstance(node, n.Call | n.Pipe):
+            if isinstance(node, n.Call):
                 for edge in self._graph.edges_at(body, node):
                     yield self._held[id(edge.callee.root), _RESULT]
 
@@ -129,7 +129,5 @@ def _bindings(node: n.Node) -> Iterator[tuple[str, n.Node]]:
     elif isinstance(node, n.Match):
         parts = (part for arm in node.arms for one in arm.patterns for part in walk(one))
         yield from ((name, node.subject) for part in parts for name in bound_names(part))
-    elif isinstance(node, n.Pipe) and isinstance(node.right, n.Call):
-        yield from ((one.param, node.left) for one in node.right.args if isinstance(one, n.Lambda))
     elif isinstance(node, n.Call):
         yield from ((one.param, node.args[0]) for one in node.args[1:] if isinstance(one, n.Lambda))

@@ -8,16 +8,19 @@ from __future__ import annotations
 from hashlib import sha256
 
 from ..frontend import nodes as n
+from ..frontend.ast_dump import written_class
 from ..frontend.ast_walk import bound_names, walk
 from ..frontend.printer import expr_text
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from .bodies import Body, handler_body
-from .call_syntax import literal_string, pipe_parts
+from .call_syntax import literal_string
 from .callgraph import call_graph
 from .name_resolution import HandlerCall, LocalCall, resolve
 from .stored_names import stored_name
 
-_SPELLING = frozenset({"span", "text", "digits", "error", "is_tuple", "sugar", "type_name"})
+_SPELLING = frozenset(
+    {"span", "text", "digits", "error", "is_tuple", "is_operand", "sugar", "type_name"}
+)
 """The members of nodes that say only how something was written."""
 
 
@@ -89,10 +92,8 @@ class _NormalForm:
         match node:
             case tuple():
                 return [self._of(one) for one in node]
-            case n.Pipe() if parts := pipe_parts(node):
-                return self._call(*parts)
             case n.Call():
-                return self._call(node, node.name, node.args)
+                return self._call(node)
             case n.Record() if node.name in self._program.records:
                 return self._record(node)
             case n.Field() if field := self._read.get(node.name):
@@ -105,7 +106,7 @@ class _NormalForm:
                 is_declared = node.name in self._program.records or node.name in self._program.sums
                 return "" if is_declared else node.name, self._of(node.args)
             case n.Node():
-                return type(node).__name__, self._members(node)
+                return written_class(node), self._members(node)
         return node
 
     def _members(self, node: n.Node) -> list[object]:
@@ -123,8 +124,8 @@ class _NormalForm:
         variant = self._program.variants.get(name)
         return self._variables.get(name, name) if variant is None else stored_name(variant.decl)
 
-    def _call(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> object:
-        target = resolve(self._program).call(self._body, node, name, args)
+    def _call(self, node: n.Call) -> object:
+        target, name, args = resolve(self._program).call(self._body, node), node.name, node.args
         if isinstance(target, HandlerCall):
             return "handler", self._callees.get(id(target.body.root)), self._of(args)
         if isinstance(target, LocalCall) or name in self._program.variants:

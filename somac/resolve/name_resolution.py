@@ -24,7 +24,7 @@ from ..frontend.builtins import (
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program, VariantInfo, per_program, sections, slots_of
 from .bodies import Body, all_bodies, handler_bodies
-from .call_syntax import calls, is_piped, literal_string
+from .call_syntax import calls, literal_string
 from .scopes import ScopeResolver, Scopes, Var
 
 _VALUES = n.Int | n.Float | n.Str | n.Bool | n.Duration | n.Percent | n.Unit | n.ListLit | n.Binary
@@ -174,13 +174,13 @@ class Resolution:
         A capitalized name counts as a state even if no variant declares it; `defined` is then
         False.
         """
-        for name, args, node in calls(self.nodes(body)):
-            if name == "transition" and len(args) >= 2:
-                state = self.state(body, args[1])
+        for node in calls(self.nodes(body)):
+            if node.name == "transition" and len(node.args) >= 2:
+                state = self.state(body, node.args[1])
                 if state is not None:
                     yield state, node, True
-                elif self.is_undeclared_state(body, args[1]):
-                    yield getattr(args[1], "name", ""), node, False
+                elif self.is_undeclared_state(body, node.args[1]):
+                    yield getattr(node.args[1], "name", ""), node, False
 
     def is_undeclared_state(self, body: Body, target: n.Node) -> bool:
         """Return whether `target` looks like a unit variant but no `cell type` declares it."""
@@ -190,35 +190,39 @@ class Resolution:
 
     # --- Calls ------------------------------------------------------------------------------------
 
-    def call(self, body: Body, node: n.Node, name: str, args: Sequence[n.Node]) -> Target:
-        """Resolve a call. `node` is the callee node, and `args` start with any piped value."""
-        var = self.scopes(body).var(node)
-        return LocalCall(var) if var is not None else self.function(body, node, name, args)
+    def call(self, body: Body, call: n.Call) -> Target:
+        """Resolve a call."""
+        var = self.scopes(body).var(call)
+        return LocalCall(var) if var is not None else self.function(body, call)
 
-    def function(self, body: Body, node: n.Node, name: str, args: Sequence[n.Node]) -> Target:
+    def builtin(self, body: Body, node: n.Node) -> Builtin | None:
+        """Return the builtin that `node` calls, or None if it is no call of one."""
+        target = self.call(body, node) if isinstance(node, n.Call) else None
+        return target.builtin if isinstance(target, BuiltinCall) else None
+
+    def callee(self, body: Body, node: n.Node) -> Body | None:
+        """Return the handler that `node` calls, or None if it is no call of one."""
+        target = self.call(body, node) if isinstance(node, n.Call) else None
+        return target.body if isinstance(target, HandlerCall) else None
+
+    def function(self, body: Body, call: n.Call) -> Target:
         """Resolve a call, ignoring variables, which never shadow a function.
 
         A piped call cannot be a variant or a builtin that takes no piped value, so the lookup
         continues among the handlers.
         """
-        piped = is_piped(node, args)
+        name, args = call.name, call.args
         info = self.program.variants.get(name)
-        if info is not None and info.decl.shape == "tuple" and not piped:
+        if info is not None and info.decl.shape == "tuple" and not call.piped:
             return VariantCall(info)
         builtin = self._native(name) if body.native else self._builtin(body.cell, name, args)
-        if builtin is not None and (builtin.pipe or not piped):
+        if builtin is not None and (builtin.pipe or not call.piped):
             return BuiltinCall(builtin)
         handler = self.handler(body.cell, name)
         builtin = IN_TESTS.get(name) if handler is None and body.kind == "test" else None
         if builtin is not None and len(args) >= builtin.min_args:
             return BuiltinCall(builtin)
         return HandlerCall(handler) if handler is not None else UnresolvedCall(name)
-
-    def calls_handler(self, body: Body, node: n.Node) -> bool:
-        """Return whether `node` is a call that resolves to a handler rather than a builtin."""
-        if not isinstance(node, n.Call):
-            return False
-        return isinstance(self.call(body, node, node.name, node.args), HandlerCall)
 
     def handler(self, cell: n.Cell, name: str) -> Body | None:
         """Look up a handler in `cell`, then in the nearest top-level cell.
@@ -263,11 +267,11 @@ class Resolution:
         """Look up a builtin that is available in `[native]` handlers."""
         return NATIVE.get(name) or (BUILTINS.get(name) if name in NATIVE_SHARED else None)
 
-    def runs_code(self, body: Body, node: n.Node, name: str, args: Sequence[n.Node]) -> bool:
+    def runs_code(self, body: Body, call: n.Call) -> bool:
         """Return whether a call may run program code other than its own inline lambdas."""
-        target = self.call(body, node, name, args)
+        target, name = self.call(body, call), call.name
         if isinstance(target, BuiltinCall):
-            return name == "delegate" or (name in HIGHER_ORDER and may_hold_lambda(args))
+            return name == "delegate" or (name in HIGHER_ORDER and may_hold_lambda(call.args))
         return isinstance(target, HandlerCall | LocalCall)
 
     def update(self, body: Body, node: n.Assign) -> tuple[str, tuple[n.Expr, ...]] | None:
@@ -276,17 +280,15 @@ class Resolution:
         Return the function and its other arguments, or None for any other assignment. `append`
         exists only in such statements, and only if no handler has that name.
         """
-        found = next(calls((node.value,)), None)
-        if node.op != "=" or body.native or found is None:
+        if node.op != "=" or body.native or not isinstance(node.value, n.Call):
             return None
-        name, args, _ = found
-        piped = isinstance(node.value, n.Pipe)
+        name, args, piped = node.value.name, node.value.args, node.value.piped
         if len(args) < 2 or not (isinstance(args[0], n.Name) and args[0].name == node.name):
             return None
         if name == "append" and (piped or self.handler(body.cell, name) is not None):
             return None
-        one = len(args) == 3 or (len(args) > 3 and piped)  # A piped `with` ignores extra pairs.
-        if name in ("push", "list", "append") or (name == "with" and one):
+        sets_one = len(args) == 3 or (len(args) > 3 and piped)  # a piped `with` ignores the others
+        if name in ("push", "list", "append") or (name == "with" and sets_one):
             return name, args[1:]
         return None
 
@@ -365,15 +367,15 @@ class _BodyEnvironment(Frozen):
             return True
         return self.resolution.has_value(self.body, name)
 
-    def resolves_call(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> bool:
-        target = self.resolution.function(self.body, node, name, args)
+    def resolves_call(self, call: n.Call) -> bool:
+        target = self.resolution.function(self.body, call)
         literal = _is_late(target) and not self.resolution.program.has.resolved_names
         return not (isinstance(target, UnresolvedCall) or literal)
 
-    def calls_variable(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> bool:
-        target = self.resolution.function(self.body, node, name, args)
+    def calls_variable(self, call: n.Call) -> bool:
+        target = self.resolution.function(self.body, call)
         if _is_late(target):  # `let last = last(xs)` does not shadow `last(ys)`.
-            return may_hold_function(self.body, self.resolution.written(self.body.root), name)
+            return may_hold_function(self.body, self.resolution.written(self.body.root), call.name)
         return isinstance(target, UnresolvedCall)
 
 
@@ -403,9 +405,7 @@ def _is_value(value: n.Expr, name: str) -> bool:
     A program that predates the builtin `name` could not call it, so `let name = name(…)` stores the
     builtin's result.
     """
-    if isinstance(value, n.Pipe):
-        value = value.right
-    if isinstance(value, n.Call):
-        found = BUILTINS.get(value.name)
-        return found is not None and (value.name == name or found.result is not None)
+    if isinstance(value, n.Call) and not value.bare:
+        builtin = BUILTINS.get(value.name)
+        return builtin is not None and (value.name == name or builtin.result is not None)
     return isinstance(value, _VALUES)

@@ -109,7 +109,7 @@ def depends_on_caller(program: Program, body: Body) -> bool:
     effects = effects_of(program)
     callees = effects.graph.callees
     reached = effects.graph.reachable([body], lambda x: (y for y in callees(x) if not bypasses(y)))
-    called = (name for one in reached for name, _, _ in calls(effects.resolution.nodes(one)))
+    called = (call.name for one in reached for call in calls(effects.resolution.nodes(one)))
     if body.name == "ws" or "sse" in called:
         return True
     operations = effects.in_bodies(reached)

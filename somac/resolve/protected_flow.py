@@ -20,7 +20,7 @@ from .policies import policies_of, restricting, slots_at, uses_key
 
 EVENTS = Effect.EMIT | Effect.PUBLISH
 _BY_KEY = ("get", "has", "set", "delete")
-_BINDERS = (n.Let, n.Assign, n.Match, n.Pipe, n.Call)
+_BINDERS = (n.Let, n.Assign, n.Match, n.Call)
 
 Row = tuple[n.Slot, n.Node]
 """A slot with policies, and an expression for a key."""

@@ -16,9 +16,9 @@ from ..frontend.operators import COMPARISONS
 from ..frontend.program import Program, per_program, sections
 from ..frontend.slot_operations import HIDDEN_FIELDS
 from .bodies import Body, is_about_changes, rule_body
-from .call_syntax import calls, literal_string
+from .call_syntax import literal_string
 from .effects import Operation, effects_of
-from .name_resolution import BuiltinCall, HandlerCall, resolve
+from .name_resolution import resolve
 from .scopes import Var
 
 RULE_HANDLER = "_soma_rule_"
@@ -246,10 +246,8 @@ class _BodyReads:
         nodes = [node for node in self._resolution.nodes(self._body) if id(node) in inside]
         for node in nodes:  # parents first, so that variables are bound before their uses
             self._follow(node)
-            for name, args, at in () if id(node) in self._scopes.piped else calls([node]):
-                target = self._resolution.call(self._body, at, name, args)
-                if isinstance(target, HandlerCall):
-                    callees.append((target.body, self._arguments(target.body, args)))
+            if isinstance(node, n.Call) and (callee := self._resolution.callee(self._body, node)):
+                callees.append((callee, self._arguments(callee, node.args)))
         for node in (node for node in nodes if id(node) not in self._accounted):
             if (origin := self._origin(node)) == _ID:
                 self._found.other_uses.append(node)
@@ -413,10 +411,8 @@ def _escapes(origin: Origin | None) -> None:
 
 
 def _builtin(program: Program, body: Body, node: n.Node) -> tuple[str, tuple[n.Expr, ...]]:
-    resolution = resolve(program)
-    for name, args, callee in () if id(node) in resolution.scopes(body).piped else calls([node]):
-        if isinstance(resolution.call(body, callee, name, args), BuiltinCall):
-            return name, args
+    if isinstance(node, n.Call) and resolve(program).builtin(body, node):
+        return node.name, node.args
     return "", ()
 
 

@@ -12,7 +12,6 @@ from typing import Protocol, assert_never
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import bound_names, cached_by_class, children, walk
-from .call_syntax import pipe_parts
 
 
 @dataclass(eq=False, repr=False)
@@ -44,7 +43,7 @@ class Scopes:
 
     `variables` maps a node to the variable that it reads, writes or calls. `uninterpolated` maps
     each interpolation that stays literal text to its first unresolved node, or to itself in a
-    `[native]` handler. `piped` holds the calls that receive an extra argument from a pipe.
+    `[native]` handler.
     """
 
     function: FunctionScope
@@ -53,7 +52,6 @@ class Scopes:
     loops: dict[int, tuple[int, ...]] = field(default_factory=dict)  # loops around each use
     order: dict[int, int] = field(default_factory=dict)  # source order of reads and writes
     uninterpolated: dict[int, n.Node] = field(default_factory=dict)
-    piped: set[int] = field(default_factory=set)
 
     def var(self, node: n.Node) -> Var | None:
         """Return the variable that `node` reads, writes or calls, if any."""
@@ -87,10 +85,10 @@ class NameEnvironment(Protocol):
     def resolves_name(self, name: str, before_dot: bool) -> bool:
         """Return whether a name is defined, on its own or before a dot."""
 
-    def resolves_call(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> bool:
+    def resolves_call(self, call: n.Call) -> bool:
         """Return whether a call in an interpolation resolves. `node` is the callee node."""
 
-    def calls_variable(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> bool:
+    def calls_variable(self, call: n.Call) -> bool:
         """Return whether a call refers to the existing variable of that name."""
 
 
@@ -226,29 +224,14 @@ class ScopeResolver:
             self.pending.append((node, name, self.function, self.ground))
 
     def _call(self, node: n.Call) -> None:
-        for argument in (*node.args, *node.audience):
-            self._visit(argument)
-        self._callee(node, node.name, node.args)
-
-    def _pipe(self, node: n.Pipe) -> None:
-        self._visit(node.left)
-        parts = pipe_parts(node)
-        if parts is None:
-            self._visit(node.right)
-            return
-        callee, name, args = parts
-        self.scopes.piped.add(id(callee))
-        for argument in children(callee):
-            self._visit(argument)
-        self._callee(callee, name, args)
-
-    def _callee(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> None:
         """Resolve a callee to a variable only if no function has its name.
 
         `let max = …` therefore does not change the meaning of `max(a, b)`.
         """
-        var = self._lookup(name)
-        if var is not None and self.around.calls_variable(node, name, args):
+        for argument in (*node.args, *node.audience):
+            self._visit(argument)
+        var = self._lookup(node.name)
+        if var is not None and self.around.calls_variable(node):
             self._read(node, var)
 
     def _string(self, node: n.Str) -> None:
@@ -270,26 +253,20 @@ class ScopeResolver:
         below: Iterable[n.Node] = children(node)
         if isinstance(node, n.Name):
             return None if self._is_known(node.name, bound) else node
-        if isinstance(node, n.Call) and not self._is_callable(node, node.name, node.args, bound):
+        if isinstance(node, n.Call) and not self._is_callable(node, bound):
             return node
         if isinstance(node, n.Field | n.Method) and isinstance(node.target, n.Name):
             if not self._is_known(node.target.name, bound, before_dot=True):
                 return node.target
             below = node.args if isinstance(node, n.Method) else ()
-        elif isinstance(node, n.Pipe) and (parts := pipe_parts(node)) is not None:
-            if not self._is_callable(*parts, bound):
-                return node
-            below = parts[2]
         found = (self._first_unresolved(child, bound) for child in below)
         return next((stranger for stranger in found if stranger is not None), None)
 
     def _is_known(self, name: str, bound: frozenset[str], before_dot: bool = False) -> bool:
         return self._is_local(name, bound) or self.around.resolves_name(name, before_dot)
 
-    def _is_callable(
-        self, node: n.Node, name: str, args: tuple[n.Expr, ...], bound: frozenset[str]
-    ) -> bool:
-        return self._is_local(name, bound) or self.around.resolves_call(node, name, args)
+    def _is_callable(self, call: n.Call, bound: frozenset[str]) -> bool:
+        return self._is_local(call.name, bound) or self.around.resolves_call(call)
 
     def _is_local(self, name: str, bound: frozenset[str]) -> bool:
         return name in bound or name in self.assigned or self._lookup(name) is not None
@@ -298,7 +275,7 @@ class ScopeResolver:
         self._visit(node.value)
         self._write(node, self._declare(node.name, "let"))
 
-    def _if(self, node: n.If | n.IfExpr) -> None:
+    def _if(self, node: n.If) -> None:
         self._visit(node.condition)
         self._visit(node.then)
         if node.otherwise is not None:
@@ -388,15 +365,13 @@ def _visitor_for(node: n.Node) -> Callable[..., None] | None:
             return ScopeResolver._name
         case n.Call():
             return ScopeResolver._call
-        case n.Pipe():
-            return ScopeResolver._pipe
         case n.Str():
             return ScopeResolver._string
         case n.Let():
             return ScopeResolver._let
         case n.Assign():
             return ScopeResolver._assign
-        case n.If() | n.IfExpr():
+        case n.If():
             return ScopeResolver._if
         case n.For():
             return ScopeResolver._for
@@ -420,7 +395,7 @@ def _visitor_for(node: n.Node) -> Callable[..., None] | None:
             return None
         case n.Return() | n.Break() | n.Continue() | n.Ensure() | n.Require() | n.Later():
             return None
-        case n.Wildcard() | n.LiteralPattern() | n.RangePattern():
+        case n.Wildcard() | n.LiteralPattern() | n.RangePattern() | n.Pipe():
             return None
         case n.MapPattern() | n.ListPattern() | n.VariantPattern():
             return None

@@ -187,7 +187,7 @@ class BodyChecker:
             match pending.pop():
                 case n.Block((*_, last)) | n.ExprStmt(last):
                     pending.append(last)
-                case n.If(_, then, otherwise) | n.IfExpr(_, then, otherwise):
+                case n.If(_, then, otherwise):
                     pending += [then, otherwise]
                 case n.Match() as found:
                     self._discarded.add(id(found))
@@ -275,7 +275,7 @@ class BodyChecker:
             found = self.infer(statement)
         return found if self.flow.reachable else t.NEVER
 
-    def _if(self, node: n.If | n.IfExpr) -> Type:
+    def _if(self, node: n.If) -> Type:
         self._test(node.condition)
         mark, results, branches = self.flow.mark(), [], []
         for truth, branch in ((True, node.then), (False, node.otherwise)):
@@ -641,7 +641,7 @@ def _other(checker: BodyChecker, node: n.Node) -> Type:
     return t.ANY
 
 
-_PATHS = (n.Field, n.Method, n.Call, n.Pipe)
+_PATHS = (n.Field, n.Method, n.Call)
 
 
 @cached_by_class
@@ -656,8 +656,10 @@ def _rule_for(node: n.Node) -> tuple[Callable[..., Type], bool]:
             return operators.unary, False
         case n.Field() | n.Method():
             return members.member, False
-        case n.Call() | n.Pipe():
+        case n.Call():
             return calls.call, False
+        case n.Pipe():
+            return lambda context, node: t.ANY, False
         case n.Record():
             return calls.record, False
         case n.Later():
@@ -680,7 +682,7 @@ def _rule_for(node: n.Node) -> tuple[Callable[..., Type], bool]:
             return BodyChecker._assign, True
         case n.Block():
             return BodyChecker._block, True
-        case n.If() | n.IfExpr():
+        case n.If():
             return BodyChecker._if, True
         case n.Match():
             return BodyChecker._match, True

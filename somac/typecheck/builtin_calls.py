@@ -279,7 +279,7 @@ def _reduce(call: Call) -> Type:
     """
     context = call.context
     found = context.type(call.args[1])
-    is_nested = any(name == "reduce" for name, *_ in calls(walk(call.args[-1])))
+    is_nested = any(call.name == "reduce" for call in calls(walk(call.args[-1])))
     passes = 1 if is_nested else LOOP_PASSES  # the passes of nested calls would multiply
     for _ in range(passes if context.has.sound_inference or found.kind in t.SCALARS else 0):
         result, _passed = _applied(call, t.shape({"acc": found, "val": call.item}))
@@ -309,7 +309,7 @@ def _map(call: Call) -> Type:
         kind = call.type(0).kind  # a List and a function, or one entry
         return t.LIST if kind == "List" else t.MAP if kind in t.SCALARS else t.ANY
     fields = _entries(call, 0)
-    return t.MAP if fields is None else t.shape(fields, call.node.span)
+    return t.MAP if fields is None else t.shape(fields, call.node.site)
 
 
 def _with(call: Call) -> Type:
@@ -399,7 +399,7 @@ def _without(call: Call) -> Type:
     for name, key in zip(names, call.args[1:], strict=True):
         call.context.field(base, name or "", key)
     stable = {name: field for name, field in known.items() if name not in names}
-    return t.shape(stable, call.node.span, base.name)
+    return t.shape(stable, call.node.site, base.name)
 
 
 def _merge(call: Call) -> Type:
@@ -536,7 +536,7 @@ def _select(call: Call) -> Type:
     fields = {name or "": call.column(at) for at, name in enumerate(names, 1)}
     if None in names or call.context.declarations.fields(call.item) is None:
         return t.LIST
-    return t.list_of(t.shape(fields, call.node.span, call.item.name))
+    return t.list_of(t.shape(fields, call.node.site, call.item.name))
 
 
 def _agg(call: Call) -> Type:
@@ -559,7 +559,7 @@ def _agg(call: Call) -> Type:
         if function:
             fields[f"{column}_{function}"] = _measured(function, typed.get(column, t.ANY))
     is_known = all(names) and all(keys) and call.context.signatures.infers
-    return t.list_of(t.shape(fields, call.node.span)) if is_known else t.LIST
+    return t.list_of(t.shape(fields, call.node.site)) if is_known else t.LIST
 
 
 def _group_fields(call: Call, at: int, typed: Mapping[str, Type]) -> dict[str, Type]:

@@ -9,7 +9,7 @@ from ..frontend.builtins import ROW_STREAMS
 from ..frontend.migrations import result_label
 from ..resolve.audiences import audience_of
 from ..resolve.bodies import Body
-from ..resolve.call_syntax import literal_string, pipe_parts
+from ..resolve.call_syntax import literal_string
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
 from ..resolve.routes import ERROR_HANDLER
 from . import model as t
@@ -26,16 +26,13 @@ _COMBINING = {"with", "without", "merge", "push", "concat", "inner_join", "left_
 """The builtins whose result has the fields of their arguments, but may not have their type."""
 
 
-def call(context: BodyContext, node: n.Call | n.Pipe) -> Type:
-    """Return the type of a plain or piped call."""
-    parts = pipe_parts(node) if isinstance(node, n.Pipe) else (node, node.name, node.args)
-    if parts is None:
-        return t.ANY
-    callee, name, args = parts
-    _audience(context, callee)
-    target = context.resolution.call(context.body, callee, name, args)
+def call(context: BodyContext, node: n.Call) -> Type:
+    """Return the type of a call."""
+    name, args = node.name, node.args
+    _audience(context, node)
+    target = context.resolution.call(context.body, node)
     if isinstance(target, BuiltinCall) and name != "delegate":
-        found = builtin_call(context, callee, target.builtin, args)
+        found = builtin_call(context, node, target.builtin, args)
         for argument in args if name in _SENDING else ():
             context.send(argument)
         if name in _COMBINING or (name == "map" and found.kind == "Map"):
@@ -65,7 +62,7 @@ def call(context: BodyContext, node: n.Call | n.Pipe) -> Type:
         if context.has.sound_inference and any(
             one.kind not in ("Lambda", "Any") for one in function.options
         ):
-            return context.reject(callee, f"cannot call a value of type {function}", "use a lambda")
+            return context.reject(node, f"cannot call a value of type {function}", "use a lambda")
         return context.call_lambda(function, given, False)
     if isinstance(target, VariantCall):
         for argument, ref in zip(args, target.info.decl.types, strict=False):

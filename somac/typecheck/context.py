@@ -156,7 +156,7 @@ class BodyContext:
 
     def report(self, kind: str, node: n.Node, message: str, fix: str, cause: int = 0) -> None:
         if self.flow.reachable:
-            self.mismatches.append(Mismatch(kind, node.span, message, fix, cause))
+            self.mismatches.append(Mismatch(kind, node.site, message, fix, cause))
 
     def reject(self, node: n.Node, message: str, fix: str) -> Type:
         """Report a value of the wrong type. It counts as `Any` from here on, to avoid a cascade."""
@@ -305,7 +305,7 @@ class BodyContext:
         misfit = self.declarations.misfit(found, wanted, how.omit)
         if misfit is None:
             return True
-        kind, span = ABSENT if misfit.absent else MISMATCH, misfit.origin or node.span
+        kind, span = ABSENT if misfit.absent else MISMATCH, misfit.origin or node.site
         message, cause = f"{label}: {misfit.problem}", misfit.absent.cause if misfit.absent else 0
         self.mismatches.append(Mismatch(kind, span, message, misfit.fix, cause))
         self.narrowing.forget(node)
@@ -320,7 +320,7 @@ class BodyContext:
             yield from self.results(node.statements[-1])
         elif isinstance(node, n.ExprStmt):
             yield from self.results(node.value)
-        elif isinstance(node, n.If | n.IfExpr):
+        elif isinstance(node, n.If):
             yield from self.results(node.then)
             yield from self.results(node.otherwise) if node.otherwise else [(node, t.UNIT)]
         elif isinstance(node, n.Match):

@@ -42,14 +42,14 @@ def id_types(graph: CallGraph, facts: NodeFacts, body: Body) -> set[str]:
     for caller in graph.bodies:
         if caller.is_test or resolution.machine_cell(caller.cell) is not body.cell:
             continue
-        for name, args, _ in calls(resolution.nodes(caller)):
-            if name != "transition" or len(args) != 2:
+        for call in calls(resolution.nodes(caller)):
+            if call.name != "transition" or len(call.args) != 2:
                 continue
-            is_own_id = is_entity_id(caller, resolution.scopes(caller), args[0])
+            is_own_id = is_entity_id(caller, resolution.scopes(caller), call.args[0])
             if is_own_id and set(_targets(caller)) == targets:
                 continue
-            if literal_string(args[1]) in (None, *targets):
-                id_type = facts.types.get(id(args[0]), t.ANY)
+            if literal_string(call.args[1]) in (None, *targets):
+                id_type = facts.types.get(id(call.args[0]), t.ANY)
                 names.add("Any" if is_own_id else id_type.name or id_type.kind)
     return names
 

@@ -9,7 +9,7 @@ from operator import eq, ge, gt, le, lt, ne
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children
 from ..frontend.limits import TYPED_DEPTH
-from ..resolve.call_syntax import literal_string, pipe_parts
+from ..resolve.call_syntax import literal_string
 from ..resolve.scopes import Scopes, Var
 from . import model as t
 from .declarations import Declarations
@@ -247,10 +247,9 @@ def _may_be_zero(op: str, other: n.Expr, truth: bool) -> bool:
 
 
 def _call_parts(node: n.Expr) -> tuple[str, tuple[n.Expr, ...]]:
-    """Return the name and arguments of `f(x)`, `x |> f()`, `x.f` or `x.f()`."""
+    """Return the name and arguments of `f(x)`, `x.f` or `x.f()`."""
     if isinstance(node, n.Call):
         return node.name, node.args
     if isinstance(node, n.Field | n.Method):
         return node.name, (node.target,)
-    parts = pipe_parts(node) if isinstance(node, n.Pipe) else None
-    return ("", ()) if parts is None else parts[1:]
+    return "", ()

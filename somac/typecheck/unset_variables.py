@@ -27,8 +27,8 @@ def _is_configured(resolution: Resolution, body: Body, node: n.Node, steps: int)
     sources: list[n.Node] = []
     scopes = resolution.scopes(body)
     match node:
-        case n.Call(name, args):
-            target = resolution.call(body, node, name, args)
+        case n.Call(name, piped=False):  # this is an error in 2028, which has accepted the pipe
+            target = resolution.call(body, node)
             if not isinstance(target, HandlerCall):
                 return name == "env" or setting_read(node) is not None
             body, last = target.body, target.body.block.statements[-1:]

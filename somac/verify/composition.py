@@ -77,9 +77,9 @@ def _exposed(parent: n.Cell) -> set[str]:
         if isinstance(d, n.Signature) and d.kind == "signal"
     }
     for body in statement_bodies(parent):
-        for name, args, _ in calls(walk(body.block)):
-            if name == "delegate" and len(args) >= 2:
-                names.add(literal_string(args[1]) or "")
+        for call in calls(walk(body.block)):
+            if call.name == "delegate" and len(call.args) >= 2:
+                names.add(literal_string(call.args[1]) or "")
     return names
 
 

@@ -63,13 +63,13 @@ class ConstantPropagation:
         private = {name for name in self._handlers if _is_private(name)}
         found: set[str] = set()
         for _, nodes in self._nodes:
-            called = {id(node) for name, _, node in calls(nodes) if name in private}
+            called = {id(node) for node in calls(nodes) if node.name in private}
             delegated: set[int] = set()
-            for name, args, _ in calls(nodes):
-                if name == "delegate" and len(args) >= 2:
-                    if literal_string(args[1]) is None:
+            for call in calls(nodes):
+                if call.name == "delegate" and len(call.args) >= 2:
+                    if literal_string(call.args[1]) is None:
                         return private
-                    delegated.add(id(args[1]))
+                    delegated.add(id(call.args[1]))
             for node in nodes:
                 if id(node) not in called and id(node) not in delegated:
                     found.update(private.intersection(_names(node)))
@@ -78,7 +78,8 @@ class ConstantPropagation:
     def _calls(self) -> Iterator[tuple[n.Handler | None, str, tuple[n.Node, ...]]]:
         """Yield (caller, handler name, arguments) for every call."""
         for caller, nodes in self._nodes:
-            for name, args, _ in calls(nodes):
+            for call in calls(nodes):
+                name, args = call.name, call.args
                 if name == "delegate" and len(args) >= 2:
                     name, args = literal_string(args[1]) or "", args[2:]
                 if name in self._handlers:
@@ -118,7 +119,7 @@ class ConstantPropagation:
         parts: list[n.Node | None] = []
         if isinstance(node, n.Name):
             return self._variable(node.name, caller, seen)
-        if isinstance(node, n.IfExpr):
+        if isinstance(node, n.If) and node.otherwise:
             parts = [_last(node.then), _last(node.otherwise)]
         elif isinstance(node, n.Match):
             parts = [_last(arm.body) for arm in node.arms]

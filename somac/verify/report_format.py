@@ -18,7 +18,7 @@ def expression(node: n.Node) -> str:
         return node.name
     if isinstance(node, n.Field):
         return f"{expression(node.target)}.{node.name}"
-    if isinstance(node, n.Call):
+    if isinstance(node, n.Call) and not node.piped:
         return f"{node.name}({', '.join(map(expression, node.args))})"
     if isinstance(node, n.Binary):
         left, right = expression(node.left), expression(node.right)

@@ -11,7 +11,6 @@ from ..frontend.ast_walk import children, walk
 from ..frontend.program import Program
 from ..frontend.source import Span
 from ..resolve.bodies import Body
-from ..resolve.call_syntax import pipe_parts
 from ..resolve.name_resolution import resolve
 from . import report_format
 from .constant_propagation import NOTHING
@@ -156,7 +155,7 @@ class _TransitionCollector:
         self.last |= self.facts.latest
         self.facts = StatusFacts.none(self.facts.states)
 
-    def branch(self, node: n.If | n.IfExpr) -> bool:
+    def branch(self, node: n.If) -> bool:
         self.visit(node.condition)
         text = report_format.expression(node.condition)
         before = self.facts
@@ -176,7 +175,7 @@ class _TransitionCollector:
             self.facts = after_then.merged(self.facts)
         return left_then and left_else
 
-    def alternative(self, node: n.Block | n.If | n.IfExpr) -> bool:
+    def alternative(self, node: n.Block | n.If) -> bool:
         return self.block(node) if isinstance(node, n.Block) else self.branch(node)
 
     def visit_under(self, condition: str, facts: StatusFacts, work: Callable[[], bool]) -> bool:
@@ -208,7 +207,7 @@ class _TransitionCollector:
         if not isinstance(node, n.Expr | n.Block):
             if self.resolution.scopes(self.body).runs(node):  # An interpolation may stay text.
                 self.visit_all(children(node))
-        elif isinstance(node, n.IfExpr):
+        elif isinstance(node, n.If):
             self.branch(node)
         elif isinstance(node, n.Match):
             self.match(node)
@@ -218,9 +217,7 @@ class _TransitionCollector:
             self.block(node)
         elif isinstance(node, n.Call):
             self.visit_all(node.args)
-            self.call(node, node.name, node.args)
-        elif isinstance(node, n.Pipe):
-            self.pipe(node)
+            self.call(node)
         elif isinstance(node, n.Binary) and node.op in ("&&", "||", "??"):
             self.visit(node.left)
             before = self.facts
@@ -229,7 +226,7 @@ class _TransitionCollector:
             assumed = self.facts
             self.visit(node.right)
             self.facts = before if self.facts is assumed else self.facts.merged_with(before)
-        elif isinstance(node, n.Eager | n.Binary | n.ForRows | n.Propagate):
+        elif isinstance(node, n.Eager | n.Binary | n.Pipe | n.ForRows | n.Propagate):
             self.visit_all(children(node))
             if isinstance(node, n.Propagate):  # `e?` may exit here.
                 self.last |= self.facts.latest
@@ -244,19 +241,10 @@ class _TransitionCollector:
         self.visit(node.body)
         self.facts = self.facts.merged_with(before)
 
-    def pipe(self, node: n.Pipe) -> None:
-        self.visit(node.left)
-        parts = pipe_parts(node)
-        if parts is None:
-            self.visit(node.right)
-        else:
-            self.visit_all(parts[2][1:])
-            self.call(*parts)
-
-    def call(self, node: n.Node, name: str, args: tuple[n.Node, ...]) -> None:
-        if name == "transition" and len(args) >= 2:
-            self.site(args[0], args[1], node.span, getattr(node, "machine", ""))
-        elif self.resolution.runs_code(self.body, node, name, args):
+    def call(self, node: n.Call) -> None:
+        if node.name == "transition" and len(node.args) >= 2:
+            self.site(node.args[0], node.args[1], node.site, node.machine)
+        elif self.resolution.runs_code(self.body, node):
             self.facts = self.facts.empty()
 
     def site(self, instance: n.Node, target: n.Node, span: Span, machine: str) -> None:

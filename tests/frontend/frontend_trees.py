@@ -140,7 +140,7 @@ def _compound(inner: st.SearchStrategy[n.Expr]) -> st.SearchStrategy[n.Expr]:
         | args.map(n.ListLit)
         | st.builds(n.Record, uppers, st.lists(st.tuples(names, inner), max_size=2).map(tuple))
         | st.builds(n.Try, inner)
-        | st.builds(n.IfExpr, inner, branches, branches)
+        | st.builds(n.If, inner, branches, branches, st.just(True))
         | st.builds(_match, inner, st.lists(arms, max_size=3))
     )
 

@@ -17,7 +17,7 @@ def test_equality_and_hash_ignore_spans() -> None:
     assert hash(here) == hash(elsewhere)
     assert here != n.Call("g", (n.Int(1),))
     assert here != n.Name("f")
-    assert repr(here) == "Call(name='f', args=(Int(value=1),), audience=())"
+    assert repr(here) == "Call(name='f', args=(Int(value=1),), audience=(), piped=False)"
 
 
 def test_instances_are_frozen_and_use_slots() -> None:

@@ -54,5 +54,5 @@ def test_a_parenthesized_expression_may_continue_the_previous_statement() -> Non
     block = n.Block(
         (n.Return(n.Name("a")), n.ExprStmt(n.Bool(False)), n.ExprStmt(n.Pipe(n.Int(1), n.Unit())))
     )
-    expr = n.IfExpr(n.Int(0), n.Block(()), block)
+    expr = n.If(n.Int(0), n.Block(()), block, is_operand=True)
     assert expr_of(expr_text(expr)) == expr

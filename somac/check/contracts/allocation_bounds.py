@@ -87,7 +87,7 @@ class AllocationMeter:
 
     def call(self, node: n.Call) -> int:
         called = 0  # a called handler's peak is measured separately
-        if not self.resolution.calls_handler(self.body, node):
+        if not self.resolution.callee(self.body, node):
             called = self.named(node.name, node.args)
         return called + sum(self.cost(arg) for arg in node.args)
 
@@ -116,12 +116,6 @@ class AllocationMeter:
         self.reasons.append(f"{name} at call site — {UNBOUNDED[name]}")
         return 0
 
-    def pipe(self, node: n.Pipe) -> int:
-        left = self.cost(node.left)
-        if isinstance(node.right, n.Name):
-            return left + self.named(node.right.name, (node.left,))
-        return left + self.cost(node.right)
-
     def text(self, node: n.Str) -> int:
         return len(node.value.encode()) + 32
 
@@ -141,7 +135,7 @@ class AllocationMeter:
         own = {"keys": KEYS_BYTES, "values": VALUES_BYTES}.get(node.name, 0)
         return own + self.below(node)
 
-    def branches(self, node: n.If | n.IfExpr) -> int:
+    def branches(self, node: n.If) -> int:
         otherwise = self.cost(node.otherwise) if node.otherwise is not None else 0
         return self.cost(node.condition) + max(self.cost(node.then), otherwise)
 
@@ -167,7 +161,6 @@ class AllocationMeter:
 
 _MEASURES: dict[type, Callable[..., int]] = {
     n.Call: AllocationMeter.call,
-    n.Pipe: AllocationMeter.pipe,
     n.Str: AllocationMeter.text,
     n.ListLit: AllocationMeter.items,
     n.Record: AllocationMeter.record,
@@ -175,7 +168,6 @@ _MEASURES: dict[type, Callable[..., int]] = {
     n.Try: AllocationMeter.attempt,
     n.Method: AllocationMeter.method,
     n.If: AllocationMeter.branches,
-    n.IfExpr: AllocationMeter.branches,
     n.Match: AllocationMeter.match,
     n.For: AllocationMeter.each,
     n.While: AllocationMeter.loop,

@@ -73,7 +73,9 @@ def check_missing_audiences(context: CheckContext) -> Iterator[Diagnostic]:
             message = f"job '{call.node.name}' names no audience, so {risk}"
             yield _missing(call.node, message, _job_audience(context, call))
     in_jobs = effects.graph.reachable(body for call in jobs for body in job_bodies(call))
-    called = (call[0] for body in context.bodies for call in calls(context.resolution.nodes(body)))
+    called = (
+        call.name for body in context.bodies for call in calls(context.resolution.nodes(body))
+    )
     has_listeners = socket_handler(program) is not None or "sse" in called
     hides_rows = any(flow.hides(policy.slot) for policy in policies_of(program))
     events = effects.in_bodies((body for body in context.bodies if not body.is_test), _SENT)

@@ -91,7 +91,7 @@ def check_cost(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
 
 def _handler_calls(body: Body, context: CheckContext) -> frozenset[int]:
     resolution = context.resolution
-    return frozenset(id(n) for n in resolution.nodes(body) if resolution.calls_handler(body, n))
+    return frozenset(id(n) for n in resolution.nodes(body) if resolution.callee(body, n))
 
 
 def _axis(

@@ -10,7 +10,6 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.slot_operations import WRITES
 from ...resolve.bodies import Body, handler_bodies
 from ...resolve.call_syntax import calls
-from ...resolve.name_resolution import HandlerCall
 from ..context import CheckContext, error, warning
 
 _ALLOWED = Effect.READ_SLOT | Effect.READ_STATE | Effect.READ_STREAM | Effect.PRINT | Effect.WORKER
@@ -74,10 +73,9 @@ def _always_rejected(context: CheckContext, body: Body) -> Iterator[tuple[str, E
     """Yield the operations that are errors in every edition, which are recognized by spelling."""
     nodes = context.resolution.nodes(body)
     named = {
-        id(node): name
-        for name, args, node in calls(nodes)
-        if name in _REJECTED_NAMES
-        and not isinstance(context.resolution.call(body, node, name, args), HandlerCall)
+        id(node): node.name
+        for node in calls(nodes)
+        if node.name in _REJECTED_NAMES and not context.resolution.callee(body, node)
     }
     for node in nodes:
         if id(node) in named:

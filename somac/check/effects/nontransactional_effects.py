@@ -103,7 +103,7 @@ def _before_commit(
 ) -> Diagnostic:
     """Return advice on the operation `one`, which `body` reaches directly or by `call`."""
     subject = f"handler '{body.name}'" if body.kind == "handler" else f"`{body.kind}`"
-    span, via = one.node.span, ""
+    span, via = one.node.site, ""
     if call is not None:
         file = "" if span.source is body.root.span.source else f"{span.source.path}, "
         names = {"call": call.callee.name, "emit": f"emit {call.callee.name}"}

@@ -65,19 +65,19 @@ def _handlers(cell: n.Cell) -> Iterator[Diagnostic]:
 
 
 def _families(context: CheckContext, body: Body, families: set[str]) -> Iterator[Diagnostic]:
-    for name, args, node in calls(context.resolution.nodes(body)):
-        target = context.resolution.call(body, node, name, args)
+    for node in calls(context.resolution.nodes(body)):
+        target = context.resolution.call(body, node)
         info = target.builtin if isinstance(target, BuiltinCall) else None
         if info is None or info.supported:
             continue
-        if name not in families:
-            families.add(name)
+        if node.name not in families:
+            families.add(node.name)
             yield advice(
                 "A305",
-                f"'{name}' belongs to the family of {info.family}, which are not part of"
+                f"'{node.name}' belongs to the family of {info.family}, which are not part of"
                 " Soma: calling it fails at run time",
                 node,
-                f"remove `{name}`, or catch the error: `try {{ {name}(…) }}`",
+                f"remove `{node.name}`, or catch the error: `try {{ {node.name}(…) }}`",
             )
 
 
@@ -111,16 +111,11 @@ def _format_assignment(node: n.Assign) -> str:
 
 def _lost_pairs(nodes: tuple[n.Node, ...]) -> Iterator[Diagnostic]:
     for node in nodes:
-        if not isinstance(node, n.Assign) or node.op != "=" or not isinstance(node.value, n.Pipe):
+        if not (isinstance(node, n.Assign) and node.op == "=" and isinstance(node.value, n.Call)):
             continue
-        left, right = node.value.left, node.value.right
-        if (
-            isinstance(left, n.Name)
-            and left.name == node.name
-            and isinstance(right, n.Call)
-            and right.name == "with"
-            and len(right.args) > 2
-        ):
+        call = node.value
+        is_update = call.piped and call.name == "with" and call.args[0] == n.Name(node.name)
+        if is_update and len(call.args) > 3:
             yield advice(
                 "A310",
                 f"'{node.name} = {node.name} |> with(…)' sets only the first key",

@@ -54,9 +54,13 @@ def _quotients(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
         found = divided.match(node.span.source.text, node.span.end)
         if found is None or found.end() in reported or not isinstance(node, n.Expr):
             continue
+        if isinstance(node, n.If) and not node.is_operand:
+            continue
         reported.add(found.end())
         closed, assigns, divisor, name = found[1], found[2], found[3], found[4] or found[5]
-        counts = isinstance(node, n.Name) or (isinstance(node, n.Call) and node.name == "len")
+        counts = isinstance(node, n.Name) or (
+            isinstance(node, n.Call) and node.name == "len" and not node.piped
+        )
         known = context.types.of(node).kind
         numeric = (counts or bool(closed)) and known in ("Any", *NUMBERS)
         if (name in variables and known in ("Any", *NUMBERS)) or (name is None and numeric):

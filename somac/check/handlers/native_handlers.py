@@ -49,7 +49,7 @@ def _handler(body: Body, resolution: Resolution) -> Iterator[Diagnostic]:
                 "E220",
                 Severity.ERROR,
                 f"handler '{body.name}' is marked [native] but {reason}\n{NOTE}",
-                node.span,
+                node.site,
                 fix=f"remove [native] from `on {body.name}` of cell '{body.cell.name}', or move"
                 " this part into an ordinary handler",
             )
@@ -57,13 +57,13 @@ def _handler(body: Body, resolution: Resolution) -> Iterator[Diagnostic]:
 
 def _calls(body: Body, resolution: Resolution) -> Iterator[tuple[int, str]]:
     """Yield the calls to anything but native builtins and the same cell's native handlers."""
-    for name, args, node in calls(resolution.nodes(body)):
-        target = resolution.call(body, node, name, args)
+    for node in calls(resolution.nodes(body)):
+        target = resolution.call(body, node)
         native = isinstance(target, BuiltinCall) or (
             isinstance(target, HandlerCall) and target.body.cell is body.cell and target.body.native
         )
         if not native:
-            yield id(node), f"calls non-native function '{name}'"
+            yield id(node), f"calls non-native function '{node.name}'"
 
 
 _REJECTED: dict[type, str] = {

@@ -9,6 +9,7 @@ from itertools import pairwise
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.foreign_syntax import Hint, hints
+from ...frontend.pipes import as_written
 from ..context import CheckContext, advice
 
 _DECREMENT = re.compile(r"--\s")
@@ -19,7 +20,6 @@ def check_stray(context: CheckContext) -> Iterator[Diagnostic]:
     """Advise on attempted indexing, and on operators and calls used as in other languages."""
     builtin = "range" not in context.handler_names
     for body in context.bodies:
-        piped = {id(x.right) for x in context.nodes(body.root) if isinstance(x, n.Pipe)}
         for block in context.nodes(body.root):
             if isinstance(block, n.Block):
                 for before, after in pairwise(block.statements):
@@ -42,16 +42,16 @@ def check_stray(context: CheckContext) -> Iterator[Diagnostic]:
                     yield foreign_idiom(block, message, hints()["increment"])
             elif isinstance(block, n.Binary) and block.op == "||":
                 yield from _default(block)
-            elif isinstance(block, n.Call) and builtin and id(block) not in piped:
+            elif isinstance(block, n.Call) and builtin and not block.piped:
                 yield from _single_argument_calls(block)
 
 
 def _touches(before: n.Stmt, after: n.Stmt) -> bool:
     if not isinstance(after, n.ExprStmt) or before.span.end != after.span.start:
         return False
-    first: n.Node = after.value  # `m["a"] || 1` also starts with the list
+    first = as_written(after.value)  # `m["a"] || 1` also starts with the list
     while isinstance(first, n.Binary | n.Pipe | n.Field | n.Method):
-        first = first.left if isinstance(first, n.Binary | n.Pipe) else first.target
+        first = as_written(first.left if isinstance(first, n.Binary | n.Pipe) else first.target)
     return isinstance(first, n.ListLit)
 
 

@@ -10,7 +10,7 @@ from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.operators import BOOLEAN_OPERATORS
 from ...frontend.slot_operations import OPERATIONS
 from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls, pipe_parts
+from ...resolve.call_syntax import calls
 from ...resolve.html_contexts import UNWRITTEN, read_template
 from ...resolve.name_resolution import BuiltinCall
 from ...resolve.scopes import Var
@@ -33,20 +33,18 @@ def check_markup(context: CheckContext) -> Iterator[Diagnostic]:
         if body.native:
             continue
         pages: list[n.Expr] = []
-        for name, args, node in calls(context.resolution.nodes(body)):
-            if name in ("markup", "html") and args and _is_builtin(context, body, node, name, args):
-                if name == "html":
-                    pages.append(args[min(len(args), 2) - 1])
-                elif len(args) == 1:
-                    yield from _template(context, body, args[0])
+        for node in calls(context.resolution.nodes(body)):
+            if (
+                node.name in ("markup", "html")
+                and node.args
+                and context.resolution.builtin(body, node)
+            ):
+                if node.name == "html":
+                    pages.append(node.args[min(len(node.args), 2) - 1])
+                elif len(node.args) == 1:
+                    yield from _template(context, body, node.args[0])
         if pages:
             yield from _advice(_TaintAnalysis(context, body), pages)
-
-
-def _is_builtin(
-    context: CheckContext, body: Body, node: n.Node, name: str, args: tuple[n.Expr, ...]
-) -> bool:
-    return isinstance(context.resolution.call(body, node, name, args), BuiltinCall)
 
 
 def _template(context: CheckContext, body: Body, text: n.Expr) -> Iterator[Diagnostic]:
@@ -99,11 +97,10 @@ class _TaintAnalysis:
             self._write(node, self.of(node.value))
         elif isinstance(node, n.For):
             self._write(node, self.of(node.iterable))
-        elif isinstance(node, n.Pipe | n.Call):
-            _, args = _called(node)
-            for function in args[1:]:
+        elif isinstance(node, n.Call):
+            for function in node.args[1:]:
                 if isinstance(function, n.Lambda):
-                    self._write(function, self.of(args[0]))
+                    self._write(function, self.of(node.args[0]))
 
     def _write(self, node: n.Node, origin: int) -> None:
         var = self.scopes.var(node)
@@ -119,7 +116,7 @@ class _TaintAnalysis:
             return MIXED if self.interpolation(node) is not None else CLEAN
         if isinstance(node, n.Field | n.Method):
             return self._member(node)
-        if isinstance(node, n.Call | n.Pipe):
+        if isinstance(node, n.Call):
             return self._call(node)
         if isinstance(node, n.Binary):
             if node.op in BOOLEAN_OPERATORS:
@@ -127,7 +124,7 @@ class _TaintAnalysis:
             found = max(self.of(node.left), self.of(node.right))
             return MIXED if found and node.op == "+" else found
         below = list(children(node))
-        if isinstance(node, n.If | n.IfExpr | n.Match):
+        if isinstance(node, n.If | n.Match):
             below = below[1:]  # the condition does not flow into the result
         return max(map(self.of, below), default=CLEAN)
 
@@ -145,13 +142,9 @@ class _TaintAnalysis:
             return CLEAN if operation is None or operation.result in _NUMBERS else STORED
         return CLEAN if node.name in ("len", "length", "size") else self.of(node.target)
 
-    def _call(self, node: n.Call | n.Pipe) -> int:
+    def _call(self, node: n.Call) -> int:
         """Return the taint level of a call. Handlers may escape their input, so count as clean."""
-        callee, args = _called(node)
-        if callee is None:
-            return CLEAN
-        name = callee.name if isinstance(callee, n.Call | n.Name) else ""
-        target = self.resolution.call(self.body, callee, name, args)
+        target, name, args = self.resolution.call(self.body, node), node.name, node.args
         if not isinstance(target, BuiltinCall) or name in _HARMLESS:
             return CLEAN
         if target.builtin.result in _NUMBERS:
@@ -160,10 +153,3 @@ class _TaintAnalysis:
             args = args[1:]  # the items reach the result only through the lambda
         found = max(map(self.of, args), default=CLEAN)
         return MIXED if found and name in _JOINING else found
-
-
-def _called(node: n.Call | n.Pipe) -> tuple[n.Node | None, tuple[n.Expr, ...]]:
-    if isinstance(node, n.Call):
-        return node, node.args
-    parts = pipe_parts(node)
-    return (None, ()) if parts is None else (parts[0], parts[2])

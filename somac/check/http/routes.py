@@ -18,7 +18,6 @@ from ...manifest import Manifest
 from ...resolve.access_control import PUBLIC, SIGNED, enforced_access, uses_authentication
 from ...resolve.call_syntax import calls
 from ...resolve.jobs import internal_handlers
-from ...resolve.name_resolution import BuiltinCall
 from ...resolve.routes import (
     EMBED,
     ERROR_HANDLER,
@@ -49,10 +48,8 @@ def check_token_issuer(context: CheckContext) -> Iterator[Diagnostic]:
     """Report the calls of `issue_token` if soma.toml has no `[auth.jwt]`."""
     resolution = context.resolution
     for body in context.bodies if context.manifest.jwt is None else ():
-        for name, args, node in calls(resolution.nodes(body)):
-            if name == "issue_token" and isinstance(
-                resolution.call(body, node, name, args), BuiltinCall
-            ):
+        for node in calls(resolution.nodes(body)):
+            if node.name == "issue_token" and resolution.builtin(body, node):
                 message = "`issue_token` needs a secret, and soma.toml has no [auth.jwt]"
                 fix = 'add `[auth.jwt]` with `secret = "env:NAME"` to soma.toml'
                 yield error("E405", "missing_secret", message, node, fix)

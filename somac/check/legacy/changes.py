@@ -10,8 +10,8 @@ from somart.core.base.editions import LATEST
 from ...frontend import nodes as n
 from ...frontend.builtin_types import formatted_types, has_int_keys
 from ...frontend.builtins import Effect
-from ...frontend.desugar import LENIENT
 from ...frontend.diagnostics import Diagnostic
+from ...frontend.name_expansion import LENIENT
 from ...frontend.shorthands import is_optional_access
 from ...frontend.text_edits import Edit
 from ...resolve.bodies import Body
@@ -34,7 +34,7 @@ def check_changes(context: CheckContext) -> Iterator[Diagnostic]:
     yield from check_job_responses(context)
     for body in (one for one in context.bodies if "from_json" in one.root.span.text):
         for use in builtin_uses(context, body):
-            if use.name == "from_json" and len(use.args) == 1 and LENIENT not in use.node.span.text:
+            if use.name == "from_json" and len(use.args) == 1 and LENIENT not in use.node.site.text:
                 yield from _lenient_json(use)
 
 

@@ -8,9 +8,7 @@ from ...frontend import nodes as n
 from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls
 from ...resolve.jobs import is_outside, job_calls, job_targets
-from ...resolve.name_resolution import HandlerCall
 from ..context import CheckContext
 from ..traps.findings import builtin_uses, quiet, trap
 from ..traps.statements import tails
@@ -62,11 +60,10 @@ def _returned(context: CheckContext, job: Body) -> set[int]:
         elif isinstance(node, n.Name):
             writes = (one for one in nodes if isinstance(one, n.Let | n.Assign))
             sources += (one.value for one in writes if one.name == node.name)
-        for name, args, callee in calls([node]):
-            seen.add(id(callee))
-            sources += args[:1] if name == "with" else args if name == "merge" else ()
-            if isinstance(target := context.resolution.call(body, callee, name, args), HandlerCall):
-                pending.append((target.body, target.body.root))
+        elif isinstance(node, n.Call):
+            sources += {"with": node.args[:1], "merge": node.args}.get(node.name, ())
+            if callee := context.resolution.callee(body, node):
+                pending.append((callee, callee.root))
         pending += ((body, one) for one in sources)
     return seen
 

@@ -8,7 +8,6 @@ from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.bodies import Body
 from ...resolve.call_syntax import calls
-from ...resolve.name_resolution import HandlerCall
 from ..context import CheckContext, advice
 
 
@@ -37,10 +36,8 @@ def check_ambiguous_names(context: CheckContext) -> Iterator[Diagnostic]:
 def ambiguous_calls(context: CheckContext, body: Body) -> Iterator[tuple[str, n.Node, n.Cell]]:
     """Yield the name, the node and the cell that is reached today, for each ambiguous call."""
     resolution, nodes = context.resolution, context.resolution.nodes(body)
-    used = [
-        (name, node)
-        for name, args, node in calls(nodes)
-        if isinstance(resolution.call(body, node, name, args), HandlerCall)
+    used: list[tuple[str, n.Node]] = [
+        (node.name, node) for node in calls(nodes) if resolution.callee(body, node)
     ]
     used += [(node.name, node) for node in nodes if isinstance(node, n.Later)]
     for name, node in used:

@@ -102,4 +102,4 @@ def _arguments(count: int) -> str:
 
 
 def _error(message: str, node: Node, fix: str) -> Diagnostic:
-    return Diagnostic("E203", Severity.ERROR, message, node.span, fix=fix)
+    return Diagnostic("E203", Severity.ERROR, message, node.site, fix=fix)

@@ -24,7 +24,7 @@ SHORTEST = 4  # characters; shorter names are often similar by chance
 def check_interpolations(context: CheckContext) -> Iterator[Diagnostic]:
     """Check all string literals, except in `[native]` handlers, which do not interpolate."""
     found = [(body, context.nodes(body.root)) for body in context.bodies if not body.native]
-    fills = any(name in TEMPLATE_FILLERS for _, nodes in found for name, _, _ in calls(nodes))
+    fills = any(call.name in TEMPLATE_FILLERS for _, nodes in found for call in calls(nodes))
     for body, nodes in found:
         parts = [node for node in nodes if isinstance(node, n.Hole)]
         if parts:
@@ -114,10 +114,10 @@ def _late_call(names: NameChecker, expr: n.Expr) -> str | None:
     These builtins were added later, and calling them would change existing programs.
     """
     resolution, body = names.context.resolution, names.body
-    for name, args, node in calls(walk(expr)):
-        target = resolution.function(body, node, name, args)
+    for node in calls(walk(expr)):
+        target = resolution.function(body, node)
         if isinstance(target, BuiltinCall) and target.builtin.late:
-            return name
+            return node.name
     return None
 
 
@@ -135,9 +135,9 @@ def _templates(nodes: tuple[n.Node, ...]) -> set[int]:
     """Return the ids of the interpolations in strings passed to `render`, which fills them in."""
     return {
         id(part)
-        for name, args, _ in calls(nodes)
-        if name in TEMPLATE_FILLERS
-        for arg in args
+        for call in calls(nodes)
+        if call.name in TEMPLATE_FILLERS
+        for arg in call.args
         if isinstance(arg, n.Str)
         for part in arg.parts
         if isinstance(part, n.Hole)

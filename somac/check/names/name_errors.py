@@ -174,26 +174,17 @@ class NameChecker:
     def pipe(self, node: n.Pipe) -> Iterator[Diagnostic]:
         right = node.right
         self.settled.add(id(right))
-        if isinstance(right, n.Call):
-            args = (node.left, *right.args)
-            yield from self._call(right, right.name, args, piped=True)
-        elif isinstance(right, n.Name):
-            yield from self._call(right, right.name, (node.left,), piped=True)
-        elif not isinstance(right, (n.Method, n.Field)):
+        if not isinstance(right, (n.Method, n.Field)):
             message = "pipe (|>) right side must be a function call"
             fix = "put a call on the right: `value |> name(…)`"
             yield self._error("E206", message, right, fix)
 
     def call(self, node: n.Call) -> Iterator[Diagnostic]:
-        yield from self._call(node, node.name, node.args)
-
-    def _call(
-        self, node: n.Node, name: str, args: tuple[n.Node, ...], piped: bool = False
-    ) -> Iterator[Diagnostic]:
+        name, args = node.name, node.args
         is_transition = name == "transition" and len(args) >= 2
         if is_transition and self.resolution.is_undeclared_state(self.body, args[1]):
             self.settled.add(id(args[1]))  # reported as advice A306
-        target = self.resolution.call(self.body, node, name, args)
+        target = self.resolution.call(self.body, node)
         if isinstance(target, VariantCall):
             yield from self._payload(node, name, len(target.info.decl.types), len(args))
         elif self.body.native:
@@ -208,7 +199,7 @@ class NameChecker:
             yield from self._handler(node, target.body, len(args))
         elif (
             isinstance(target, UnresolvedCall)
-            and piped
+            and node.piped
             and name in BUILTINS
             and not BUILTINS[name].pipe
         ):
@@ -380,7 +371,7 @@ class NameChecker:
     def _error(
         self, code: str, message: str, node: n.Node, fix: str, hint: str | None = None
     ) -> Diagnostic:
-        return Diagnostic(code, Severity.ERROR, message, node.span, hint=hint, fix=fix)
+        return Diagnostic(code, Severity.ERROR, message, node.site, hint=hint, fix=fix)
 
 
 def _with_hint(found: Diagnostic, hint: Hint | None) -> Diagnostic:
@@ -389,7 +380,7 @@ def _with_hint(found: Diagnostic, hint: Hint | None) -> Diagnostic:
 
 def _module_hint(node: n.Node) -> Hint | None:
     """Return the hint for an undefined name that starts a library call, like `Math.max(…)`."""
-    call = _QUALIFIED_CALL.match(node.span.source.text, node.span.start)
+    call = _QUALIFIED_CALL.match(node.span.source.text, node.site.start)
     if call is None:
         return None
     module, *members = call[0].split(".")

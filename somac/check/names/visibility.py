@@ -53,9 +53,9 @@ def references(context: CheckContext) -> list[Reference]:
     uses = list(context.program.imports.references)
     for body in context.bodies if len(context.program.sources) > 1 else ():
         uses += (
-            Reference(node.span, member.name, member, body.cell.kind == "test")
+            Reference(node.site, member.name, member, body.cell.kind == "test")
             for node, _, member in _members_used(context, body)
-            if member.name in node.span.text  # and not only in an expansion
+            if member.name in node.site.text  # and not only in an expansion
         )
     return uses
 
@@ -64,8 +64,8 @@ def _members_used(
     context: CheckContext, body: Body
 ) -> Iterator[tuple[n.Node, n.Cell, n.Handler | n.Slot]]:
     resolution, nodes = context.resolution, context.resolution.nodes(body)
-    for name, args, call in calls(nodes):
-        target = resolution.call(body, call, name, args)
+    for call in calls(nodes):
+        target = resolution.call(body, call)
         if isinstance(target, HandlerCall) and target.body.handler:
             yield call, target.body.cell, target.body.handler
     for operation in context.effects.own(body):

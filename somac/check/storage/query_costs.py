@@ -156,7 +156,7 @@ def _late_conditions(program: Program, body: Body) -> Iterator[Diagnostic]:
             yield advice(
                 "A360",
                 f"this query scans every row, because `{text}` is not the first condition",
-                stage.node.right if isinstance(stage.node, n.Pipe) else stage.node,
+                stage.node,
                 f"start the lambda with `{text} && …` so that it can use an index",
             )
 

@@ -19,8 +19,8 @@ from ...frontend.printer import expr_text
 from ...plan.conditions import Comparison, conjuncts
 from ...plan.pipelines import pipelines_of
 from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls, literal_string
-from ...resolve.name_resolution import BuiltinCall, Resolution
+from ...resolve.call_syntax import literal_string
+from ...resolve.name_resolution import Resolution
 from ...resolve.scopes import Var
 from ...typecheck import infer
 
@@ -164,11 +164,8 @@ class BodyTerms:
 
     def builtin_call(self, node: n.Node) -> tuple[str, tuple[n.Expr, ...], Effect] | None:
         """Return the name, arguments and effect of the builtin that `node` calls, if any."""
-        if id(node) not in self._scopes.piped:
-            for name, args, callee in calls([node]):
-                target = self._resolution.call(self._body, callee, name, args)
-                if isinstance(target, BuiltinCall):
-                    return name, args, target.builtin.effects
+        if isinstance(node, n.Call) and (builtin := self._resolution.builtin(self._body, node)):
+            return node.name, node.args, builtin.effects
         return None
 
     def _prefixes(self) -> Mapping[int, n.Node]:
@@ -262,7 +259,7 @@ def _is_opaque(term: Term) -> bool:
 
 def _arms(node: n.Node) -> dict[int, tuple[Hashable, int]]:
     """Return the children of which at most one runs. Several guards of a `match` may run."""
-    if isinstance(node, n.If | n.IfExpr):
+    if isinstance(node, n.If):
         return {id(node.then): (id(node), 0), id(node.otherwise): (id(node), 1)}
     arms = node.arms if isinstance(node, n.Match) else ()
     return {id(arm): (id(node), at) for at, arm in enumerate(arms) if arm.guard is None}

@@ -11,7 +11,7 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import sections
 from ...frontend.text_edits import Edit
 from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls, literal_string
+from ...resolve.call_syntax import calls, is_inline_list, literal_string
 from ...resolve.name_resolution import BuiltinCall, HandlerCall
 from ...typecheck.model import SCALARS
 from ..context import CheckContext
@@ -85,12 +85,7 @@ def check_calls(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
 
 def may_append(use: BuiltinUse) -> bool:
     """Return whether `list(…)` appends to its first argument, should that be a List."""
-    if len(use.args) < 2:
-        return False
-    first = use.args[0]
-    return not (
-        isinstance(first, n.ListLit) or (isinstance(first, n.Call) and first.name == "list")
-    )
+    return len(use.args) >= 2 and not is_inline_list(use.args[0])
 
 
 def is_update(use: BuiltinUse) -> bool:
@@ -101,7 +96,7 @@ def is_update(use: BuiltinUse) -> bool:
 
 def _appending_list(use: BuiltinUse) -> Iterator[Diagnostic]:
     if not is_update(use):
-        edit = Edit(use.node.span.start, use.node.span.start + len("list"), "push")
+        edit = Edit(use.node.site.start, use.node.site.start + len("list"), "push")
         message = "`list` appends to its first argument, because that is a List"
         yield trap("A434", message, use.node, "write `[xs, y]` to nest, or `push(xs, y)`", edit)
 
@@ -119,7 +114,7 @@ def _misdirected_call(use: BuiltinUse) -> Iterator[Diagnostic]:
     if handler := hidden_handler(use):
         message = f"this calls the builtin `{use.name}`, not the handler of that name"
         fix = f"write `{handler.cell.name}.{use.name}(…)`, or rename the handler"
-        span = use.node.span
+        span = use.node.site
         edits = [Edit(span.start, span.end, "[]")] if span.text == "list()" else []
         yield trap("A436", message, use.node, fix, *edits)
 
@@ -128,11 +123,11 @@ def _hidden_variables(context: CheckContext, body: Body) -> Iterator[Diagnostic]
     nodes = context.resolution.nodes(body)
     lets = (one for one in nodes if type(one) is n.Let and isinstance(one.value, n.Lambda))
     starts = {one.name: one.span.end for one in lets}
-    for name, args, node in calls(nodes) if starts else ():
-        is_visible = name in starts and starts[name] <= node.span.start
-        target = context.resolution.call(body, node, name, args)
+    for node in calls(nodes) if starts else ():
+        is_visible = node.name in starts and starts[node.name] <= node.site.start
+        target = context.resolution.call(body, node)
         if is_visible and isinstance(target, BuiltinCall | HandlerCall):
-            message = f"this calls the function `{name}`, not the lambda in the variable"
+            message = f"this calls the function `{node.name}`, not the lambda in the variable"
             yield trap("A436", message, node, "rename the variable")
 
 
@@ -164,7 +159,7 @@ def _ambiguous_machine(use: BuiltinUse) -> Iterator[Diagnostic]:
 
 def _names_machine(use: BuiltinUse) -> bool:
     """Return whether the source names the first machine, an argument that loading drops."""
-    span = use.node.span
+    span = use.node.site
     start = max(span.start + len(use.name), use.args[0].span.end)
     return re.search(r"\w", span.source.text[start : span.end]) is not None
 

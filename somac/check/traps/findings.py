@@ -11,7 +11,6 @@ from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.text_edits import Edit
 from ...resolve.bodies import Body
 from ...resolve.call_syntax import calls, literal_string
-from ...resolve.name_resolution import BuiltinCall
 from ...typecheck.model import ANY, Type
 from ..context import CheckContext, advice
 
@@ -31,11 +30,11 @@ def insert(offset: int, text: str) -> Edit:
 
 
 class BuiltinUse(NamedTuple):
-    """A call of a builtin. `args` start with any piped value."""
+    """A call of a builtin."""
 
     context: CheckContext
     body: Body
-    node: n.Node
+    node: n.Call
     name: str
     args: tuple[n.Expr, ...]
 
@@ -52,7 +51,7 @@ class BuiltinUse(NamedTuple):
 
     def quoted(self, text: str) -> str:
         """Return a string literal for this place, which may be inside other strings."""
-        literal, span = f'"{text}"', self.node.span
+        literal, span = f'"{text}"', self.node.site
         for one in self.context.nodes(self.body.root):
             around = one.span.start < span.start < one.span.end and one.span.source is span.source
             if around and isinstance(one, n.Str) and not one.triple:
@@ -61,9 +60,9 @@ class BuiltinUse(NamedTuple):
 
     def with_argument(self, text: str) -> Edit:
         """Return the edit that appends a string to the arguments."""
-        span, literal = self.node.span, self.quoted(text)
+        span, literal = self.node.site, self.quoted(text)
         if span.text == self.name:
-            is_value = isinstance(self.node, n.Call) and self.node.args
+            is_value = self.args and not self.node.piped
             call = f"x => {self.name}(x, {literal})" if is_value else f"{self.name}({literal})"
             return Edit(span.start, span.end, call)
         is_separated = span.text[:-1].rstrip().endswith(("(", ","))
@@ -72,7 +71,7 @@ class BuiltinUse(NamedTuple):
 
 def builtin_uses(context: CheckContext, body: Body) -> Iterator[BuiltinUse]:
     """Yield the calls of builtins that are written in `body`, and not expanded into it."""
-    for name, args, node in calls(context.resolution.nodes(body)):
-        is_written = node.span.source.text.startswith(name, node.span.start)
-        if is_written and isinstance(context.resolution.call(body, node, name, args), BuiltinCall):
-            yield BuiltinUse(context, body, node, name, args)
+    for node in calls(context.resolution.nodes(body)):
+        is_written = node.span.source.text.startswith(node.name, node.site.start)
+        if is_written and context.resolution.builtin(body, node):
+            yield BuiltinUse(context, body, node, node.name, node.args)

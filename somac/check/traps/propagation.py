@@ -9,7 +9,6 @@ from ...frontend.ast_walk import walk
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.bodies import Body
 from ...resolve.call_syntax import calls
-from ...resolve.name_resolution import HandlerCall
 from ..context import CheckContext
 from .findings import insert, trap
 from .statements import discarded, tails
@@ -51,17 +50,10 @@ def origins(context: CheckContext, body: Body, value: n.Node) -> Iterator[tuple[
             writes = (write for write in nodes if isinstance(write, n.Let | n.Assign))
             sources += (write.value for write in writes if write.name == node.name)
         pending += ((body, source, is_passed) for source in sources)
-        if callee := callee_of(context, body, node):
+        if callee := context.resolution.callee(body, node):
             pending.append((callee, callee.root, is_passed))
         elif not sources:
             yield node, is_passed
-
-
-def callee_of(context: CheckContext, body: Body, node: n.Node) -> Body | None:
-    for name, args, call in calls([node]):
-        if isinstance(target := context.resolution.call(body, call, name, args), HandlerCall):
-            return target.body
-    return None
 
 
 def unexamined(context: CheckContext, body: Body) -> Iterator[tuple[n.Node, bool]]:
@@ -85,7 +77,7 @@ def unexamined(context: CheckContext, body: Body) -> Iterator[tuple[n.Node, bool
 
 def _ignored_failures(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     for node, is_dropped in unexamined(context, body):
-        callee = callee_of(context, body, node)
+        callee = context.resolution.callee(body, node)
         if callee and any(is_passed for _, is_passed in origins(context, body, node)):
             message = f"'{callee.name}' may return an error through `?`, which is ignored here"
             fix = "add `?` to pass it on, or test `.error`; `let _ = …` discards it"
@@ -106,6 +98,6 @@ def _successful_errors(context: CheckContext, route: Body) -> Iterator[Diagnosti
             if not context.program.has.passed_failures:
                 yield trap("A456", message, node, "remove `try` and `?`, so that the call fails")
         elif any(option.is_error for option in types.of(node).options) or any(
-            name.startswith("http_") for name, _, _ in calls([node])
+            call.name.startswith("http_") for call in calls([node])
         ):
             yield trap("A456", message, node, "fail with `require … else STATUS` or `fail(…)`")

@@ -16,7 +16,7 @@ from ...resolve.effects import Operation
 from ...resolve.routes import COMMIT_ON_ERROR
 from ..context import CheckContext
 from .findings import insert, trap
-from .propagation import callee_of, origins, unexamined
+from .propagation import origins, unexamined
 
 _BUILDERS = ("response", "html", "redirect", "sse", "sse_progress", *ROW_STREAMS)
 
@@ -47,7 +47,7 @@ def _error_status(context: CheckContext, body: Body, value: n.Node) -> int | Non
     """Return a status of 400 or above that a response may have, also through `_send(404, …)`."""
     responses = _responses(context, body, value)
     statuses = [call.args[0] for call in responses if call.args]
-    if isinstance(value, n.Call) and (callee := callee_of(context, body, value)):
+    if isinstance(value, n.Call) and (callee := context.resolution.callee(body, value)):
         passed = zip(map(n.Name, callee.params), value.args, strict=False)
         statuses += [argument for param, argument in passed if param in statuses]
     literals = (node for status in statuses for node, _ in origins(context, body, status))
@@ -57,7 +57,7 @@ def _error_status(context: CheckContext, body: Body, value: n.Node) -> int | Non
 def _discarded(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     for node, is_dropped in unexamined(context, body):
         call = node.value if isinstance(node, n.Propagate) else node  # `?` ignores a response
-        callee = callee_of(context, body, call)
+        callee = context.resolution.callee(body, call)
         if not (callee and (responses := _responses(context, body, call))):
             continue
         message = f"'{callee.name}' may return a response, which is not sent from here"
@@ -78,7 +78,7 @@ def _as_failures(
     edits = []
     for call in responses:
         match call:
-            case n.Call("response", (n.Int(status), _)) if status >= 400:
+            case n.Call("response", (n.Int(status), _), piped=False) if status >= 400:
                 if call.span.source is use.span.source:
                     edits.append(Edit(call.span.start, call.span.start + len(call.name), "fail"))
     return edits if len(edits) == len(responses) else []
@@ -98,7 +98,7 @@ def _committed_errors(context: CheckContext, body: Body) -> Iterator[Diagnostic]
         built = _responses(context, body, node) if isinstance(node, n.Call) else ()
         status = returned.intersection(map(id, built)) and _error_status(context, body, node)
         if status and (write := _earlier_write(context, body, path)):
-            place = f"{write.node.span.source.path}:{write.node.span.line}"
+            place = f"{write.node.span.source.path}:{write.node.site.line}"
             message = f"this responds with {status}, but the write at {place} is still committed"
             fix = f"write `fail({status}, …)` to roll it back, or declare `[{COMMIT_ON_ERROR}]`"
             yield trap("A481", message, node, fix, _annotated(handler))
@@ -109,7 +109,7 @@ def _earlier_write(context: CheckContext, body: Body, path: Sequence[n.Node]) ->
 
     A write whose outcome decides on the response, as in `if !rows.delete(id)`, does not count.
     """
-    branches = (node for node in path if isinstance(node, n.If | n.IfExpr | n.Match))
+    branches = (node for node in path if isinstance(node, n.If | n.Match))
     tested = {x.name for one in branches for x in walk(children(one)[0]) if type(x) is n.Name}
     repeats = False
     earlier: list[n.Node] = []

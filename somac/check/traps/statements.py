@@ -29,7 +29,7 @@ def check_statements(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     kinds = set(map(type, nodes))
     if n.Assign in kinds:
         yield from _assignments(context.resolution.scopes(body), nodes)
-    if n.IfExpr in kinds and not context.program.has.modern_syntax:
+    if n.If in kinds and not context.program.has.modern_syntax:
         yield from _returns(body, nodes)
     for value in () if body.native else discarded(body, nodes):
         if _has_no_effect(context, body, value):
@@ -102,7 +102,7 @@ def tails(root: n.Node) -> Iterator[n.Node]:
         match node:
             case n.Block((*_, last)) | n.ExprStmt(last):
                 pending.append(last)
-            case n.If(_, then, otherwise) | n.IfExpr(_, then, otherwise):
+            case n.If(_, then, otherwise):
                 pending += filter(None, (then, otherwise))
             case n.Match(_, arms, sugar=False):
                 pending += (arm.body for arm in arms)
@@ -129,21 +129,21 @@ def discarded(body: Body, nodes: Sequence[n.Node]) -> Iterator[n.Node]:
         elif isinstance(node, n.For | n.While):
             roots.append(node.body)
     for tail in (tail for root in roots for tail in tails(root)):
-        if isinstance(tail, n.Expr) and not isinstance(tail, n.IfExpr | n.Match | n.Unit):
+        if isinstance(tail, n.Expr) and not isinstance(tail, n.If | n.Match | n.Unit):
             yield tail
 
 
 def _has_no_effect(context: CheckContext, body: Body, value: n.Node) -> bool:
     """Return whether the outermost operation of `value` only computes a result."""
     is_conditional = isinstance(value, n.Binary) and value.op in ("&&", "||", "??")
-    lambdas = [arg for _, args, _ in calls([value]) for arg in args if isinstance(arg, n.Lambda)]
+    lambdas = [arg for call in calls([value]) for arg in call.args if isinstance(arg, n.Lambda)]
     nodes = list(walk(value)) if lambdas or is_conditional else [value]
     if any(isinstance(one, n.Try | n.Propagate | n.Require | n.Ensure | n.Return) for one in nodes):
         return False
-    for name, args, callee in calls(nodes):
-        target = context.resolution.call(body, callee, name, args)
+    for call in calls(nodes):
+        target = context.resolution.call(body, call)
         is_builtin = isinstance(target, BuiltinCall) and target.builtin.supported
-        if name in _VALIDATING or not (is_builtin or isinstance(target, VariantCall)):
+        if call.name in _VALIDATING or not (is_builtin or isinstance(target, VariantCall)):
             return False
     operations = filter(None, (context.effects.at(body, node) for node in nodes))
     # A read counts as an effect, since it refreshes an entry under `evict(lru)`.

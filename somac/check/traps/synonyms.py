@@ -16,12 +16,13 @@ from ...frontend.builtins import BUILTINS
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.lexer import scan
 from ...frontend.operators import COMPARISONS
+from ...frontend.pipes import as_written
 from ...frontend.printer import is_name
 from ...frontend.slot_operations import HIDDEN_FIELDS, OPERATIONS
 from ...frontend.source import Source
 from ...frontend.text_edits import Edit
 from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls, is_piped, literal_string
+from ...resolve.call_syntax import calls, literal_string
 from ...resolve.name_resolution import may_hold_function
 from ...typecheck.model import MAPS, SCALARS, Type
 from ..context import CheckContext
@@ -48,7 +49,7 @@ def check_synonyms(context: CheckContext) -> Iterator[Diagnostic]:
         if body.native:
             continue
         for use in builtin_uses(context, body):
-            if use.name in _BUILTINS and use.node.span.text.endswith(")"):
+            if use.name in _BUILTINS and use.node.site.text.endswith(")"):
                 if hidden_handler(use):
                     continue  # a rewrite would silence that error, and keep the wrong function
                 preferred, rewrite = _BUILTINS[use.name]
@@ -110,17 +111,9 @@ def _without_comments(source: Source) -> str:
     return scan(source.text).clean
 
 
-def _start(use: BuiltinUse) -> int:
-    """Return where the call begins, including a piped value."""
-    if not is_piped(use.node, use.args):
-        return use.node.span.start
-    pipes = (one for one in use.context.nodes(use.body.root) if isinstance(one, n.Pipe))
-    return next(pipe.span.start for pipe in pipes if pipe.right is use.node)
-
-
 def _arguments(use: BuiltinUse) -> list[str]:
     """Return the text of each argument with its parentheses, its comments and the space before."""
-    span, piped = use.node.span, is_piped(use.node, use.args)
+    span, piped = use.node.site, use.node.piped
     code = _without_comments(span.source)
     cuts = [code.index("(", span.start)]
     for arg in use.args[piped:]:
@@ -128,7 +121,7 @@ def _arguments(use: BuiltinUse) -> list[str]:
         cuts.append(span.end - 1 if comma < 0 else comma)
     ranges = [(start + 1, end) for start, end in pairwise(cuts)]
     if piped:
-        ranges.insert(0, (_start(use), code.rindex("|>", 0, span.start)))
+        ranges.insert(0, (use.node.span.start, code.rindex("|>", 0, span.start)))
     texts = [span.source.text[start:end] for start, end in ranges]
     return [
         text.rstrip() if len(text.rstrip()) == len(code[start:end].rstrip()) else text
@@ -143,14 +136,14 @@ def _call(use: BuiltinUse, name: str, *rest: str) -> Edit:
         hides or may_hold_function(use.body, use.context.nodes(use.body.root), name)
     ):
         raise _NoEquivalent
-    first = [] if is_piped(use.node, use.args) else _arguments(use)[:1]
+    first = [] if use.node.piped else _arguments(use)[:1]
     listed = ", ".join(text.lstrip() for text in (*first, *rest))
-    return Edit(use.node.span.start, use.node.span.end, f"{name}({listed})")
+    return Edit(use.node.site.start, use.node.site.end, f"{name}({listed})")
 
 
 def _literal(use: BuiltinUse, opening: str, items: list[str], closing: str) -> Edit | None:
     """Return the edit that makes the call a literal, unless its neighbors would absorb that."""
-    span, start = use.node.span, _start(use)
+    span, start = use.node.site, use.node.span.start
     code, inside = _without_comments(span.source), ",".join(items)
     last = span.start + len(code[span.start : span.end - 1].rstrip())
     if code[last - 1] in ",(" or not inside[-1:].isspace():
@@ -199,7 +192,7 @@ def _record(use: BuiltinUse) -> Edit | None:
             return None
         keys.add(key)
         items.append(f"{texts[at].removesuffix(written)}{key}: {texts[at + 1].lstrip()}")
-    if is_piped(use.node, use.args) and items[1:] and not items[1][0].isspace():
+    if use.node.piped and items[1:] and not items[1][0].isspace():
         items[1] = f" {items[1]}"
     return _literal(use, "{", items, "}")
 
@@ -226,12 +219,12 @@ def _list(use: BuiltinUse) -> Edit | None:
 def _is_in_query(use: BuiltinUse) -> bool:
     """Return whether the call is a stage or a condition of a pipeline over a slot."""
     resolution = use.context.resolution
-    for _, args, node in calls(resolution.nodes(use.body)):
-        rows = args[0] if args else node
-        while (stage := next(calls([rows]), None)) and stage[1]:
-            rows = stage[1][0]
+    for node in calls(resolution.nodes(use.body)):
+        rows = node.args[0] if node.args else node
+        while isinstance(rows, n.Call) and rows.args:
+            rows = rows.args[0]
         if isinstance(rows, n.Field | n.Method) and resolution.slot(use.body, rows.target):
-            inside = (one for arg in args[1:] for one in walk(arg))
+            inside = (one for arg in node.args[1:] for one in walk(arg))
             if node is use.node or any(one is use.node for one in inside):
                 return True
     return False
@@ -243,10 +236,10 @@ def _nth(use: BuiltinUse) -> Edit | None:
     if use.integer(1) == 0:
         return _call(use, "first")
     items, index = _arguments(use)
-    is_postfix = isinstance(use.args[0], n.Name | n.Field | n.Method | n.Call)
+    is_postfix = isinstance(as_written(use.args[0]), n.Name | n.Field | n.Method | n.Call)
     if not (is_postfix and _is(use.type(0), "List") and _is(use.type(1), "Int")):
         return None
-    return Edit(_start(use), use.node.span.end, f"{items.lstrip()}.get({index.lstrip()})")
+    return Edit(use.node.span.start, use.node.site.end, f"{items.lstrip()}.get({index.lstrip()})")
 
 
 def _bottom(use: BuiltinUse) -> Edit | None:
@@ -312,7 +305,7 @@ def _by_field(use: BuiltinUse) -> Edit | None:
 
 
 def _now(use: BuiltinUse) -> Edit:
-    return Edit(use.node.span.start, use.node.span.end, "idiv(now_ms(), 1000)")
+    return Edit(use.node.site.start, use.node.site.end, "idiv(now_ms(), 1000)")
 
 
 def _format_date(use: BuiltinUse) -> Edit | None:
@@ -321,7 +314,7 @@ def _format_date(use: BuiltinUse) -> Edit | None:
     seconds = _arguments(use)[0].lstrip()
     time = f"{seconds} * 1000" if _PATH.fullmatch(seconds) else f"({seconds}) * 1000"
     listed = ("now_ms()" if seconds == "now()" else time, *map(use.quoted, ("UTC", "%Y-%m-%d")))
-    return Edit(_start(use), use.node.span.end, f"format_time({', '.join(listed)})")
+    return Edit(use.node.span.start, use.node.site.end, f"format_time({', '.join(listed)})")
 
 
 _BUILTINS: dict[str, tuple[str, Callable[[BuiltinUse], Edit | None]]] = {

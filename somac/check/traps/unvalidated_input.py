@@ -14,7 +14,6 @@ from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.bodies import Body
 from ...resolve.call_syntax import calls, literal_string
-from ...resolve.name_resolution import HandlerCall
 from ...resolve.routes import route_of
 from ..context import CheckContext
 from .findings import trap
@@ -111,13 +110,13 @@ def _tests(context: CheckContext, body: Body) -> Iterator[n.Node]:
     """Yield the code that may validate the variables in it, or catch their failure."""
     nodes = context.resolution.nodes(body)
     for node in nodes:
-        if isinstance(node, n.If | n.IfExpr):
+        if isinstance(node, n.If):
             yield node.condition
         elif isinstance(node, n.Require | n.Try | n.Match):
             yield node
-    for name, args, node in calls(nodes):
-        if isinstance(context.resolution.call(body, node, name, args), HandlerCall):
-            yield from args
+    for node in calls(nodes):
+        if context.resolution.callee(body, node):
+            yield from node.args
 
 
 def _path(value: n.Expr) -> str:

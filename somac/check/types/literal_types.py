@@ -62,7 +62,7 @@ def literal_fields(value: n.Node, program: Program) -> Sequence[tuple[str, n.Nod
     """Return the fields of a Map literal (`Order { id: 1 }` or `map("id", 1)`), or None."""
     if isinstance(value, n.Record):
         return None if value.name in program.variants else value.fields
-    if not isinstance(value, n.Call) or value.name != "map" or len(value.args) % 2:
+    if not isinstance(value, n.Call) or value.name != "map" or value.piped or len(value.args) % 2:
         return None
     keys = [literal_string(key) for key in value.args[::2]]
     found = [(key, v) for key, v in zip(keys, value.args[1::2], strict=True) if key is not None]

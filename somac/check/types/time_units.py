@@ -10,7 +10,7 @@ from enum import Enum
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls, literal_string, pipe_parts
+from ...resolve.call_syntax import calls, literal_string
 from ...resolve.name_resolution import BuiltinCall, HandlerCall
 from ..context import CheckContext, advice, warning
 
@@ -61,18 +61,18 @@ def _findings(context: CheckContext, body: Body, units: _Units) -> Iterator[Diag
     nodes = context.nodes(body.root)
     for node in nodes:
         yield from _check(node, units)
-    for name, args, node in calls(nodes):
-        if name not in (*_TAKE_MILLISECONDS, "format_date") or not (
-            args and units.is_builtin(node, name, args)
+    for node in calls(nodes):
+        if node.name not in (*_TAKE_MILLISECONDS, "format_date") or not (
+            node.args and units.is_builtin(node)
         ):
             continue
-        unit = units.of(args[0])
-        if name in _TAKE_MILLISECONDS and unit is _Unit.SECONDS:
-            message = f"`{name}` takes milliseconds, not {unit.value}"
-            yield warning("W294", message, args[0], _USE_NOW_MS)
-        elif name == "format_date" and unit is not None and unit is not _Unit.SECONDS:
+        unit = units.of(node.args[0])
+        if node.name in _TAKE_MILLISECONDS and unit is _Unit.SECONDS:
+            message = f"`{node.name}` takes milliseconds, not {unit.value}"
+            yield warning("W294", message, node.args[0], _USE_NOW_MS)
+        elif node.name == "format_date" and unit is not None and unit is not _Unit.SECONDS:
             message = f"`format_date` takes seconds, not {unit.value}"
-            yield advice("A450", message, args[0], "write `date(…)`, which takes milliseconds")
+            yield advice("A450", message, node.args[0], "write `date(…)`, which takes milliseconds")
 
 
 def _shared_units(context: CheckContext) -> dict[Hashable, _Unit]:
@@ -104,13 +104,13 @@ def _flows(context: CheckContext, body: Body) -> Iterator[tuple[Hashable, n.Node
     for last in body.block.statements[-1:] if body.handler else ():
         if isinstance(last, n.ExprStmt | n.Return):
             yield id(body.root), last.value
-    for name, args, node in calls(nodes):
-        target = context.resolution.call(body, node, name, args)
+    for node in calls(nodes):
+        target = context.resolution.call(body, node)
         if isinstance(target, HandlerCall):
             places = ((id(target.body.root), param) for param in target.body.params)
-            yield from zip(places, args, strict=False)
-        elif name in ("map", "with"):
-            pairs = args[name == "with" :]
+            yield from zip(places, node.args, strict=False)
+        elif node.name in ("map", "with"):
+            pairs = node.args[node.name == "with" :]
             yield from zip(map(literal_string, pairs[::2]), pairs[1::2], strict=False)
 
 
@@ -162,8 +162,8 @@ class _Units:
             elif isinstance(node, n.Lambda):
                 self._known[node.param] = None
 
-    def is_builtin(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> bool:
-        return isinstance(self._resolution.call(self._body, node, name, args), BuiltinCall)
+    def is_builtin(self, node: n.Call) -> bool:
+        return isinstance(self._resolution.call(self._body, node), BuiltinCall)
 
     def of_variable(self, name: str, depth: int = 0) -> _Unit | None:
         if name not in self._known:
@@ -189,13 +189,10 @@ class _Units:
             return self.of(node.left, depth + 1)
         if isinstance(node, n.Binary):
             return _combined(node, self.of(node.left, depth + 1), self.of(node.right, depth + 1))
-        call = pipe_parts(node) if isinstance(node, n.Pipe) else None
-        if isinstance(node, n.Call):
-            call = node, node.name, node.args
-        if call is not None and call[1] in _RESULTS and self.is_builtin(*call):
-            return _RESULTS[call[1]]
-        target = None if call is None else self._resolution.call(self._body, *call)
-        return self._shared.get(id(target.body.root)) if isinstance(target, HandlerCall) else None
+        if isinstance(node, n.Call) and node.name in _RESULTS and self.is_builtin(node):
+            return _RESULTS[node.name]
+        callee = self._resolution.callee(self._body, node)
+        return self._shared.get(id(callee.root)) if callee else None
 
 
 def _combined(node: n.Binary, left: _Unit | None, right: _Unit | None) -> _Unit | None:

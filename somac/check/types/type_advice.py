@@ -9,8 +9,7 @@ from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.foreign_syntax import library_hint
 from ...resolve.bodies import Body
-from ...resolve.call_syntax import pipe_parts
-from ...resolve.name_resolution import BuiltinCall
+from ...resolve.call_syntax import is_pipe
 from ...typecheck import ProgramTypes
 from ...typecheck.model import JSON_STRING, MAPS, NUMBERS
 from ..context import CheckContext
@@ -93,7 +92,9 @@ def _check_negation(node: n.Unary, kinds: ProgramTypes) -> Iterator[Diagnostic]:
         return  # reported with the preceding `!`
     kind = kinds.of(value)
     tested = (
-        f"({_source_text(value)})" if isinstance(value, n.Pipe | n.Binary) else _source_text(value)
+        f"({_source_text(value)})"
+        if is_pipe(value) or isinstance(value, n.Binary)
+        else _source_text(value)
     )
     if kind.absence and kind.kind != "Bool":
         message = "`!` expects a Bool, and fails if the value is missing"
@@ -128,18 +129,15 @@ def _discarded_value(
 
 def _unused_result(value: n.Expr, context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     """Advise on a call such as `push(xs, 1)` that is used as if it mutated `xs`."""
-    call = pipe_parts(value) if isinstance(value, n.Pipe) else None
-    if isinstance(value, n.Call):
-        call = value, value.name, value.args
-    if call is None or call[1] not in _NEW_VALUES or not call[2]:
+    if not (isinstance(value, n.Call) and value.name in _NEW_VALUES and value.args):
         return
-    resolution, changed = context.resolution, call[2][0]
+    resolution, changed = context.resolution, value.args[0]
     if (
         isinstance(changed, n.Name)
         and resolution.is_variable(body, changed)
-        and isinstance(resolution.call(body, *call), BuiltinCall)
+        and resolution.builtin(body, value)
     ):
-        message = f"unused result of `{call[1]}`: `{changed.name}` is not modified"
+        message = f"unused result of `{value.name}`: `{changed.name}` is not modified"
         hint = "values are immutable; assign the result to the variable"
         text = f"{changed.name} = {_source_text(value)}"
         yield replace(_suggest_replacement(value, message, hint, text), code="A372")

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic, Severity
+from ...frontend.pipes import as_written
 from ...frontend.printer import expr_text
 from ...frontend.source import Source, Span
 from ...frontend.text_edits import Edit
@@ -44,7 +45,7 @@ def with_type_errors(found: Sequence[Diagnostic], context: CheckContext) -> list
     if not context.program.has.trap_errors:
         reported.update(advised)
     traps = (trap for trap in context.types.traps if trap.message)
-    return result + [_diagnostic(trap) for trap in traps if _line(trap.node.span) not in reported]
+    return result + [_diagnostic(trap) for trap in traps if _line(trap.node.site) not in reported]
 
 
 def _diagnostic(trap: Trap) -> Diagnostic:
@@ -53,7 +54,7 @@ def _diagnostic(trap: Trap) -> Diagnostic:
     if test is None or not isinstance(trap.node, n.Expr):
         return found
     span = trap.node.span
-    if not isinstance(trap.node, n.Name | n.Field | n.Method | n.Call):
+    if not isinstance(as_written(trap.node), n.Name | n.Field | n.Method | n.Call):
         test = test.format("({})")
     if span.source.text[: span.start].rstrip().endswith("!"):
         test = f"({test})"

@@ -88,8 +88,6 @@ def _reads(
                 yield slot, part
         case n.Name(name) if names.slot(node):
             raise _unwatched(f"uses '{name}' other than to look up the run's id", node, by_id)
-        case n.Pipe(left, n.Call(name) | n.Name(name) as right):
-            inner = [n.Call(name, (left, *getattr(right, "args", ())), span=node.span)]
         case n.Call(name, args) if callee := names.handler(name):
             cell, handler = callee
             own = {x.name for x, value in zip(handler.params, args, strict=False) if is_id(value)}
@@ -162,7 +160,7 @@ class Signals:
             before = (rewrite(line, _resolved) for group in parsed for line in group.items)
             return (*before, n.ExprStmt(replace(node, args=(value, *others)), span=span))
 
-        if not any(isinstance(part, n.Call | n.Method | n.Pipe) for part in walk(key)):
+        if not any(isinstance(part, n.Call | n.Method) for part in walk(key)):
             self._plain[span] = Statements(code(key))  # the form that analyses of keys know
         body = n.Block(code(n.Name("the key", span=key.span)), span=span)
         arm = n.Arm((n.Binding("the key", span=key.span),), None, body, span=span)

@@ -11,6 +11,7 @@ from ..ast_walk import rewrite
 from ..lexer import scan
 from ..parser import fast_matcher
 from ..parser.ast_builder import AstBuilder
+from ..pipes import pipe_as_call
 from ..source import Source, Span
 
 
@@ -66,4 +67,4 @@ class Template:
                 node = replace(node, machine=self._machine)
             case n.Block():
                 node = flattened(node)
-        return replace(node, span=span)
+        return pipe_as_call(replace(node, span=span))

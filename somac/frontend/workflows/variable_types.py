@@ -88,8 +88,6 @@ class Declarations:
                 return n.TypeRef(name)
             case n.Call(name, args):
                 return self._result(name, args, scope)
-            case n.Pipe(left, n.Call(name, args)):
-                return self._result(name, (left, *args), scope)
             case n.Field() | n.Method():
                 return self._member(node, scope)
             case n.Binary(op, left, right):
@@ -98,7 +96,7 @@ class Declarations:
                 return self.type_of(value, scope)
             case n.ListLit(items):
                 return list_of(self._common(items, scope))
-            case n.IfExpr(_, then, otherwise):
+            case n.If(_, then, otherwise) if otherwise:
                 return self._common((then, otherwise), scope)
             case n.Match(subject, (n.Arm((n.Binding(),)),), sugar=True):  # `x ?? fail(…)`
                 return optional(self.type_of(subject, scope), False)

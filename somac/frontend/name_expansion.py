@@ -1,0 +1,353 @@
+"""Rewrites the syntax whose meaning depends on what a name refers to.
+
+    Users.find(ids[0], limit: MAX) |> map(_label)
+
+becomes a call of the handler "Users.find" with the value of `MAX` at the position of `limit`. If
+`ids` is a slot, `ids[0]` becomes `ids.get(0)`. `_label` becomes a lambda that calls that handler.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
+from typing import TypeAlias
+
+from somart.core.values.scalars import PRIMITIVES
+
+from . import nodes as n
+from . import shorthands
+from .ast_walk import bound_names, rewrite, walk
+from .builtins import BUILTINS, HIGHER_ORDER, TEST_REQUEST, Effect, builtins_with
+from .constant_defaults import with_folded_default
+from .constants import Constants, ConstantScope
+from .diagnostics import Diagnostic
+from .editions import bind_tightly
+from .named_arguments import InvalidArguments, in_position, named_arguments
+from .program import Program, handlers_of, sections, slots_of
+from .route_paths import with_full_paths
+from .slot_operations import LIST_SLOT, canonical_name, slot_kind
+from .source import Span
+from .variant_names import VariantNames
+
+_Invocation: TypeAlias = n.Call | n.Method | n.Later | n.Emit
+_READS_TYPE = ("from_json", "from_csv", "read_csv")
+_READS_STATE = builtins_with(Effect.READ_STATE)
+_VALUE_TYPES = frozenset((*PRIMITIVES, "List", "Map"))
+
+LENIENT = "lenient"
+"""The option with which `from_json` returns invalid JSON unchanged, as before edition 2028."""
+
+
+def with_names_expanded(
+    program: Program, modules: Sequence[n.Module]
+) -> tuple[Program, list[Diagnostic]]:
+    variants = VariantNames(program)
+    top = tuple(variants.resolve(const) for module in modules for const in module.consts)
+    program = variants.resolved() if program.sums else program
+    constants = Constants(program, top)
+    rewritten = tuple(_cell(program, constants, cell) for cell in program.cells)
+    return program.with_cells(rewritten), variants.errors or constants.errors
+
+
+def _cell(program: Program, constants: Constants, cell: n.Cell) -> n.Cell:
+    rewriter = _CellRewriter(program, cell, constants.scope(cell))
+    found: list[n.Section] = []
+    for section in cell.sections:
+        if isinstance(section, n.Interior):
+            inner = tuple(_cell(program, constants, child) for child in section.cells)
+            found.append(replace(section, cells=inner))
+        elif not isinstance(section, n.Const):
+            found.append(rewriter.section(section))
+    return with_full_paths(replace(cell, sections=tuple(found)), rewriter.constants)
+
+
+class _CellRewriter:
+    """Rewrites the sections of one cell."""
+
+    def __init__(self, program: Program, cell: n.Cell, constants: ConstantScope) -> None:
+        self.program = program
+        self.cell = cell
+        self.constants = constants
+        self.slots = slots_of(cell)
+        self.handlers = handlers_of(cell)
+        self.variables: dict[str, int] = {}  # the offset from which a name may be a variable
+        self.native = self.is_test = False
+        self.piped: set[Span] = set()  # the calls that get their first argument from a pipe
+        self.unread_types: dict[Span, n.Str] = {}
+        self.report = constants.constants.report
+
+    def section(self, section: n.Section) -> n.Section:
+        nodes = list(walk(section))
+        self.variables = {}
+        for node in nodes:
+            start = {n.Let: node.span.end, n.Assign: 0}.get(type(node), node.span.start)
+            for name in bound_names(node):
+                self.variables[name] = min(start, self.variables.get(name, start))
+        self.native = isinstance(section, n.Handler) and "native" in section.annotations
+        self.is_test = isinstance(section, n.Test)
+        self.constants.check_variables(nodes)
+        self.piped = {node.right.span for node in nodes if isinstance(node, n.Pipe)}
+        self.unread_types = {one.span: one for one in nodes if isinstance(one, n.Str) and one.type}
+        section = rewrite(section, self._expanded, nodes)
+        for one in self.unread_types.values():
+            self.report(
+                "E052", f"the type {one.value} is not a value", one, "pass it to `from_json`"
+            )
+        return self._with_requests(section) if isinstance(section, n.Test) else section
+
+    def _expanded(self, node: n.Node) -> n.Node:
+        node = self._node(node)
+        if isinstance(node, _Invocation) and (named := named_arguments(node.args)):
+            try:
+                node = self._positional(node, named)
+            except InvalidArguments as invalid:
+                self.report("E053", *invalid.args)
+                return node
+        return self._shorthand(node)
+
+    def _positional(self, call: _Invocation, named: list[n.NamedArgument]) -> n.Node:
+        """Return a call without its `named` arguments. `User(name: "Ann")` is a record literal."""
+        program, variant = self.program, self.program.variants.get(call.name)
+        has_fields = variant.decl.shape == "struct" if variant else call.name in program.records
+        if isinstance(call, n.Call) and has_fields and len(named) == len(call.args):
+            return n.Record(call.name, tuple((a.name, a.value) for a in named), span=call.span)
+        handler = self._handler(call.name, is_job=isinstance(call, n.Later))
+        if handler is None or not isinstance(call, n.Call | n.Later):
+            message = f"'{call.name}' is not a handler, so its arguments have no names"
+            raise InvalidArguments(message, named[0], "pass the values in order, without names")
+        params = (program.given(handler) if self.is_test else handler).params
+        default = partial(self._default, handler, call.span)
+        return replace(call, args=in_position(call, params[call.span in self.piped :], default))
+
+    def _default(self, handler: n.Handler, call: Span, param: n.Param) -> n.Expr:
+        """Return the argument for a skipped parameter, with the constants of the handler's cell."""
+        cell = next(c for c in self.program.all_cells if any(s is handler for s in c.sections))
+        value = rewrite(param.default or n.Unit(), self.constants.constants.scope(cell).expand)
+        return rewrite(value, lambda node: replace(node, span=call))
+
+    def _with_requests(self, test: n.Test) -> n.Test:
+        """Supply the `Request` arguments of the handlers that a test calls, as a node does."""
+
+        def supply(node: n.Node) -> n.Node:
+            handler = self._handler(node.name) if isinstance(node, n.Call) else None
+            missing = set(self.program.requests(handler)) if handler else set()
+            if not (isinstance(node, n.Call) and handler and missing):
+                return node
+            args = list(node.args)
+            for index, param in enumerate(handler.params[node.span in self.piped :]):
+                if param.name in missing:
+                    missing.remove(param.name)
+                    args.insert(index, n.Call(TEST_REQUEST, (), span=node.span))
+                elif missing and index == len(args) and param.may_be_missing:
+                    args.append(self._default(handler, node.span, param))
+            return replace(node, args=tuple(args))
+
+        return rewrite(test, supply)
+
+    def _handler(self, name: str, is_job: bool = False) -> n.Handler | None:
+        qualifier, _, plain = name.rpartition(".")
+        builtin = BUILTINS.get(name)
+        if builtin is not None and not (builtin.yields_to_handlers or is_job):
+            return None
+        named = self.program.cells_by_name.get(qualifier)
+        own = (self.handlers if named is None else handlers_of(named)).get(plain)
+        others = self.program.handlers_for(self.cell, name)
+        return own or (others[0][1] if others else None)
+
+    def _node(self, node: n.Node) -> n.Node:
+        if isinstance(node, n.Param):
+            return with_folded_default(node)
+        if isinstance(node, n.Field | n.Method) and self._lists_items(node):
+            return replace(node, name="list")
+        if isinstance(node, n.Method):
+            if node.name == n.INDEX:
+                return self._index(node)
+            return self._qualified(node, node.args)
+        if isinstance(node, n.Call) and self._may_be_builtin(node):
+            node = with_literal_pattern(node)
+        if isinstance(node, n.Pipe) and node.right == n.Name("from_json"):
+            return replace(node, right=self._call(n.Call("from_json", (), span=node.right.span)))
+        if isinstance(node, n.Pipe) and isinstance(node.right, n.Field):
+            return replace(node, right=self._qualified(node.right, ()))
+        if isinstance(node, n.Field) and self._is_cell(node.target):
+            return self.constants.qualified(node)
+        if self.program.has.tight_negation and isinstance(node, n.Not):
+            return bind_tightly(node)
+        exact = self.program.has.exact_division and not self.native
+        if exact and isinstance(node, n.Assign) and node.op == "/=":
+            quotient = n.Binary("/", n.Name(node.name, span=node.span), node.value, span=node.span)
+            return n.Assign(node.name, "=", quotient, span=node.span)
+        return self.constants.substitute(node)
+
+    def _lists_items(self, node: n.Field | n.Method) -> bool:
+        """Return whether a node is `values` of a List slot that is not used as a Map."""
+        slot = self._slot(node.target) if node.name == "values" else None
+        if (
+            slot is None
+            or not self.program.has.list_values
+            or slot_kind(slot.type.name) is not LIST_SLOT
+        ):
+            return False
+        return not any(
+            isinstance(use, n.Method)
+            and use.target == node.target
+            and canonical_name(use.name) == "set"
+            for cell in self.program.cells
+            for use in walk(cell)
+        )
+
+    def _may_be_builtin(self, call: n.Call) -> bool:
+        return not (self.native or self.program.handlers_for(self.cell, call.name))
+
+    def _shorthand(self, node: n.Node) -> n.Node:
+        match node:
+            case n.Block(statements) if any(getattr(one, "pattern", None) for one in statements):
+                node = replace(node, statements=tuple(shorthands.without_patterns(statements)))
+            case n.Field() | n.Method() if self.program.has.optional_chaining:
+                return shorthands.optional_chain(node)
+            case n.ListLit():
+                return shorthands.list_with_spread(node)
+            case n.Record(name, fields) if n.SHARED in dict(fields):
+                if name not in self.program.records:
+                    message = f"cannot spread into '{name}', which is not a record type"
+                    self.report("E052", message, node, "list the fields, or remove the name")
+                return shorthands.record_with_spread(node)
+            case n.Let(value=n.Name() | n.Field() as value) if self.program.has.handler_values:
+                return replace(node, value=self._function(value))
+            case n.Call() if not self.native:
+                node = self._call(node)
+        is_shadowed = self.program.handlers_for(self.cell, "fail") or "fail" in self.variables
+        return node if is_shadowed or "fail" in self.handlers else shorthands.with_failures(node)
+
+    def _call(self, call: n.Call) -> n.Call:
+        """Resolve the arguments that name a function, a type or a state machine."""
+        name, args, piped = call.name, list(call.args), call.span in self.piped
+        second, handler = 1 - piped, self._handler(name)
+        if name in HIGHER_ORDER and len(args) + piped == 2 + (name == "reduce"):
+            if piped or not isinstance(args[0], n.Str):
+                args[-1] = self._function(args[-1], 1 + (name == "reduce"))
+        elif handler is not None:
+            for at, param in enumerate(handler.params[piped:][: len(args)]):
+                is_data = param.type.name in _VALUE_TYPES or param.type.name in self.program.records
+                if self.program.has.handler_values and not is_data:
+                    args[at] = self._function(args[at])
+        elif name in _READS_TYPE and len(args) >= second:
+            args[second : second + 1] = self._type_argument(call, args[second : second + 1])
+        elif name in _READS_STATE and len(args) == second + 1:
+            # Indexes and the verifier know the first machine's states by the short form.
+            machines = [machine.name for machine in sections(self.cell, n.Machine)]
+            machines += (flow.name for flow in sections(self.cell, n.Workflow))
+            if machines and _is_text(args[-1], machines[0]):
+                args.pop()
+        return call if tuple(args) == call.args else replace(call, args=tuple(args))
+
+    def _function(self, node: n.Expr, passed: int = 1) -> n.Expr:
+        """Return a lambda if `node` names a function that gets `passed` values, or else `node`."""
+        match node:
+            case n.Field(n.Name(cell) as owner, plain) if self._is_cell(owner):
+                name = f"{cell}.{plain}"
+            case n.Name(name) if not self._is_variable(node) and self._slot(node) is None:
+                pass
+            case _:
+                return node
+        variant = self.program.variants.get(name)
+        if variant is not None:
+            count = len(variant.decl.types)
+        elif handler := self._handler(name):
+            count = max(handler.least, passed)
+        else:
+            count = max(BUILTINS[name].min_args, passed) if name in BUILTINS else 0
+        if not count:
+            return node
+        return rewrite(shorthands.function_value(name, count, node.span), self._shorthand)
+
+    def _type_argument(self, call: n.Call, given: list[n.Expr]) -> list[n.Expr]:
+        """Return the second argument of a builtin that can read typed values, if it has one."""
+        is_json = call.name == "from_json"
+        match given:
+            case [] if is_json and self.program.has.json_errors:
+                end = Span(call.span.source, call.span.end, call.span.end)
+                return [shorthands.type_value(n.TypeRef("Any", span=end))]
+            case [option] if is_json and _is_text(option, LENIENT):
+                return []
+            case [n.Str() as written] if is_json:
+                self.unread_types.pop(written.span, None)
+            case [n.Name(name) as named] | [n.Propagate(n.Name(name) as named)]:
+                is_type = name in self.program.records or (is_json and self._is_type(name))
+                if is_type and not (self._is_variable(named) or name in self.program.variants):
+                    ref = n.TypeRef(name, optional=named is not given[0], span=given[0].span)
+                    return [shorthands.type_value(ref)]
+        return given
+
+    def _is_type(self, name: str) -> bool:
+        is_known = name in (*_VALUE_TYPES, "Any") or name in self.program.sums
+        return is_known or (self.program.has.sound_inference and name[0].isupper())
+
+    def _is_variable(self, node: n.Name) -> bool:
+        return self.variables.get(node.name, node.span.end) <= node.span.start
+
+    def _slot(self, node: n.Expr) -> n.Slot | None:
+        if not isinstance(node, n.Name) or self._is_variable(node):
+            return None
+        others = self.program.slots_for(self.cell, node.name)
+        return self.slots.get(node.name) or (others[0][1] if others else None)
+
+    def _is_cell(self, node: n.Expr) -> bool:
+        return (
+            isinstance(node, n.Name)
+            and node.name in self.program.cells_by_name
+            and not self._is_variable(node)
+            and node.name not in self.program.variants
+            and self._slot(node) is None
+        )
+
+    def _qualified(self, node: n.Field | n.Method, args: tuple[n.Expr, ...]) -> n.Expr:
+        if not (isinstance(node.target, n.Name) and self._is_cell(node.target)):
+            return node
+        return n.Call(f"{node.target.name}.{node.name}", args, span=node.span)
+
+    def _index(self, node: n.Method) -> n.Expr:
+        slot = self._slot(node.target)
+        if slot is not None and slot.type.name == "List":
+            return replace(node, target=n.Field(node.target, "list", span=node.target.span))
+        if slot is not None:
+            return replace(node, name="get")
+        if self.native:
+            return n.Call("nth", (node.target, *node.args), span=node.span)
+        return node
+
+
+def _is_text(node: n.Node, text: str) -> bool:
+    return isinstance(node, n.Str) and node.parts == (text,)
+
+
+# --- Regular expressions --------------------------------------------------------------------------
+
+_COUNT = re.compile(r"[0-9]+(?:,[0-9]*)?")
+_TAKES_BRACES = ("\\p", "\\P", "\\x")
+
+
+def with_literal_pattern(call: n.Call) -> n.Call:
+    """Return a call of a `regex_…` builtin in whose pattern `{3}` and `\\p{Lu}` are plain text."""
+    builtin = BUILTINS.get(call.name)
+    if builtin is None or builtin.family != "regular expressions":
+        return call
+    at = 1 if len(call.args) >= builtin.min_args else 0  # after a pipe, the subject is missing
+    pattern = call.args[at] if call.args else None
+    if not isinstance(pattern, n.Str):
+        return call
+    parts: list[str | n.Hole] = []
+    for part in pattern.parts:
+        before = parts[-1] if parts and isinstance(parts[-1], str) else ""
+        is_syntax = isinstance(part, n.Hole) and (
+            _COUNT.fullmatch(part.text) or before.endswith(_TAKES_BRACES)
+        )
+        found = f"{{{part.text}}}" if isinstance(part, n.Hole) and is_syntax else part
+        if before and isinstance(found, str):
+            parts[-1] = before + found
+        else:
+            parts.append(found)
+    literal = replace(pattern, parts=tuple(parts))
+    return replace(call, args=(*call.args[:at], literal, *call.args[at + 1 :]))
