@@ -18,6 +18,7 @@ from . import type_inference as k
 from .code_writer import CodeWriter, Method
 from .literals import float_literal
 from .lowering import ModuleContext, RoutineLowering
+from .lowering.operators import compared
 from .native_sign_analysis import ANY, NATURAL, POSITIVE, SignAnalysis
 from .native_types import SCALARS, binary_result_type, infer_native_types
 from .py_expr import ATOM, COMPARE, DROP, NOT, PRODUCT, RETURN, SIGN, SUM, Dest, PyExpr
@@ -183,7 +184,7 @@ class NativeLowering(RoutineLowering):
 
     def compare(self, op: str, left: PyExpr, right: PyExpr, node: n.Binary) -> PyExpr:
         left = self._multiple_test(node, left)
-        return self._compared(op, left, right)._replace(pure=True)
+        return compared(self, op, left, right)._replace(pure=True)
 
     def _multiple_test(self, node: n.Binary, left: PyExpr) -> PyExpr:
         """Use Python's `%` for the left side of `a % b == 0`, which ignores the sign of `a`."""
@@ -255,7 +256,7 @@ class NativeLowering(RoutineLowering):
 
     # --- statements ---
 
-    def _return(self, node: n.Return, dest: Dest) -> bool:
+    def return_(self, node: n.Return, dest: Dest) -> bool:
         ex = self.convert(self.expr(node.value), self.native.result)
         return self.deliver(ex, RETURN)
 
@@ -275,19 +276,19 @@ class NativeLowering(RoutineLowering):
             ex = PyExpr(f"{self.remember}{ex.text})", ex.kind)
         return super().deliver(ex, dest)
 
-    def _store(self, var: Var | None, value: n.Expr) -> bool:
+    def store(self, var: Var | None, value: n.Expr) -> bool:
         ex = self.expr(value)
         if var is None or not var.reads:
             return self.deliver(ex, DROP)
         self.out.add(f"{self.py(var)} = {self.convert(ex, self._variable(var)).text}")
         return False
 
-    def _assign(self, node: n.Assign, dest: Dest) -> bool:
+    def assign(self, node: n.Assign, dest: Dest) -> bool:
         var = self.routine.scopes.var(node)
         if node.op == "=":
-            return self._store(var, node.value)
+            return self.store(var, node.value)
         if var is None:
-            return super()._assign(node, dest)
+            return super().assign(node, dest)
         op, kind = node.op[0], self._variable(var)
         right = self.expr(node.value)
         if op in "+-*" and right.kind == kind and kind in (k.INT, k.FLOAT, k.STRING):
@@ -301,13 +302,13 @@ class NativeLowering(RoutineLowering):
         self.out.add(f"{self.py(var)} = {self.convert(ex, kind).text}")
         return False
 
-    def _iterable(self, node: n.Expr) -> str:
+    def iterable(self, node: n.Expr) -> str:
         if isinstance(node, n.Call) and node.name == "range" and len(node.args) >= 2:
             low, high = (self.convert(v, k.INT) for v in self.operands(node.args[:2]))
             return f"range({high.text})" if low.text == "0" else f"range({low.text}, {high.text})"
         return self.expr(node).text
 
-    def _loop_type(self, var: Var | None, source: str) -> None:
+    def declare_loop_variable(self, var: Var | None, source: str) -> None:
         return None
 
     # --- conversions ---

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from enum import Enum, auto
 from typing import NamedTuple
 
@@ -49,6 +50,10 @@ class PyExpr(NamedTuple):
 
 
 UNIT = PyExpr("None", k.UNIT, constant=True, pure=True)
+
+
+def argument_list(values: Sequence[PyExpr]) -> str:
+    return ", ".join(value.text for value in values)
 
 
 class Dest(NamedTuple):

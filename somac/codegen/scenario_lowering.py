@@ -16,7 +16,7 @@ from ..resolve.name_resolution import BuiltinCall, HandlerCall
 from . import type_inference as k
 from .literals import string
 from .lowering import RoutineLowering, std_name
-from .py_expr import Dest, PyExpr
+from .py_expr import Dest, PyExpr, argument_list
 
 
 class ScenarioLowering(RoutineLowering):
@@ -40,7 +40,7 @@ class ScenarioLowering(RoutineLowering):
     def handler_call(self, target: HandlerCall, name: str, args: Sequence[n.Expr]) -> PyExpr:
         if not target.body.takes(len(args)):
             return super().handler_call(target, name, args)
-        cell, listed = super().cell_path(target.body.cell), self.argument_list(self.operands(args))
+        cell, listed = super().cell_path(target.body.cell), argument_list(self.operands(args))
         return PyExpr(f"{self.scenario}.call({cell}, {string(target.body.name)}, [{listed}])")
 
     def builtin_call(
@@ -56,9 +56,9 @@ class ScenarioLowering(RoutineLowering):
             return super().builtin_call(target, name, args, piped)
         else:
             function = f"{self.scenario}.remote({self.use('std')}.{std_name(name)})"
-        return PyExpr(f"{function}({self.argument_list(self.operands(args))})")
+        return PyExpr(f"{function}({argument_list(self.operands(args))})")
 
-    def _ensure(self, node: n.Ensure, dest: Dest) -> bool:
+    def ensure(self, node: n.Ensure, dest: Dest) -> bool:
         value = node.condition
         if isinstance(value, n.Binary) and value.op in COMPARISONS:
             left, right = self.operands((value.left, value.right))

@@ -1,4 +1,4 @@
-"""Evaluates expressions and statements symbolically. It follows `somac/codegen/lowering.py`."""
+"""Evaluates expressions and statements symbolically. It follows `somac/codegen/lowering/`."""
 
 from __future__ import annotations
 

@@ -7,8 +7,8 @@ import pytest
 from checked_programs import app_of, errors
 
 from somac.check.names.argument_counts import METHODS
-from somac.codegen.lowering import _COUNTS as CONTEXT_CALLS
 from somac.codegen.lowering import std_name
+from somac.codegen.lowering.cell_operations import ARGUMENT_COUNTS as CONTEXT_CALLS
 from somac.frontend.builtins import BUILTINS, Effect
 from somac.frontend.slot_operations import OPERATIONS
 from somart import std

@@ -1,0 +1,15 @@
+"""Lowers the statements and expressions of one routine to lines of Python.
+
+Lowering an expression writes the statements that must run before it and returns a `PyExpr`. Where
+type inference has proven the operands' types, the result uses Python's own operators; elsewhere it
+calls the runtime's `ops`. A statement's value is computed only where it is used.
+
+`routine.py` selects the module for each construct, whose functions take a `state.Lowering`.
+"""
+
+from .builtin_calls import std_name
+from .calls import specialized_method
+from .context import ModuleContext
+from .routine import RoutineLowering
+
+__all__ = ["ModuleContext", "RoutineLowering", "specialized_method", "std_name"]

@@ -1,0 +1,115 @@
+"""Lowers the calls of builtins.
+
+trim(name)              →       std.trim(name)
+len(items)              →       len(items)          if `items` is proved to be a List
+map("a", 1)             →       {"a": 1}
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ...frontend import nodes as n
+from ...frontend.builtins import HIGHER_ORDER, ROUND_PLACES, SETTING
+from ...resolve.call_syntax import is_inline_list
+from ...resolve.name_resolution import BuiltinCall
+from ...resolve.runtime_types import runtime_type
+from ...typecheck.orders import KEYED
+from .. import type_inference as k
+from ..literals import string
+from ..py_expr import (
+    Form,
+    PyExpr,
+    argument_list,
+)
+from .cell_operations import context_call
+from .higher_order import higher_order_call
+from .state import Lowering
+from .strings import markup
+
+
+def builtin_call(
+    lowering: Lowering,
+    target: BuiltinCall,
+    name: str,
+    args: tuple[n.Expr, ...],
+    piped: bool = False,
+) -> PyExpr:
+    if target.builtin.convention == "context":
+        return context_call(lowering, name, args)
+    if name == SETTING.name:
+        listed = argument_list(lowering.operands((args[0], *args[2:])))
+        method = "assign" if args[2:] else "read"
+        return PyExpr(f"self.app.settings.{method}({listed})", static="Value")
+    if name == "list":
+        return _list(lowering, args)
+    if name == "map" and not _may_map(lowering, args):
+        return _map_display(lowering, args)
+    if name in HIGHER_ORDER:
+        return higher_order_call(lowering, target, name, args, piped)
+    if name == "markup":
+        return markup(lowering, args[0])
+    if name in (*KEYED, "sort", "agg"):
+        waits = lowering.effects.single_builtin(lowering.routine, target, name, args)
+        kind = lowering.kinds.builtin(lowering.routine, target, name, args)
+        if (typed := lowering.queries.ordered(name, args, waits, kind)) is not None:
+            return typed
+    declared = args[1] if len(args) > 1 else None
+    if isinstance(declared, n.Str) and declared.type is not None:  # as in `from_json(text, T)`
+        text = string(runtime_type(declared.type))
+        lowering.substitutes[id(declared)] = PyExpr(text, k.STRING, constant=True, pure=True)
+        listed = argument_list(lowering.operands(args))
+        return PyExpr(
+            f"{lowering.use('std')}.typed_{name}({listed})", target.builtin.result or k.ANY
+        )
+    if name == "decimal" and isinstance(args[0], n.Float) and args[0].digits:
+        lowering.substitutes[id(args[0])] = PyExpr(string(args[0].digits), k.STRING, pure=True)
+    values = lowering.operands(args)
+    if name == "len" and values[0].kind in (k.STRING, k.LIST, k.MAP):
+        return PyExpr(f"len({values[0].text})", k.NAT, form=Form.LENGTH)
+    if name == "to_string" and len(values) == 1:
+        return lowering.string_of(values[0])
+    kind = lowering.kinds.builtin(lowering.routine, target, name, args)
+    listed = ", ".join(v.text for v in values)
+    name = "round_places" if target.builtin is ROUND_PLACES else name
+    return lowering.awaited(
+        f"{lowering.use('std')}.{std_name(name)}({listed})",
+        target.builtin.convention == "async",
+        kind,
+    )
+
+
+def _list(lowering: Lowering, args: tuple[n.Expr, ...]) -> PyExpr:
+    """Lower `list(…)`. A List as first argument is extended, unless it is written inline."""
+    values = lowering.operands(args)
+    listed = ", ".join(v.text for v in values)
+    written = args and is_inline_list(args[0])
+    if len(args) < 2 or written or values[0].kind not in (k.ANY, k.NONE, k.LIST):
+        return PyExpr(f"[{listed}]", k.LIST)
+    if values[0].kind == k.LIST:
+        return PyExpr(f"[*{listed}]", k.LIST)
+    return PyExpr(f"{lowering.use('std')}.list({listed})", k.LIST)
+
+
+def _may_map(lowering: Lowering, args: Sequence[n.Expr]) -> bool:
+    """Return whether `map(…)` may be the higher-order builtin or has an odd argument count."""
+    if not args or len(args) % 2:
+        return bool(args)
+    if lowering.kind(args[0]) not in (k.ANY, k.NONE, k.LIST):
+        return False
+    return lowering.kind(args[1]) in (k.ANY, k.NONE, k.LAMBDA)
+
+
+def _map_display(lowering: Lowering, args: Sequence[n.Expr]) -> PyExpr:
+    values = lowering.operands(args)
+    keys = [lowering.string_of(v).text for v in values[::2]]
+    if len(set(keys)) < len(keys):
+        listed = ", ".join(v.text for v in values)
+        return PyExpr(f"{lowering.use('std')}.map({listed})", k.MAP)
+    items = [f"{key}: {v.text}" for key, v in zip(keys, values[1::2], strict=True)]
+    return PyExpr("{" + ", ".join(items) + "}", k.MAP)
+
+
+def std_name(name: str) -> str:
+    """Return a builtin's name in `somart.std`."""
+    return f"{name}_" if name in ("with",) else name

@@ -1,0 +1,159 @@
+"""Lowers a call according to what it resolves to, and the calls of handlers and variables.
+
+Users.find(id)          →       self.app.Users.find(id_)
+f(x)                    →       ops.call(f, x, "f")     if `f` is a variable
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from somart.core.errors import several_transactions
+
+from ...frontend import nodes as n
+from ...frontend.builtins import HIGHER_ORDER, suggest
+from ...plan.pipelines import Instance
+from ...resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
+from .. import type_inference as k
+from ..literals import string
+from ..py_expr import (
+    PyExpr,
+    argument_list,
+)
+from ..record_pipelines import RecordPipeline
+from ..routines import Routine
+from ..type_inference import SpecializedTypes
+from ..typed_values import as_argument
+from .cell_operations import context_call
+from .constructors import variant
+from .state import Lowering
+
+
+def call(lowering: Lowering, node: n.Call) -> PyExpr:
+    name, args, piped = node.name, node.args, node.piped
+    if name in HIGHER_ORDER and lowering.routines.program.records and not lowering.trusted:
+        fused = RecordPipeline(lowering).lower(node)
+        if fused is not None:
+            return fused
+    target = lowering.routines.call(lowering.routine, node)
+    if isinstance(target, BuiltinCall):
+        if not target.builtin.supported:
+            error = f"unsupported({string(name)}, {string(target.builtin.family)})"
+            return lowering.after(lowering.operands(args), lowering.fail(error))
+        if name in ("publish", "progress") or node.machine:
+            return context_call(lowering, name, args, node)
+        return lowering.builtin_call(target, name, args, piped)
+    if isinstance(target, HandlerCall):
+        return lowering.handler_call(target, name, args)
+    if isinstance(target, LocalCall):
+        return _local_call(lowering, target, name, args, piped)
+    if isinstance(target, VariantCall):
+        return variant(lowering, target, name, args)
+    near = _suggestion(lowering, name, piped)
+    error = string(name) if near is None else f"{string(name)}, {string(near)}"
+    return lowering.after(lowering.operands(args), lowering.fail(f"undefined_function({error})"))
+
+
+def _local_call(
+    lowering: Lowering, target: LocalCall, name: str, args: Sequence[n.Expr], piped: bool
+) -> PyExpr:
+    values = lowering.operands(args)
+    var, named = lowering.py(target.var), string(name)
+    known = lowering.kinds.variable(target.var) == k.LAMBDA
+    meant = "" if known else suggestion_argument(lowering, name, piped)
+    if not values:
+        return lowering.fail(f"ops.uncallable({var}, {named}, 0{meant})")
+    var = f"ops.awaiting({var})" if lowering.effects.lambdas.waits else var
+    if len(values) > 1:
+        text = f"{lowering.use('ops')}.apply({var}, [{argument_list(values)}], {named}{meant})"
+        return lowering.awaited(text, lowering.effects.lambdas.waits)
+    text = f"{lowering.use('ops')}.call({var}, {values[0].text}, {named}{meant})"
+    return lowering.awaited(text, lowering.effects.lambdas.waits)
+
+
+def suggestion_argument(lowering: Lowering, name: str, piped: bool) -> str:
+    """Return the `meant=` argument with a suggestion for an undefined function, or ""."""
+    near = _suggestion(lowering, name, piped)
+    return f", meant={string(near)}" if near is not None else ""
+
+
+def _suggestion(lowering: Lowering, name: str, piped: bool) -> str | None:
+    return None if piped else suggest(name, lowering.routines.program.handlers)
+
+
+def handler_call(
+    lowering: Lowering, target: HandlerCall, name: str, args: Sequence[n.Expr]
+) -> PyExpr:
+    routine = lowering.routines.of(target.body.root)
+    values = lowering.operands(args)
+    source = routine.source
+    if not source.takes(len(values)):
+        least = f", {source.least}" if source.least < len(source.params) else ""
+        error = f"wrong_arity({string(name)}, {len(source.params)}, {len(values)}{least})"
+        return lowering.after(values, lowering.fail(error))
+    method = lowering.routines.names.of(routine.cell).handlers[routine.source.name]
+    if routine.in_steps:
+        return _call_in_steps(lowering, routine, name, values)
+    listed, kinds = _handler_arguments(lowering, routine, values), lowering.kinds
+    static = lowering.module.parameters.types.result(routine)
+    if (
+        isinstance(kinds, SpecializedTypes)
+        and kinds.routine is routine
+        and kinds.fits([v.kind for v in values])
+    ):
+        text = f"self.{specialized_method(method)}({listed})"
+        return lowering.awaited(text, routine.is_async, kinds.result or k.ANY)._replace(
+            static=static
+        )
+    text = f"{lowering.cell_path(routine.cell)}.{method}({listed})"
+    kind = kinds.call_result(routine)
+    kind = k.ANY if kind in (k.UNIT, k.NONE) else kind
+    return lowering.awaited(text, routine.is_async, kind)._replace(static=static)
+
+
+def copy_call(lowering: Lowering, copy: Instance, args: Sequence[n.Expr]) -> PyExpr:
+    """Lower a call of a helper that takes or returns a query."""
+    routine = lowering.routines.of(copy.body.root)
+    listed = _handler_arguments(lowering, routine, lowering.operands(args))
+    text = f"{lowering.cell_path(routine.cell)}.{lowering.routines.copies[copy]}({listed})"
+    return lowering.awaited(text, routine.is_async)._replace(static="Value")
+
+
+def _handler_arguments(lowering: Lowering, callee: Routine, values: Sequence[PyExpr]) -> str:
+    is_optional = (v.kind == k.ANY and not v.static and v.looks_up for v in values)
+    if not (lowering.routines.shows_types or any(is_optional)):
+        return argument_list(values)
+    pairs = zip(values, lowering.module.parameters.annotations(callee).values(), strict=False)
+    return ", ".join(as_argument(value, annotation, lowering.use) for value, annotation in pairs)
+
+
+def _call_in_steps(
+    lowering: Lowering, routine: Routine, name: str, values: Sequence[PyExpr]
+) -> PyExpr:
+    """Lower a call to a handler that contains `each`.
+
+    A test runs all steps in its own transaction. From anywhere else the call is an error.
+    """
+    if lowering.routine.source.kind not in ("assert", "property"):
+        return lowering.after(values, lowering.type_error(several_transactions(name).message))
+    method = lowering.routines.names.of(routine.cell).handlers[routine.source.name]
+    listed = _handler_arguments(lowering, routine, values)
+    text = f"{lowering.cell_path(routine.cell)}.{method}({listed})"
+    if not routine.is_async:
+        return PyExpr(f"{lowering.use('ops')}.within({text})")
+    return lowering.awaited(f"{lowering.use('ops')}.within_async(await {text})", True)
+
+
+def python_call(lowering: Lowering, node: n.PythonCall) -> PyExpr:
+    """Lower the body of a handler that is implemented by a Python function."""
+    own = [string(lowering.routine.name), string(node.target)]
+    options = [f"{word}=True" for word in ("pure", "process") if getattr(node, word)]
+    if node.timeout is not None:
+        options.append(f"limit={node.timeout:_}")
+    listed = ", ".join(["self", *own, *(v.text for v in lowering.operands(node.args)), *options])
+    return lowering.awaited(f"{lowering.use('call_python')}({listed})", True)
+
+
+def specialized_method(method: str) -> str:
+    """Return the name of a handler's specialization for arguments of the declared types."""
+    return f"_{method.strip('_')}_checked"

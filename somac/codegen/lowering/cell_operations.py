@@ -1,0 +1,64 @@
+"""Lowers the builtins that are methods of the cell.
+
+transition(id, "paid")  →       self.transition(id_, "paid")
+next_id()               →       self.next_id()
+"""
+
+from __future__ import annotations
+
+from ...frontend import nodes as n
+from ...frontend.builtins import PROGRESS
+from ...resolve.stored_names import stored_names
+from .. import type_inference as k
+from ..literals import string
+from ..py_expr import (
+    PyExpr,
+)
+from .signals import with_audience
+from .state import Lowering
+
+ARGUMENT_COUNTS = {
+    "transition": (2, "transition(id, target_state) requires 2 args"),
+    "get_status": (1, "get_status(id) requires 1 arg"),
+    "valid_transitions": (1, "valid_transitions(id) requires 1 arg"),
+    "forget": (1, ""),
+    "next_id": (0, ""),
+    "job_status": (1, "job_status(key) requires 1 arg"),
+    "publish": (2, "publish(stream_name, data) requires 2 args"),
+    "progress": (2, ""),
+    "sse_progress": (1, ""),
+    "delegate": (2, "delegate(cell_name, signal_name, ...args) requires at least 2 args"),
+}
+
+
+def context_call(
+    lowering: Lowering, name: str, args: tuple[n.Expr, ...], event: n.Node | None = None
+) -> PyExpr:
+    values, to, _ = with_audience(lowering, event, name, args)
+    needed, message = ARGUMENT_COUNTS[name]
+    if len(values) < needed:
+        return lowering.after(values, lowering.type_error(message))
+    machine = None
+    if name in ("get_status", "valid_transitions"):
+        machine = lowering.routines.resolution.named_machine(lowering.routine.cell, args)
+        needed += machine is not None
+    retained = values if name == "delegate" else values[:needed]
+    waits = lowering.effects.context(lowering.routine, name, args)[0]
+    listed = ", ".join(v.text for v in retained) + to
+    if isinstance(event, n.Call) and event.machine:
+        listed += f", {string(event.machine)}"
+    kinds = {"get_status": k.STRING, "valid_transitions": k.LIST, "next_id": k.INT}
+    owner = lowering.cell_object(machine.name if machine else None)
+    method = f"{owner}.{name}{'_async' if waits else ''}"
+    if name == "next_id" and lowering.routine.source.handler is not None:
+        names = stored_names(lowering.routines.program)
+        home = names.counter(lowering.routine.source)
+        listed = "" if home == names.path(lowering.routine.cell) else string(home)
+    if name in PROGRESS:  # the prefix leaves these names to the program's handlers
+        method = f"{lowering.cell_path(lowering.routine.cell)}.soma_{name}"
+    elif name in ("job_status", "forget"):
+        method = f"{owner}.soma_{name}{'_async' if waits else ''}"
+    ex = lowering.awaited(f"{method}({listed})", waits, kinds.get(name, k.ANY))
+    if name in ("publish", "progress"):
+        ex = PyExpr(ex.text, k.UNIT)
+    return lowering.before(ex, values[needed:]) if len(retained) < len(values) else ex

@@ -1,0 +1,56 @@
+"""Lowers `require` and `ensure`.
+
+require n > 0 else 400 "empty"  →       if n <= 0: raise ops.refused(400, "empty")
+ensure total >= 0               →       ops.ensure(total >= 0)
+"""
+
+from __future__ import annotations
+
+from ...frontend import nodes as n
+from .. import type_inference as k
+from ..literals import string
+from ..py_expr import (
+    DROP,
+    Dest,
+    PyExpr,
+)
+from .state import Lowering
+
+
+def ensure(lowering: Lowering, node: n.Ensure, dest: Dest) -> bool:
+    lowering.out.add(f"{lowering.use('ops')}.ensure({lowering.expr(node.condition).text})")
+    return False
+
+
+def require(lowering: Lowering, node: n.Require, dest: Dest) -> bool:
+    condition = _constraint(lowering, node.constraint)
+    if condition.text == "True":
+        return False
+    if condition.text == "False":
+        return _refuse(lowering, node)
+    with lowering.out.suite(f"if {lowering.negated(condition).text}:"):
+        _refuse(lowering, node)
+    return False
+
+
+def _refuse(lowering: Lowering, node: n.Require) -> bool:
+    if node.refusal is None:
+        message = string(f"{node.otherwise}: constraint violated")
+        return lowering.deliver(lowering.fail(f"require_failed({message})"), DROP)
+    value = lowering.expr(node.refusal.value).text
+    return lowering.deliver(lowering.fail(f"ops.refused({node.refusal.status}, {value})"), DROP)
+
+
+def _constraint(lowering: Lowering, node: n.Constraint) -> PyExpr:
+    """Lower a `require` constraint. A variable must be truthy; other operands `== true`."""
+    if isinstance(node, n.Not):
+        return lowering.negated(_constraint(lowering, node.operand))
+    var = lowering.routine.scopes.var(node) if isinstance(node, n.Name) else None
+    if var is not None and not lowering.types.declarations.has.bool_conditions:
+        if lowering.kinds.variable(var) == k.BOOL:
+            return PyExpr(lowering.py(var), k.BOOL)
+        return lowering.negated(PyExpr(f"{lowering.use('ops')}.not_({lowering.py(var)})", k.BOOL))
+    ex = lowering.expr(node)
+    if ex.kind == k.BOOL:
+        return ex
+    return PyExpr(f"{lowering.use('ops')}.constraint({ex.text})", k.BOOL)

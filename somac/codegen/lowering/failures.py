@@ -1,0 +1,84 @@
+"""Lowers `try` and `?`.
+
+let r = try { f() }     →       try: r = ops.succeeded(self.f())
+                                except FAILURES as _error: r = ops.failed(_error)
+let v = r?              →       if ops.propagates(r): return r
+                                v = ops.unwrap(r)
+"""
+
+from __future__ import annotations
+
+from somart.core.model.workflow_spec import BODY, is_generated
+
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from .. import type_inference as k
+from ..py_expr import (
+    DROP,
+    RETURN,
+    Dest,
+    PyExpr,
+    into,
+)
+from .state import Lowering
+
+
+def try_value(lowering: Lowering, node: n.Try) -> PyExpr:
+    name = lowering.temp("outcome")
+    deliver_try(lowering, node, into(name))
+    return PyExpr(name, k.MAP, constant=True, pure=True)
+
+
+def deliver_try(lowering: Lowering, node: n.Try, dest: Dest) -> bool:
+    """Lower `try`. A body that may write gets a savepoint and is rolled back on failure."""
+    if dest.kind == "drop":
+        dest = into(lowering.temp("outcome"))
+    mark = ""
+    if lowering.effects.of(lowering.routine, node.body)[1]:
+        mark = lowering.temp("mark")
+        lowering.out.add(f"{mark} = self.savepoint()")
+    error = lowering.temp("error")
+    lowering.use("FAILURES")
+    lowering.use("ops")
+    with lowering.out.suite("try:"):
+        value = lowering.expr(node.body)
+        if mark and lowering.routine.cell.kind == "test" and lowering.routines.enforces_rules:
+            value = PyExpr(f"{lowering.use('enforced_rules')}.checked({value.text})")
+        if value.kind == k.UNIT and not value.pure:
+            lowering.deliver(value, DROP)
+            value = PyExpr("None")
+        outcome = PyExpr(f"ops.succeeded({value.text})", k.MAP)
+        lowering.deliver(value if value.error else outcome, dest)
+    with lowering.out.suite(f"except FAILURES as {error}:"):
+        if mark:
+            lowering.out.add(f"self.rollback({mark})")
+        failed = "self.soma_caught" if _tracks_failures(lowering) else "ops.failed"
+        if lowering.routine.cell.kind == "test" and lowering.types.reads_failures:
+            failed = "self.soma_caught_in_test"
+        called = (call.name for call in walk(node.body) if isinstance(call, n.Call))
+        if any(is_generated(name) and name.endswith(BODY) for name in called):
+            failed = "self.soma_caught_in_run"
+        lowering.deliver(PyExpr(f"{failed}({error})", k.MAP), dest)
+    return dest.kind == "return"
+
+
+def _tracks_failures(lowering: Lowering) -> bool:
+    is_needed = lowering.routines.passes_failures or lowering.types.reads_failures
+    return is_needed and not lowering.routine.source.is_test
+
+
+def propagate(lowering: Lowering, node: n.Propagate) -> PyExpr:
+    """Lower `e?`, which returns early from the handler if `e` is a failed result."""
+    value = lowering.expr(node.value)
+    name = lowering.temp("outcome")
+    lowering.out.add(f"{name} = {value.text}")
+    with lowering.out.suite(f"if {lowering.use('ops')}.propagates({name}):"):
+        # A result type with a field `error` declares the failure to be data.
+        declarations = lowering.types.declarations
+        fields = declarations.fields(declarations.result(lowering.routine.source)) or {}
+        fails = _tracks_failures(lowering) and "error" not in fields
+        if lowering.types.raises(node):
+            lowering.out.add(f"raise self.soma_error_of({name})")
+        else:
+            lowering.deliver(PyExpr(f"self.soma_passed_on({name})" if fails else name), RETURN)
+    return PyExpr(f"ops.unwrap({name})")

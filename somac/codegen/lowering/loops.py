@@ -1,0 +1,108 @@
+"""Lowers `for`, `while`, `break` and `continue`.
+
+for i in range(0, n) {          for i in range(n):
+    total += i          →           if preempt.due: preempt.poll()
+}                                   total += i
+"""
+
+from __future__ import annotations
+
+from ...frontend import nodes as n
+from ...resolve.name_resolution import BuiltinCall
+from ...resolve.scopes import Var
+from .. import type_inference as k
+from ..policies import is_in_condition
+from ..py_expr import (
+    DROP,
+    UNIT,
+    Dest,
+    PyExpr,
+    into,
+)
+from ..type_inference import INTS
+from .state import Lowering
+from .variables import python_type
+
+
+def for_loop(lowering: Lowering, node: n.For, dest: Dest) -> bool:
+    source = lowering.iterable(node.iterable)
+    var = lowering.routine.scopes.var(node)
+    name = lowering.py(var) if var is not None and var.reads else "_"
+    lowering.declare_loop_variable(var, source)
+    stream = lowering.queries.stream(node)
+    if stream is None:
+        source = lowering.key_methods.loop_items(node, source)
+    elif (visited := lowering.key_methods.loop_items(node, "__page")) != "__page":
+        source += f".reading_ahead(lambda __page: {visited})"
+    word = "async for" if stream and lowering.effects.query_waits(stream) else "for"
+    result = _loop_result(lowering, node, dest)
+    with lowering.out.suite(f"{word} {name} in {source}:"):
+        lowering.loops += 1
+        lowering.poll()
+        lowering.block(node.body.statements, result)
+        lowering.loops -= 1
+    if result is DROP:
+        return lowering.deliver(UNIT, dest)
+    return lowering.deliver(PyExpr(result.name), dest) if dest != result else False
+
+
+def declare_variable(lowering: Lowering, var: Var | None, source: str) -> None:
+    if var is None or (not var.reads and var.writes <= 1):
+        return
+    is_mixed = var.writes > 1 or (lowering.trusted and "[" in source)
+    if is_mixed and lowering.kinds.variable(var) == k.ANY:
+        lowering.out.add(f"{lowering.py(var)}: {python_type(lowering, var)}")
+
+
+def _loop_result(lowering: Lowering, node: n.For, dest: Dest) -> Dest:
+    """Return the destination for the value of the last iteration, or DROP if it is unused."""
+    kind = lowering.kinds.block(lowering.routine, node.body)
+    if dest.kind == "drop" or kind in (k.UNIT, k.NONE):
+        return DROP
+    name = dest.name if dest.kind == "into" else lowering.temp("last")
+    lowering.use("Value")
+    lowering.out.add(f"{name} = None" if dest.kind == "into" else f"{name}: Value = None")
+    return into(name)
+
+
+def iterable(lowering: Lowering, node: n.Expr) -> str:
+    if isinstance(node, n.Call) and node.name == "range" and len(node.args) >= 2:
+        target = lowering.routines.call(lowering.routine, node)
+        if isinstance(target, BuiltinCall):
+            low, high, *more = lowering.operands(node.args)
+            lowering.after(more, UNIT)
+            if low.kind in INTS and high.kind in INTS:
+                bounds = high.text if low.text == "0" else f"{low.text}, {high.text}"
+                return f"range({bounds})"
+            return f"{lowering.use('std')}.range({low.text}, {high.text})"
+    ex = lowering.expr(node)
+    if ex.text == "[]":  # mypy would require an item type
+        return f"list[{lowering.use('Value')}]()"
+    return ex.text if ex.kind == k.LIST else f"{lowering.use('ops')}.iterate({ex.text})"
+
+
+def while_loop(lowering: Lowering, node: n.While, dest: Dest) -> bool:
+    with lowering.out.capture() as lines:
+        condition = lowering.truth(lowering.expr(node.condition))
+    lowering.loops += 1
+    # Python 3.11 optimizes a running `while True`, but no other `while`. It pays for the poll.
+    with lowering.out.suite("while True:"):
+        lowering.poll()
+        if is_in_condition(lowering.routines, lowering.routine.source):
+            lowering.out.add("self.soma_count_step()")
+        lowering.out.replay(lines)
+        if condition.text != "True":
+            with lowering.out.suite(f"if {lowering.negated(condition).text}:"):
+                lowering.out.add("break")
+        lowering.block(node.body.statements, DROP)
+    lowering.loops -= 1
+    return False
+
+
+def jump(lowering: Lowering, node: n.Break | n.Continue, dest: Dest) -> bool:
+    word = "break" if isinstance(node, n.Break) else "continue"
+    if lowering.loops:
+        lowering.out.add(word)
+    else:
+        lowering.deliver(lowering.type_error(f"{word} outside of loop"), DROP)
+    return True

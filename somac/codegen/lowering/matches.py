@@ -1,0 +1,196 @@
+"""Lowers `match` to a chain of `if` statements.
+
+match n {                       if n == 0:
+    0 -> "none"         →           return "none"
+    _ -> "some"                 else:
+}                                   return "some"
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ...frontend import nodes as n
+from .. import type_inference as k
+from ..literals import string
+from ..py_expr import (
+    ATOM,
+    UNIT,
+    Dest,
+    PyExpr,
+    into,
+)
+from .patterns import Binding, pattern_bindings, pattern_tests
+from .state import Lowering
+from .syntax import needs_statements
+
+
+def match_value(lowering: Lowering, node: n.Match) -> PyExpr:
+    name = lowering.branch_target()
+    deliver_match(lowering, node, into(name))
+    return PyExpr(name, lowering.kind(node) or k.ANY, constant=True, pure=True)
+
+
+def deliver_match(lowering: Lowering, node: n.Match, dest: Dest) -> bool:
+    subject = lowering.expr(node.subject)
+    named = subject.text.isidentifier()  # Python warns about `5 is True`
+    named = named and (subject.static == "Value" or not lowering.dynamic_annotation(subject.kind))
+    if not (named and subject.constant and subject.level == ATOM):
+        if subject.kind == k.UNIT:
+            subject = lowering.spill(subject, "subject")
+        else:
+            name = lowering.temp("subject")
+            typed = (
+                f": {lowering.use('Value')}"
+                if subject.kind == k.MAP
+                else lowering.dynamic_annotation(subject.kind)
+            )
+            lowering.out.add(f"{name}{typed} = {subject.text}")
+            subject = PyExpr(name, subject.kind, constant=True, pure=True)
+    arms = list(node.arms)
+    if lowering.types.must_match(node):
+        arms.append(_failing_arm(lowering, node, subject))
+    return _arms(lowering, arms, subject, dest, chained=False)
+
+
+def _failing_arm(lowering: Lowering, node: n.Match, subject: PyExpr) -> n.Arm:
+    """Return the last arm of an exhaustive `match`, for a value of another type or version."""
+    failure, program = n.Unit(span=node.span), lowering.routines.program
+    lowering.synthetic.append(failure)
+    ex = lowering.fail(f"ops.no_arm({subject.text})")
+    if not program.has.total_matches:
+        names = (
+            p.name for arm in node.arms for p in arm.patterns if isinstance(p, n.VariantPattern)
+        )
+        owner = next((program.variants[x].type_name for x in names if x in program.variants), "")
+        only = "" if program.has.checked_sums else f", {string(owner)}"
+        ex = PyExpr(f"ops.unmatched({subject.text}{only})", k.UNIT)
+    lowering.substitutes[id(failure)] = ex
+    return n.Arm((n.Wildcard(),), None, failure, span=node.span)
+
+
+def _arms(
+    lowering: Lowering, arms: Sequence[n.Arm], subject: PyExpr, dest: Dest, chained: bool
+) -> bool:
+    """Lower the remaining arms. `chained` means that they continue an open `if` chain."""
+    if not arms:
+        return _no_arm(lowering, dest, chained)
+    arm, rest = arms[0], arms[1:]
+    lowering.out.span = arm.span
+    tests = [pattern_tests(lowering, p, subject.text, subject.kind) for p in arm.patterns]
+    bound = [pattern_bindings(lowering, p, subject.text) for p in arm.patterns]
+    if any(bound) and (len(arm.patterns) > 1 or arm.guard is not None):
+        return _flagged_arm(lowering, arm, tests, bound, rest, subject, dest, chained)
+    condition = _either(tests)
+    if arm.guard is not None and needs_statements(arm.guard):
+        return _flagged_arm(lowering, arm, tests, bound, rest, subject, dest, chained)
+    guard = _plain_guard(lowering, arm)
+    if guard is not None:
+        if guard[1]:
+            return _flagged_arm(lowering, arm, tests, bound, rest, subject, dest, chained)
+        condition = f"{condition} and {guard[0]}" if condition else guard[0]
+    if not condition:
+        return _last_arm(lowering, arm, bound[0], dest, chained)
+    with lowering.out.suite(f"{'elif' if chained else 'if'} {condition}:"):
+        ends = _body(lowering, arm, bound[0], dest)
+    return _arms(lowering, rest, subject, dest, chained=True) and ends
+
+
+def _no_arm(lowering: Lowering, dest: Dest, chained: bool) -> bool:
+    if dest.kind == "drop":
+        return False
+    if not chained or dest.kind == "return":
+        return lowering.deliver(UNIT, dest)
+    with lowering.out.suite("else:"):
+        return lowering.deliver(UNIT, dest)
+
+
+def _last_arm(
+    lowering: Lowering, arm: n.Arm, bound: Sequence[Binding], dest: Dest, chained: bool
+) -> bool:
+    if not chained:
+        return _body(lowering, arm, bound, dest)
+    with lowering.out.suite("else:"):
+        return _body(lowering, arm, bound, dest)
+
+
+def _body(lowering: Lowering, arm: n.Arm, bound: Sequence[Binding], dest: Dest) -> bool:
+    _bind(lowering, bound)
+    if isinstance(arm.body, n.Block):
+        return lowering.block(arm.body.statements, dest)
+    lowering.out.span = arm.body.span
+    return lowering.deliver_expr(arm.body, dest)
+
+
+def _plain_guard(lowering: Lowering, arm: n.Arm) -> tuple[str, bool] | None:
+    """Return the guard's Python condition and whether it needs statements, or None."""
+    if arm.guard is None:
+        return None
+    with lowering.out.capture() as lines:
+        text = lowering.truth(lowering.expr(arm.guard)).at(4)
+    return text, bool(lines)
+
+
+def _flagged_arm(
+    lowering: Lowering,
+    arm: n.Arm,
+    tests: Sequence[list[str]],
+    bound: Sequence[list[Binding]],
+    rest: Sequence[n.Arm],
+    subject: PyExpr,
+    dest: Dest,
+    chained: bool,
+) -> bool:
+    """Lower an arm that does not fit one condition, using a flag to record that it matched."""
+    if chained:
+        with lowering.out.suite("else:"):
+            return _flagged_arm(lowering, arm, tests, bound, rest, subject, dest, False)
+    if len(tests) == 1 and not tests[0] and arm.guard is not None:
+        _bind(lowering, bound[0])
+        return _conditional_arm(
+            lowering, lowering.truth(lowering.expr(arm.guard)).text, arm, rest, subject, dest
+        )
+    flag = lowering.temp("taken")
+    lowering.out.add(f"{flag} = False")
+    for i, (test, names) in enumerate(zip(tests, bound, strict=True)):
+        with lowering.out.suite(f"{'elif' if i else 'if'} {_either([test]) or 'True'}:"):
+            _bind(lowering, names)
+            if len(tests) == 1 and arm.guard is not None:
+                lowering.out.add(f"{flag} = {lowering.bool_of(lowering.expr(arm.guard)).text}")
+            else:
+                lowering.out.add(f"{flag} = True")
+    if len(tests) > 1 and arm.guard is not None:
+        with lowering.out.suite(f"if {flag}:"):
+            lowering.out.add(f"{flag} = {lowering.bool_of(lowering.expr(arm.guard)).text}")
+    return _conditional_arm(lowering, flag, arm, rest, subject, dest)
+
+
+def _bind(lowering: Lowering, bound: Sequence[Binding]) -> None:
+    for name, value in bound:
+        lowering.out.add(f"{name} = {value}")
+
+
+def _conditional_arm(
+    lowering: Lowering,
+    condition: str,
+    arm: n.Arm,
+    rest: Sequence[n.Arm],
+    subject: PyExpr,
+    dest: Dest,
+) -> bool:
+    """Emit the arm's body under `condition`, and the remaining arms under `else`."""
+    with lowering.out.suite(f"if {condition}:"):
+        ends = _body(lowering, arm, (), dest)
+    with lowering.out.suite("else:"):
+        return _arms(lowering, rest, subject, dest, chained=False) and ends
+
+
+def _either(tests: Sequence[list[str]]) -> str:
+    """Return the condition that any of the patterns matches, or "" if one is irrefutable."""
+    if any(not test for test in tests):
+        return ""
+    joined = [" and ".join(test) for test in tests]
+    if len(joined) == 1:
+        return joined[0]
+    options = (f"({text})" if test[1:] else text for test, text in zip(tests, joined, strict=True))
+    return f"({' or '.join(options)})"

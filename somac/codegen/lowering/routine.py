@@ -1,0 +1,250 @@
+"""Selects the lowering of each statement and expression of a routine."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import assert_never
+
+from ...frontend import nodes as n
+from ...plan.pipelines import Instance
+from ...resolve.bodies import Body
+from ...resolve.name_resolution import BuiltinCall, HandlerCall
+from ...resolve.scopes import Var
+from .. import type_inference as k
+from ..py_expr import (
+    DROP,
+    RETURN,
+    UNIT,
+    Dest,
+    PyExpr,
+)
+from ..typed_values import converted, is_evident
+from . import (
+    batched_loops,
+    builtin_calls,
+    calls,
+    conditionals,
+    constructors,
+    contracts,
+    failures,
+    lambdas,
+    loops,
+    matches,
+    members,
+    operators,
+    signals,
+    strings,
+    variables,
+)
+from .state import Lowering
+from .syntax import error_span
+
+
+class RoutineLowering(Lowering):
+    """Lowers one routine: a handler, timer, guard, effect, invariant or test."""
+
+    def inlining(self, body: Body) -> RoutineLowering:
+        """Return a lowering for expressions of a helper that are evaluated in this routine."""
+        inner = RoutineLowering(self.module, self.routines.of(body.root), self.out)
+        inner.host = self.host
+        return inner
+
+    def expr(self, node: n.Node) -> PyExpr:
+        out = self.out
+        before = awaits, assignments, lookups = out.awaits, out.assignments, out.lookups
+        ex = self._converted(node, self._unconverted(node))
+        out.awaits += ex.awaits  # a substitute was lowered earlier
+        out.assignments += ex.assigns
+        out.lookups += ex.looks_up
+        if ex.constant or before == (out.awaits, out.assignments, out.lookups):
+            return ex
+        return ex._replace(
+            awaits=out.awaits > awaits,
+            assigns=out.assignments > assignments,
+            looks_up=out.lookups > lookups,
+        )
+
+    def _converted(self, node: n.Node, ex: PyExpr) -> PyExpr:
+        how = self.types.conversion(node)
+        if ex.error:
+            return ex
+        if how is not None:
+            return converted(ex, how, self.routine.name, self.use)
+        if ex.kind == k.ANY:
+            return ex._replace(kind=self.kinds.proved(self.routine, node))
+        return ex._replace(static=k.PYTHON_TYPES[ex.kind]) if is_evident(node, ex) else ex
+
+    def _unconverted(self, node: n.Node) -> PyExpr:
+        if id(node) in self.substitutes:
+            return self.substitutes[id(node)]
+        return self.queries.lower(node) if node in self.queries else self.unplanned(node)
+
+    def unplanned(self, node: n.Node) -> PyExpr:
+        assert isinstance(node, n.Expr)
+        match node:
+            case n.Int() | n.Float() | n.Duration() | n.Percent() | n.Bool() | n.Unit():
+                return self.literal(node)
+            case n.Name():
+                return self.name(node)
+            case n.Str():
+                return strings.text(self, node)
+            case n.Lambda():
+                return lambdas.lambda_value(self, node)
+            case n.Call():
+                if node.piped:
+                    self.out.span = node.site
+                return self.call_of(node)
+            case n.Field():
+                return members.field(self, node)
+            case n.Method():
+                return members.method(self, node)
+            case n.Propagate():
+                return failures.propagate(self, node)
+            case n.Record():
+                return constructors.record(self, node)
+            case n.ListLit():
+                return constructors.list_literal(self, node)
+            case n.Binary():
+                return operators.binary(self, node)
+            case n.Unary():
+                return self.unary(node)
+            case n.Pipe():
+                return members.pipe(self, node)
+            case n.If():
+                return conditionals.if_value(self, node)
+            case n.Match():
+                return matches.match_value(self, node)
+            case n.Try():
+                return failures.try_value(self, node)
+            case n.PythonCall():
+                return calls.python_call(self, node)
+            case n.ForRows():
+                raise AssertionError("loading expands the `for` of a rule")
+            case _:
+                assert_never(node)
+
+    def deliver_expr(self, node: n.Node, dest: Dest) -> bool:
+        if self.types.conversion(node) is not None or node in self.queries:
+            return self.deliver(self.expr(node), dest)
+        if isinstance(node, n.Match):
+            return matches.deliver_match(self, node, dest)
+        if isinstance(node, n.Try):
+            return failures.deliver_try(self, node, dest)
+        if isinstance(node, n.If) and dest.kind != "into":
+            return conditionals.deliver_if(self, node, dest)
+        ex = self.expr(node)
+        return self.deliver(ex, dest)
+
+    def block(self, statements: Sequence[n.Stmt], dest: Dest) -> bool:
+        if not statements:
+            return self.deliver(UNIT, dest)
+        for statement in statements[:-1]:
+            if self.statement(statement, DROP) or self._has_failed():
+                return True
+        return self.statement(statements[-1], dest)
+
+    def _has_failed(self) -> bool:
+        """Return whether the last line is an unconditional `raise`, making the rest unreachable."""
+        last = self.out.lines[-1] if self.out.lines else None
+        depth = self.out.depth
+        return last is not None and last.depth == depth and last.raises
+
+    def statement(self, node: n.Stmt, dest: Dest) -> bool:
+        """Lower a statement. Return True if it diverges."""
+        self.out.span = error_span(node)
+        if node is self.first_recursion:
+            self.poll()
+        ends = self._statement(node, dest)
+        if ends or isinstance(node, n.If | n.For | n.Each | n.ExprStmt | n.Return):
+            return ends
+        return self.deliver(UNIT, dest)
+
+    def _statement(self, node: n.Stmt, dest: Dest) -> bool:
+        match node:
+            case n.Let():
+                with batched_loops.recording_rows(self, node):
+                    return self.store(self.routine.scopes.var(node), node.value)
+            case n.Assign():
+                return self.assign(node, dest)
+            case n.Return():
+                return self.return_(node, dest)
+            case n.If():
+                return conditionals.deliver_if(self, node, dest)
+            case n.For():
+                return loops.for_loop(self, node, dest)
+            case n.While():
+                return loops.while_loop(self, node, dest)
+            case n.Each():
+                return batched_loops.each(self, node, dest)
+            case n.Break() | n.Continue():
+                return loops.jump(self, node, dest)
+            case n.Ensure():
+                return self.ensure(node, dest)
+            case n.Require():
+                return contracts.require(self, node, dest)
+            case n.Emit():
+                return signals.emit(self, node, dest)
+            case n.Later():
+                return signals.later(self, node, dest)
+            case n.ExprStmt():
+                return self.deliver_expr(node.value, dest)
+            case _:
+                assert_never(node)
+
+    # --- the constructs that subclasses or collaborators refer to ---
+
+    def begin(self) -> None:
+        variables.begin(self)
+
+    def convert_parameters(self) -> None:
+        variables.convert_parameters(self)
+
+    def name(self, node: n.Name) -> PyExpr:
+        return variables.read(self, node)
+
+    def literal(self, node: n.Node) -> PyExpr:
+        return constructors.literal(node)
+
+    def compare(self, op: str, left: PyExpr, right: PyExpr, node: n.Binary) -> PyExpr:
+        return operators.compare(self, op, left, right, node)
+
+    def arithmetic(
+        self, op: str, left: PyExpr, right: PyExpr, node: n.Binary | None = None
+    ) -> PyExpr:
+        return operators.arithmetic(self, op, left, right, node)
+
+    def unary(self, node: n.Unary) -> PyExpr:
+        return operators.unary(self, node)
+
+    def call_of(self, node: n.Call) -> PyExpr:
+        return calls.call(self, node)
+
+    def copy_call(self, copy: Instance, args: Sequence[n.Expr]) -> PyExpr:
+        return calls.copy_call(self, copy, args)
+
+    def handler_call(self, target: HandlerCall, name: str, args: Sequence[n.Expr]) -> PyExpr:
+        return calls.handler_call(self, target, name, args)
+
+    def builtin_call(
+        self, target: BuiltinCall, name: str, args: tuple[n.Expr, ...], piped: bool = False
+    ) -> PyExpr:
+        return builtin_calls.builtin_call(self, target, name, args, piped)
+
+    def store(self, var: Var | None, value: n.Expr) -> bool:
+        return variables.store(self, var, value)
+
+    def assign(self, node: n.Assign, dest: Dest) -> bool:
+        return variables.assign(self, node, dest)
+
+    def return_(self, node: n.Return, dest: Dest) -> bool:
+        self.deliver_expr(node.value, RETURN)
+        return True
+
+    def ensure(self, node: n.Ensure, dest: Dest) -> bool:
+        return contracts.ensure(self, node, dest)
+
+    def iterable(self, node: n.Expr) -> str:
+        return loops.iterable(self, node)
+
+    def declare_loop_variable(self, var: Var | None, source: str) -> None:
+        loops.declare_variable(self, var, source)

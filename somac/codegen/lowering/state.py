@@ -1,0 +1,309 @@
+"""The state of one routine's lowering, and the operations that every construct's lowering uses."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from functools import cached_property
+
+from ...frontend import nodes as n
+from ...plan.pipelines import Instance, pipelines_of
+from ...resolve.bodies import Body
+from ...resolve.each_sources import EachSources
+from ...resolve.name_resolution import BuiltinCall, HandlerCall
+from ...resolve.scopes import FunctionScope, Var
+from .. import type_inference as k
+from ..code_writer import CodeLine, CodeWriter, Method
+from ..counter_increments import increments_of
+from ..escape_analysis import EscapeAnalysis
+from ..key_methods import KeyMethods
+from ..literals import string
+from ..name_mangling import NameAllocator
+from ..py_expr import (
+    AWAIT,
+    DROP,
+    NOT,
+    UNIT,
+    Dest,
+    Form,
+    PyExpr,
+)
+from ..queries import QueryLowering
+from ..routines import Routine
+from ..type_inference import INTS
+from ..typed_values import SCALARS, as_result
+from .context import ModuleContext
+
+
+class Lowering(ABC):
+    """What the functions of this package lower into. `RoutineLowering` selects them for a node."""
+
+    def __init__(
+        self,
+        module: ModuleContext,
+        routine: Routine,
+        writer: CodeWriter,
+        instance: Instance | None = None,
+    ) -> None:
+        self.module = module
+        self.routines = module.routines
+        self.effects = module.effects
+        self.kinds = module.kinds
+        self.types = module.kinds.types
+        self.trusted = module.kinds.trusts(routine)
+        self.statics = module.parameters.annotations(routine)  # the types that mypy knows
+        self.routine = routine
+        self.out = writer
+        self.function: FunctionScope = routine.scopes.function
+        self.fresh = EscapeAnalysis(self.routines, routine)
+        self.increments = increments_of(self.routines, self.effects, routine)
+        self.is_copy = instance is not None
+        instance = instance or pipelines_of(self.routines.program).of(routine.source)
+        self.queries = QueryLowering(self, instance)
+        self.deferred = instance.deferred
+        self.host: Lowering = self  # the lowering of the method that gets the code; see `inlining`
+        self.annotated: set[Var] = set()
+        # comprehensions that only filter, for loop fusion
+        self.filtered: dict[str, tuple[str, str]] = {}
+        self.loops = 0
+        self.first_recursion = self.routines.first_recursion(routine)
+        self.in_async = routine.is_async
+        self.continuations: dict[str, Method] = {}  # of the `each` loops of a timer, by digest
+        self.substitutes: dict[int, PyExpr] = {}  # for nodes whose value is already computed
+        self.synthetic: list[n.Node] = []  # kept alive, so that their ids stay unique
+        self.row_readers: dict[int, str] = {}  # the `SlotRows` that record a statement's rows
+
+    @cached_property
+    def each_sources(self) -> EachSources:
+        return EachSources(self.routines.graph, self.routine.source)
+
+    @cached_property
+    def key_methods(self) -> KeyMethods:
+        return KeyMethods(self, self.module.key_methods.setdefault(id(self.routine.cell), {}))
+
+    @property
+    def namer(self) -> NameAllocator:
+        return self.routine.names.namers[self.function]
+
+    def py(self, var: Var) -> str:
+        """Return the Python name of a variable."""
+        return self.routine.names.of(var)
+
+    def use(self, name: str) -> str:
+        return self.module.use(name)
+
+    def temp(self, hint: str) -> str:
+        """Allocate a temporary whose name clashes with no variable."""
+        if self.host is not self:
+            return self.host.temp(hint)
+        inner, outer = self.namer, self.routine.names.namers[self.routine.scopes.function]
+        name = inner.fresh(f"_{hint}")
+        while inner is not outer and name in outer.taken:
+            name = inner.fresh(f"_{hint}")
+        outer.taken.add(name)
+        return name
+
+    def kind(self, node: n.Node) -> str:
+        return self.kinds.expr(self.routine, node)
+
+    def fail(self, error: str) -> PyExpr:
+        """Return an expression that raises `error`."""
+        self.use(error.split("(")[0])
+        return PyExpr(f"{self.use('ops')}.fail({error})", error=error)
+
+    def type_error(self, message: str) -> PyExpr:
+        return self.fail(f"type_error({string(message)})")
+
+    def awaited(self, text: str, waits: bool, kind: str = k.ANY) -> PyExpr:
+        self.out.awaits += waits
+        return PyExpr(f"await {text}", kind, AWAIT, awaits=True) if waits else PyExpr(text, kind)
+
+    def deliver(self, ex: PyExpr, dest: Dest) -> bool:
+        """Emit code that sends a value to `dest`. Return True if that code diverges."""
+        if ex.error:
+            self.out.add(f"raise {ex.error}", raises=True)
+            return True
+        if dest.kind == "drop":
+            if not ex.pure:
+                self.out.add(ex.text)
+            return False
+        if ex.kind == k.UNIT and not ex.pure:
+            self.out.add(ex.text)
+            ex = UNIT
+        if dest.kind == "return":
+            is_method = self.function is self.routine.scopes.function and not self.is_copy
+            annotation = self.module.parameters.types.result(self.routine) if is_method else "Value"
+            self.out.add(f"return {as_result(ex, annotation, self.use)}")
+            return True
+        self.out.add(f"{dest.name} = {ex.text}")
+        return False
+
+    def spill(self, ex: PyExpr, hint: str) -> PyExpr:
+        """Store a value in a temporary so that later statements cannot change it."""
+        if ex.constant or ex.text in ("[]", "{}"):
+            return ex
+        if ex.kind == k.UNIT:
+            self.deliver(ex, DROP)
+            return UNIT
+        name = self.temp(hint)
+        self.out.add(f"{name}{self.dynamic_annotation(ex.kind)} = {ex.text}")
+        return PyExpr(name, ex.kind, constant=True, pure=True)
+
+    def dynamic_annotation(self, kind: str = k.ANY) -> str:
+        """Return the annotation that keeps mypy from inferring too narrow a type, or ""."""
+        is_needed = self.routines.shows_types and not self.routine.native and kind not in SCALARS
+        return f": {self.use('Value')}" if is_needed else ""
+
+    def branch_target(self) -> str:
+        """Allocate a temporary that several branches assign."""
+        name = self.temp("value")
+        if annotation := self.dynamic_annotation():
+            self.out.add(name + annotation)
+        return name
+
+    def operands(self, nodes: Sequence[n.Node]) -> list[PyExpr]:
+        """Lower operands left to right, spilling those that precede one that emits statements."""
+        lowered: list[tuple[list[CodeLine], PyExpr]] = []
+        for node in nodes:
+            with self.out.capture() as lines:
+                ex = self.expr(node)
+            lowered.append((lines, ex))
+        last = max((i for i, (lines, _) in enumerate(lowered) if lines), default=-1)
+        values: list[PyExpr] = []
+        for i, (lines, ex) in enumerate(lowered):
+            self.out.lines.extend(lines)
+            values.append(self.spill(ex, "value") if i < last else ex)
+        return values
+
+    def after(self, values: Sequence[PyExpr], ex: PyExpr) -> PyExpr:
+        """Evaluate `values` for their side effects, then return `ex`."""
+        for value in values:
+            if not (value.pure or value.constant):
+                self.out.add(value.text)
+        return ex
+
+    def before(self, ex: PyExpr, values: Sequence[PyExpr]) -> PyExpr:
+        """Evaluate `ex`, then `values` for their side effects, and return the result of `ex`."""
+        if ex.kind == k.UNIT:
+            self.out.add(ex.text)
+            retained = UNIT
+        else:
+            retained = self.spill(ex, "result")
+        return self.after(values, retained)
+
+    def poll(self) -> None:
+        """Emit a point at which the runtime can preempt a long computation.
+
+        See design/execution.md.
+        """
+        with self.out.suite(f"if {self.use('preempt')}.due:"):
+            self.out.add("preempt.poll()")
+
+    def truth(self, ex: PyExpr) -> PyExpr:
+        """Convert a value to a condition for Python's `if`."""
+        if ex.kind == k.BOOL or ex.kind in INTS or ex.kind in (k.STRING, k.LIST):
+            return ex
+        return PyExpr(f"{self.use('ops')}.truthy({ex.text})", k.BOOL)
+
+    def bool_of(self, ex: PyExpr) -> PyExpr:
+        """Convert a value to a Bool by its truthiness."""
+        truth = self.truth(ex)
+        return truth if truth.kind == k.BOOL else PyExpr(f"bool({truth.text})", k.BOOL)
+
+    def negated(self, ex: PyExpr) -> PyExpr:
+        """Return the simplest negation of a condition."""
+        if ex.inverse:
+            text, level = ex.inverse, ex.inverse_level
+        else:
+            text, level = f"not {ex.at(NOT)}", NOT
+        back = ex.text if ex.kind == k.BOOL else ""
+        return PyExpr(text, k.BOOL, level, pure=ex.pure, inverse=back, inverse_level=ex.level)
+
+    def string_of(self, ex: PyExpr) -> PyExpr:
+        """Return a Python expression that converts a value to a string."""
+        if ex.kind == k.STRING:
+            return PyExpr(ex.text, k.STRING, ex.level, form=ex.form)
+        function = "str" if ex.kind in INTS else f"{self.use('ops')}.text"
+        return PyExpr(f"{function}({ex.text})", k.STRING, form=Form.TO_STRING)
+
+    def cell_path(self, cell: n.Cell) -> str:
+        """Return the Python expression for a cell's instance."""
+        if cell is self.host.routine.cell and cell.kind != "test":
+            return "self"
+        return f"self.app.{self.routines.names.of(cell).class_name}"
+
+    def slot_path(self, cell: n.Cell, slot: n.Slot) -> str:
+        return f"{self.cell_path(cell)}.{self.routines.names.of(cell).slots[slot.name]}"
+
+    def cell_object(self, machine: str | None = None) -> str:
+        """Return the instance for cell operations. Test cells use the state machine's cell."""
+        if self.routine.cell.kind != "test":
+            return "self"
+        owner = self.routines.resolution.machine_cell(self.routine.cell, machine)
+        return self.cell_path(owner) if owner is not None else "self"
+
+    # --- nested code, and what native handlers and tests lower differently ---
+
+    @abstractmethod
+    def inlining(self, body: Body) -> Lowering:
+        """Return a lowering for expressions of a helper that are evaluated in this routine."""
+
+    @abstractmethod
+    def expr(self, node: n.Node) -> PyExpr:
+        """Emit the statements that an expression needs, and return its value."""
+
+    @abstractmethod
+    def unplanned(self, node: n.Node) -> PyExpr:
+        """Lower an expression as if it were no part of a query."""
+
+    @abstractmethod
+    def deliver_expr(self, node: n.Node, dest: Dest) -> bool:
+        """Emit code that sends the value of `node` to `dest`. Return True if it diverges."""
+
+    @abstractmethod
+    def block(self, statements: Sequence[n.Stmt], dest: Dest) -> bool:
+        """Emit statements, sending the last value to `dest`. Return True if they diverge."""
+
+    @abstractmethod
+    def begin(self) -> None:
+        """Emit the prologue of the current function."""
+
+    @abstractmethod
+    def call_of(self, node: n.Call) -> PyExpr:
+        """Lower a call of anything."""
+
+    @abstractmethod
+    def handler_call(self, target: HandlerCall, name: str, args: Sequence[n.Expr]) -> PyExpr:
+        """Lower a call of a handler."""
+
+    @abstractmethod
+    def builtin_call(
+        self, target: BuiltinCall, name: str, args: tuple[n.Expr, ...], piped: bool = False
+    ) -> PyExpr:
+        """Lower a call of a builtin."""
+
+    @abstractmethod
+    def copy_call(self, copy: Instance, args: Sequence[n.Expr]) -> PyExpr:
+        """Lower a call of a helper that takes or returns a query."""
+
+    @abstractmethod
+    def arithmetic(
+        self, op: str, left: PyExpr, right: PyExpr, node: n.Binary | None = None
+    ) -> PyExpr:
+        """Apply `+`, `-`, `*`, `/` or `%` to two lowered operands."""
+
+    @abstractmethod
+    def compare(self, op: str, left: PyExpr, right: PyExpr, node: n.Binary) -> PyExpr:
+        """Compare two lowered operands."""
+
+    @abstractmethod
+    def store(self, var: Var | None, value: n.Expr) -> bool:
+        """Assign a value to a variable. Return True if that always fails."""
+
+    @abstractmethod
+    def iterable(self, node: n.Expr) -> str:
+        """Return the Python iterable for the items of a loop."""
+
+    @abstractmethod
+    def declare_loop_variable(self, var: Var | None, source: str) -> None:
+        """Emit the annotation that the variable of a loop over `source` needs."""

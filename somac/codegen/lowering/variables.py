@@ -1,0 +1,210 @@
+"""Lowers variables: reads, declarations, assignments and updates in place.
+
+let xs = []                     xs: list[Value] = []
+xs = push(xs, x)        →       xs.append(x)
+total += 1                      total += 1
+"""
+
+from __future__ import annotations
+
+from ...frontend import nodes as n
+from ...resolve.scopes import Var
+from .. import type_inference as k
+from ..literals import string
+from ..py_expr import (
+    DROP,
+    UNIT,
+    Dest,
+    Form,
+    PyExpr,
+    argument_list,
+    into,
+)
+from ..type_inference import INTS
+from ..typed_values import converted
+from .operators import time_arithmetic
+from .state import Lowering
+
+
+def read(lowering: Lowering, node: n.Name) -> PyExpr:
+    var = lowering.routine.scopes.var(node)
+    if var is not None:
+        once = var.writes <= 1 and var.origin != "assigned"
+        kind, bound = lowering.kinds.variable(var) or k.ANY, var.origin in ("param", "lambda")
+        return PyExpr(
+            lowering.py(var),
+            kind,
+            constant=once,
+            pure=once or bound,
+            static=lowering.statics.get(var, ""),
+        )
+    slot = lowering.routines.resolution.bare_slot(lowering.routine.source, node.name)
+    if slot is not None:
+        waits = lowering.routines.shares(*slot)
+        return lowering.awaited(f"{lowering.slot_path(*slot)}.as_map()", waits, k.MAP)
+    info = lowering.routines.program.variants.get(node.name)
+    if info is None:
+        return lowering.fail(f"undefined_variable({string(node.name)})")
+    if info.decl.shape != "unit":
+        message = f"variant '{node.name}' takes payload — write a constructor expression"
+        return lowering.type_error(message)
+    lowering.use("Variant")
+    text = f"Variant({string(info.type_name)}, {string(info.decl.name)})"
+    return PyExpr(text, k.VARIANT, constant=True, pure=True)
+
+
+def begin(lowering: Lowering) -> None:
+    """Emit the prologue, which initializes append-only variables to empty lists."""
+    for var in lowering.function.variables:
+        if var in lowering.fresh.starts_empty and lowering.kinds.variable(var) == k.LIST:
+            lowering.annotated.add(var)
+            lowering.use("Value")
+            lowering.out.add(f"{lowering.py(var)}: list[Value] = []")
+
+
+def store(lowering: Lowering, var: Var | None, value: n.Expr) -> bool:
+    if var is None or not var.reads:
+        return lowering.deliver_expr(value, DROP)
+    if isinstance(value, n.Match | n.Try):
+        _declare_type(lowering, var)
+        return lowering.deliver_expr(value, into(lowering.py(var)))
+    ex = lowering.expr(value)
+    if ex.kind == k.UNIT and not ex.pure:
+        lowering.out.add(ex.text)
+        ex = UNIT
+    if ex.error:
+        return lowering.deliver(ex, DROP)
+    lowering.out.add(f"{lowering.py(var)}{_annotation(lowering, var, ex)} = {ex.text}")
+    return False
+
+
+def _declare_type(lowering: Lowering, var: Var) -> None:
+    """Emit a type annotation for a variable that is about to be assigned in branches."""
+    if var not in lowering.annotated and var.origin != "param":
+        lowering.annotated.add(var)
+        lowering.out.add(f"{lowering.py(var)}: {python_type(lowering, var)}")
+
+
+def python_type(lowering: Lowering, var: Var) -> str:
+    kind = lowering.kinds.variable(var)
+    text = k.PYTHON_TYPES.get(kind, "Value")
+    if kind == k.MAP and lowering.routines.shows_types:
+        text = "Value"  # to mypy, a `TypedDict` is no `dict`
+    if "Value" in text:
+        lowering.use("Value")
+    return text
+
+
+def _annotation(lowering: Lowering, var: Var, ex: PyExpr) -> str:
+    """Return the annotation that mypy needs on a variable's first assignment, or ""."""
+    if var in lowering.annotated or var.origin in ("param", "lambda", "copy", "for"):
+        return ""
+    lowering.annotated.add(var)
+    kind = lowering.kinds.variable(var)
+    if lowering.routines.shows_types and var.writes <= 1 and ex.static and "None" not in ex.static:
+        lowering.statics[var] = ex.static
+        return ""
+    if kind in (k.LIST, k.MAP) or lowering.routines.shows_types:
+        lowering.statics[var] = python_type(lowering, var)
+        return f": {python_type(lowering, var)}"
+    if var.writes <= 1 or (ex.kind == kind and kind in k.PYTHON_TYPES):
+        return ""
+    if kind == k.INT and ex.kind in INTS:
+        return ""
+    return f": {python_type(lowering, var)}"
+
+
+def assign(lowering: Lowering, node: n.Assign, dest: Dest) -> bool:
+    var = lowering.routine.scopes.var(node)
+    ends = _assignment(lowering, node, var)
+    _convert_variable(lowering, var, node)
+    return ends
+
+
+def _assignment(lowering: Lowering, node: n.Assign, var: Var | None) -> bool:
+    form = lowering.routines.resolution.update(lowering.routine.source, node)
+    if var is not None and form is not None:
+        _update(lowering, node, var, *form)
+        return False
+    if node.op == "=" and not lowering.routines.program.truncates(node):
+        return lowering.store(var, node.value)
+    op = node.op[0]
+    value = node.value
+    if op == "=" and isinstance(value, n.Binary):
+        op, value = "/", value.right
+    if var is None:
+        right = lowering.expr(value)
+        unknown = lowering.fail(f"undefined_variable({string(node.name)})")
+        return lowering.deliver(lowering.after([right], unknown), DROP)
+    left = PyExpr(lowering.py(var), lowering.kinds.variable(var) or k.ANY)
+    right = lowering.expr(value)
+    ex = (
+        _quotient(lowering, left, right)
+        if op == "/"
+        else _combined(lowering, op, left, right, node)
+    )
+    lowering.out.add(ex.text if ex.level < 0 else f"{lowering.py(var)} = {ex.text}")
+    return False
+
+
+def _quotient(lowering: Lowering, left: PyExpr, right: PyExpr) -> PyExpr:
+    """Lower the division in `x = x / e` or `x /= e`, which truncates for Ints."""
+    lowering.use("ops")
+    if left.kind in INTS and right.kind in INTS:
+        return PyExpr(f"ops.trunc_div({left.text}, {right.text})", k.INT)
+    return PyExpr(f"ops.assign_div({left.text}, {right.text})")
+
+
+def _combined(lowering: Lowering, op: str, left: PyExpr, right: PyExpr, node: n.Assign) -> PyExpr:
+    if function := lowering.types.time_function(node):
+        return time_arithmetic(lowering, function, node, left, right)
+    ex = lowering.arithmetic(op, left, right)
+    if ex.form is not Form.HELPER and left.kind != k.LIST:
+        return PyExpr(f"{left.text} {op}= {right.text}", ex.kind, -1)
+    return ex
+
+
+def _update(
+    lowering: Lowering, node: n.Assign, var: Var, name: str, args: tuple[n.Expr, ...]
+) -> None:
+    """Lower an update such as `x = push(x, a)`, in place if the value has no aliases."""
+    kind = lowering.kinds.variable(var)
+    in_place = lowering.fresh.allows(node)
+    if name == "with":
+        _update_map(lowering, var, args, in_place and kind == k.MAP)
+        return
+    values = lowering.operands(args)
+    if in_place and kind == k.LIST:
+        if len(values) == 1:
+            lowering.out.add(f"{lowering.py(var)}.append({values[0].text})")
+        else:
+            lowering.out.add(f"{lowering.py(var)}.extend([{argument_list(values)}])")
+    elif kind == k.LIST:
+        lowering.out.add(f"{lowering.py(var)} = [*{lowering.py(var)}, {argument_list(values)}]")
+    else:
+        grow = "append" if name == "append" else "push"
+        text = f"{lowering.use('std')}.{grow}({lowering.py(var)}, {argument_list(values)})"
+        lowering.out.add(f"{lowering.py(var)} = {text}")
+
+
+def _update_map(lowering: Lowering, var: Var, args: tuple[n.Expr, ...], in_place: bool) -> None:
+    key, value = lowering.operands(args[:2])
+    if in_place:
+        lowering.out.add(f"{lowering.py(var)}[{lowering.string_of(key).text}] = {value.text}")
+    else:
+        text = f"{lowering.use('std')}.with_({lowering.py(var)}, {key.text}, {value.text})"
+        lowering.out.add(f"{lowering.py(var)} = {text}")
+
+
+def _convert_variable(lowering: Lowering, var: Var | None, node: n.Param | n.Assign) -> None:
+    how = lowering.types.conversion(node)
+    if how is not None and var is not None and var.reads:
+        value = converted(PyExpr(lowering.py(var)), how, lowering.routine.name, lowering.use)
+        lowering.out.add(f"{lowering.py(var)} = {value.text}")
+
+
+def convert_parameters(lowering: Lowering) -> None:
+    """Emit the conversions of the arguments that come from a signal or a `delegate`."""
+    params = lowering.routine.handler.params if lowering.routine.handler else ()
+    for var, param in zip(lowering.statics, params, strict=True):
+        _convert_variable(lowering, var, param)
