@@ -49,4 +49,4 @@ class CompiledModules(NamedTuple):
         spec = cast("ProgramSpec", sys.modules[f"{package}.program"].__dict__["PROGRAM"])
         source_map = SourceMap(lines=self.lines, sources=self.sources, root=root)
         beside = Path(next(iter(self.sources))).resolve().parent
-        return replace(spec, source_map=source_map, modules=str(beside))
+        return replace(spec.with_tests(), source_map=source_map, modules=str(beside))

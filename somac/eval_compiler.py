@@ -60,7 +60,7 @@ def compile_code(request: dict[str, Any]) -> dict[str, str]:
     for node, problem in _problems(program, body, request["write"]):
         raise Rejected(f"line {node.site.line - 1}: {problem}")
     try:
-        generated = generate(program, Manifest(), runtime=request["runtime"])
+        generated = generate(program, Manifest(), runtime=request["runtime"], split=False)
     except CompileError as error:
         raise Rejected(str(error)) from None
     (module,) = (one for one in generated.modules if f'@handler("{HANDLER}"' in one.text)

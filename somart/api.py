@@ -58,7 +58,7 @@ from .core.txn.cell import (
     test_property,
 )
 from .core.txn.entity_state_machine import Machine, MachineDecl
-from .core.txn.program import ProgramSpec
+from .core.txn.program import DeferredCells, ProgramSpec
 from .core.txn.slot import Slot
 from .core.txn.slot_decl import SlotDecl
 from .core.txn.slot_rows import SlotRows
@@ -73,6 +73,7 @@ __all__ = [
     "Calendar",
     "Cell",
     "ConversionSpec",
+    "DeferredCells",
     "DropSpec",
     "EtcdSpec",
     "Exposure",

@@ -36,7 +36,7 @@ def build_package(
     verify: bool = False,
 ) -> int:
     """Run `soma build FILE -o OUT`: check the program, then write an installable package."""
-    from ..codegen.package import UnmanagedFilesError, write_package
+    from ..codegen.package import UnmanagedFilesError, shared_runtime_requirement, write_package
     from ..deploy.settings import backend_conflict
     from .build_verification import report_verification, verification_of
 
@@ -65,6 +65,11 @@ def build_package(
             print_error(f"cannot build '{path}': its name is not valid UTF-8; rename it")
             return 1
     print_stdout(f"built {out.rstrip('/')}/{name}: {len(files)} files, {changed} changed")
+    if shared:
+        print_stderr(
+            f"note: the package needs {shared_runtime_requirement()}, which is on no package "
+            "index: install it first, from the checkout or wheel of this compiler"
+        )
     if verified.get("partial"):
         print_stderr("note: only required proofs were checked; `soma verify` checks all properties")
     return 0

@@ -23,7 +23,7 @@ from .source_discovery import log_path_of
 from .terminal import print_error, print_hint, print_stderr, progress
 
 if TYPE_CHECKING:
-    from somart.cell_tests.runner import TestResult
+    from somart.cell_tests.entry import TestResult
     from somart.core.executor.app import App
     from somart.core.executor.command_line_arguments import EntryCall
     from somart.core.model.error_location import Location
@@ -189,7 +189,7 @@ def _run_interior(spec: ProgramSpec, tour: InteriorRun) -> int:
 
 
 def _test(tests: CellTestOptions) -> int:
-    from somart.cell_tests.runner import run_tests
+    from somart.cell_tests.entry import run_tests
     from somart.core.errors import SomaError
 
     main, also = with_test_files(tests.path)

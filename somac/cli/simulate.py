@@ -21,9 +21,13 @@ from .terminal import print_error, print_stderr, print_stdout, progress
 if TYPE_CHECKING:
     from somart.core.protocols.wire.cluster_config import ClusterConfig
     from somart.core.txn.program import ProgramSpec
-    from somart.sim.random_clients import EntryPoint
-    from somart.sim.simulation import SimulationResult, SimulationSettings
-    from somart.sim.state_machine_checks import AllRules, StateMachineRules
+    from somart.sim.entry import (
+        AllRules,
+        EntryPoint,
+        SimulationResult,
+        SimulationSettings,
+        StateMachineRules,
+    )
 
     from ..manifest import Manifest
 
@@ -70,7 +74,7 @@ def _simulate(wanted: Wanted) -> int:
     unit = read_runnable(wanted.path)
     if unit is None:
         return 1
-    from somart.sim.sample_settings import with_sample_settings
+    from somart.samples.entry import with_sample_settings
 
     spec = with_sample_settings(compile_for_models(unit))
     try:
@@ -106,7 +110,7 @@ def _config(spec: ProgramSpec, settings: SimulationSettings) -> ClusterConfig:
     Raises ValueError if the intervals are inconsistent.
     """
     from somart.core.protocols.wire.cluster_config import ClusterConfig
-    from somart.sim.fault_schedule import FORGET_MS
+    from somart.sim.entry import FORGET_MS
 
     intervals = dict(spec.manifest.intervals)
     if "expel" in settings.faults:
@@ -116,9 +120,7 @@ def _config(spec: ProgramSpec, settings: SimulationSettings) -> ClusterConfig:
 
 def _settings(wanted: Wanted) -> SimulationSettings:
 
-    from somart.sim.failure_minimizer import with_only
-    from somart.sim.fault_schedule import KINDS
-    from somart.sim.simulation import SimulationSettings
+    from somart.sim.entry import KINDS, SimulationSettings, with_only
 
     names = tuple(filter(None, wanted.faults.split(",")))
     names = tuple(KINDS) if names == ("all",) else () if names == ("none",) else names
@@ -154,7 +156,7 @@ def _check(wanted: Wanted) -> None:
 
 def _check_picks(settings: SimulationSettings, seeds: range) -> None:
     """Reject `--only` selections that do not exist, since the run would then test nothing."""
-    from somart.sim.simulation import faults_of
+    from somart.sim.entry import faults_of
 
     beyond = [number for number in settings.only_calls or () if number >= settings.calls]
     if beyond:
@@ -185,7 +187,7 @@ def _writable(path: Path) -> Path:
 
 def _write_history(outcome: SimulationResult, path: Path) -> None:
     """Write the calls of a run in the format of docs/internals/history-format.md."""
-    from somart.sim.history_file import write_operations
+    from somart.sim.entry import write_operations
 
     with path.open("w", encoding="utf-8") as file:
         file.writelines(f"{line}\n" for line in write_operations(outcome.operations))
@@ -197,7 +199,7 @@ def _write_history(outcome: SimulationResult, path: Path) -> None:
 
 def entry_points(program: Program, spec: ProgramSpec) -> tuple[EntryPoint, ...]:
     """Return the handlers that clients may call, with their declared parameter types."""
-    from somart.sim.random_clients import entry_points_of
+    from somart.sim.entry import entry_points_of
 
     from ..resolve.runtime_types import runtime_type
 
@@ -218,7 +220,7 @@ def state_machine_rules(manifest: Manifest, spec: ProgramSpec) -> AllRules:
 
 
 def _rules(section: Any) -> StateMachineRules:
-    from somart.sim.state_machine_checks import StateMachineRules
+    from somart.sim.entry import StateMachineRules
 
     after = section.get("after", {})
     return StateMachineRules(
@@ -239,8 +241,7 @@ class _Runner:
         """The seed, and the finished calls by outcome."""
 
     def __call__(self, settings: SimulationSettings) -> SimulationResult:
-        from somart.sim.simulation import simulate
-        from somart.sim.workload_selection import build_simulation_target
+        from somart.sim.entry import build_simulation_target, simulate
 
         factory, workload = build_simulation_target(*self._target)
         self._current = settings.seed, workload.calls
@@ -277,7 +278,7 @@ def _timed(
 def _explain(
     wanted: Wanted, run: Callable[[SimulationSettings], SimulationResult], failed: SimulationResult
 ) -> None:
-    from somart.sim.failure_minimizer import Minimiser
+    from somart.sim.entry import Minimiser
 
     minimiser = Minimiser(run, failed)
     with progress(lambda: f"minimising: run {minimiser.runs}"):
@@ -297,7 +298,7 @@ def _explain(
 
 def replay_command(wanted: Wanted, outcome: SimulationResult) -> str:
     """Return the command that reproduces this run exactly."""
-    from somart.sim.failure_minimizer import format_only_option
+    from somart.sim.entry import format_only_option
 
     settings = outcome.settings
     words = [
@@ -310,7 +311,7 @@ def replay_command(wanted: Wanted, outcome: SimulationResult) -> str:
 
 
 def _show_trace(outcome: SimulationResult, complete: bool) -> None:
-    from somart.sim.trace_diagram import render
+    from somart.sim.entry import render
 
     for line in render(
         outcome.trace, outcome.names, most=None if complete else 120, complete=complete

@@ -99,7 +99,7 @@ def built(source: Path) -> ProgramSpec:
 
 def compiled(source: Path | ProgramSpec) -> ProgramSpec:
     """Return a runnable program, compiling it if needed. Raises ValueError if that fails."""
-    from somart.sim.sample_settings import with_sample_settings
+    from somart.samples.entry import with_sample_settings
 
     if not isinstance(source, Path):
         return with_sample_settings(source)

@@ -1,7 +1,8 @@
-"""Collects what `templates/cell.py.j2` renders for a cell: declarations and lowered methods."""
+"""Collects what the templates render for a cell: declarations and lowered methods."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import count
@@ -47,6 +48,8 @@ from .type_facts import declared_param
 from .type_inference import PYTHON_TYPES, TypeInference, specialized_types
 from .unused_variables import mark_unused
 
+_DECLARATION = re.compile(r"(?:on|workflow)\s+(\w+)")
+
 Property = tuple[object, ...]
 """The name of a slot's or a state machine's property, followed by its arguments."""
 
@@ -63,14 +66,7 @@ class Slot(NamedTuple):
     type: str
     properties: list[Property]
     shared: bool
-    indexes: Sequence[str]
-    unique: Sequence[Sequence[str]]
-    tuple_key: Sequence[str]
-    int_keys: bool
-    table: str | None  # if it has a former name
-    fully_listed: bool
-    any_key: bool
-    plans: dict[str, str]
+    layout: dict[str, object]  # the other keywords of `SlotDecl`, which the compiler derived
 
 
 class Transition(NamedTuple):
@@ -113,10 +109,9 @@ class Handler(NamedTuple):
     name: str
     title: str
     declared_params: list[str]
-    options: dict[str, object]
-    read_only: bool
-    outside: bool
-    inner: bool
+    declared: dict[str, object]  # the keywords of `@handler`
+    facts: dict[str, object]  # the fields of `HandlerInfo` that the compiler derived
+    is_written: bool  # in the source, rather than generated for a policy, migration or workflow
     method: Method
     native: NativeHandler | None
     specialized: Specialization | None
@@ -196,6 +191,11 @@ class CellClass(NamedTuple):
     transition_hooks: list[TransitionHook]
     tests: list[Assertion | PropertyTest | BlockTest]
     key_methods: dict[str, Method]
+
+    @property
+    def base_name(self) -> str:
+        """The name of the base class in the private module. No cell's class starts with `_`."""
+        return f"_{self.class_name}Base"
 
     def runtime_names(self) -> set[str]:
         """Return the names that the template needs from the runtime, apart from method bodies."""
@@ -333,15 +333,22 @@ class CellLowering:
                     runtime_type(slot.type),
                     [*map(_property, slot.properties), *implied],
                     shared,
-                    tuple(map(str, plans_of(program).layout((self._cell, slot)).indexes)),
-                    unique,
-                    tuple_key(slot),
-                    has_int_keys(self._routines.program, slot.type),
-                    self._former(slot),
-                    slot.name in self._module.fully_listed,
-                    slot.name in self._module.any_key,
-                    plans_of(program).packaged((self._cell, slot)),
+                    self._slot_layout(slot, unique),
                 )
+
+    def _slot_layout(self, slot: n.Slot, unique: Sequence[Sequence[str]]) -> dict[str, object]:
+        program = self._routines.program
+        layout = {
+            "table": self._former(slot),
+            "tuple_key": tuple_key(slot),
+            "int_keys": has_int_keys(program, slot.type),
+            "fully_listed": slot.name in self._module.fully_listed,
+            "any_key": slot.name in self._module.any_key,
+            "unique": unique,
+            "indexes": tuple(map(str, plans_of(program).layout((self._cell, slot)).indexes)),
+            "plans": plans_of(program).packaged((self._cell, slot)),
+        }
+        return {name: value for name, value in layout.items() if value}
 
     def _machines(self) -> Iterator[StateMachine]:
         numbers = count(1)
@@ -429,10 +436,9 @@ class CellLowering:
             declared_params=[
                 declared_param(param, self._routines.program) for param in handler.params
             ],
-            options=self._handler_options(handler, routine),
-            read_only=not ("record" in handler.annotations or routine.changes),
-            outside=is_outside(routine.source),
-            inner=id(handler.body) in self._routines.inner,
+            declared=self._declared_options(handler, routine),
+            facts=self._handler_facts(handler, routine),
+            is_written=_is_written(handler),
             method=method,
             native=native,
             specialized=specialized,
@@ -446,11 +452,10 @@ class CellLowering:
                 lines = self._body(routine, routine.body.span, copy=copy)
                 yield Method(name, params, lines, routine.is_async)
 
-    def _handler_options(self, handler: n.Handler, routine: Routine) -> dict[str, object]:
-        """Return the keywords of `@handler`: its response, who may call it and how it runs."""
-        returns = self._module.responses.value(routine)
+    def _declared_options(self, handler: n.Handler, routine: Routine) -> dict[str, object]:
+        """Return the keywords of `@handler`: its route, its result and who may call it."""
         access, function = enforced_access(self._routines.program, handler), python_of(handler)
-        route = route_of(handler)
+        route, is_inferred = route_of(handler), self._module.responses.is_inferred(routine)
         return {
             "http_route": route and f"{route.method} {route.path}",
             "status": status_of(handler),
@@ -458,31 +463,48 @@ class CellLowering:
             "form": route and FORM in handler.annotations,
             "tag": route and tag_of(self._cell, handler),
             "error_handler": ERROR_HANDLER in handler.annotations,
-            "returns": None if returns is None else runtime_type(returns),
-            "shape": self._module.responses.shape(routine),
-            "inferred": self._module.responses.is_inferred(routine),
-            "answers": self._module.responses.of(routine),
+            "returns": None if is_inferred else self._result_type(routine),
             "user": access and access.user,
-            "requests": self._routines.program.requests(handler),
             "roles": access and access.roles,
             "signed": access and access.signed,
-            "also": access and [{"roles": one.roles, "signed": one.signed} for one in access.also],
+            "also": access
+            and [{"roles": any_of.roles, "signed": any_of.signed} for any_of in access.also],
             "record": "record" in handler.annotations,
+            "outside": is_outside(routine.source),
+            "was": self._former(handler),
+            "python": function and ("process" if function.process else "thread"),
+            "raises": names_of(handler, "raises"),
+        }
+
+    def _handler_facts(self, handler: n.Handler, routine: Routine) -> dict[str, object]:
+        """Return what the analyses found out about a handler's response and how it runs."""
+        program, responses = self._routines.program, self._module.responses
+        facts = {
+            "returns": responses.is_inferred(routine) and self._result_type(routine),
+            "shape": responses.shape(routine),
+            "inferred": responses.is_inferred(routine),
+            "answers": responses.of(routine),
+            "requests": program.requests(handler),
             "memory_only": routine.is_async and not routine.outside,
             "steps": routine.in_steps,
-            "was": self._former(handler),
-            "affinity": affinity_of(self._routines.program, routine.source),
+            "inner": id(handler.body) in self._routines.inner,
+            "affinity": affinity_of(program, routine.source),
             "runs_as": runs_as(self._routines, routine.source),
-            "python": function and ("process" if function.process else "thread"),
             "sources": {
                 name: source
-                for name, source in parameter_sources(self._routines.program, handler).items()
+                for name, source in parameter_sources(program, handler).items()
                 if source != ("", name)
             },
-            "layout": infer(self._routines.program).signatures.layouts.get(id(handler.body)),
-            "raises": names_of(handler, "raises"),
+            "layout": infer(program).signatures.layouts.get(id(handler.body)),
             "read_plan": self._read_plan(routine),
         }
+        given = {name: value for name, value in facts.items() if value}
+        changes = "record" in handler.annotations or routine.changes
+        return given if changes else {**given, "changes": False}
+
+    def _result_type(self, routine: Routine) -> str | None:
+        returns = self._module.responses.value(routine)
+        return None if returns is None else runtime_type(returns)
 
     def _read_plan(self, routine: Routine) -> tuple[str, dict[str, PyExpr]] | None:
         """Return the `HandlerInfo.read_plan` of a handler that can be called from outside."""
@@ -598,6 +620,12 @@ class CellLowering:
         return PropertyTest(
             rule.span, rule.name, rule.variable, rule.low, rule.high, rule.count, type_name, method
         )
+
+
+def _is_written(handler: n.Handler) -> bool:
+    """Return whether the source declares a handler, with `on` or as the start of a workflow."""
+    declaration = _DECLARATION.match(handler.span.source.text, handler.span.start)
+    return declaration is not None and declaration[1] == handler.name
 
 
 def _property(node: n.Property) -> Property:

@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-import ast
-import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import partial
 
 from ..check.http.exposure import exposure_diagnostics
-from ..frontend import nodes as n
 from ..frontend.decimals import has_decimals
 from ..frontend.identity_handlers import AUTHENTICATE, FIRST_LOGIN, LOGIN, identity_handlers
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.printer import type_text
-from ..frontend.program import Program, sections
+from ..frontend.program import Program
 from ..frontend.source import Source
 from ..manifest import DATA_KEYS, Manifest
 from ..resolve.access_control import credential_source
@@ -21,34 +18,22 @@ from ..resolve.claims import claims_record
 from ..resolve.effects import has_external_calls
 from ..resolve.event_offers import restricting_offers, socket_events
 from .api_comments import api_comments
-from .cell_classes import CellLowering
+from .cell_modules import CellModules, GeneratedModule, file_name
 from .effect_analysis import EffectAnalysis
 from .lowering import ModuleContext
-from .nesting_limits import check_nesting
 from .parameters import ParameterWriter
 from .python_types import MODULE, is_plain_type
 from .reserved_keys import slots_with_any_key, slots_without_reserved_keys
 from .response_types import ResponseAnalysis
 from .routines import Routines
 from .storage_facts import storage_facts
-from .templates import LineTable, render, render_mapped
+from .templates import render
 from .type_facts import setting_facts
 from .type_inference import TypeInference
 
-_USES = {name: re.compile(rf"^ [^'\"\n]*\b{name}\b", re.MULTILINE) for name in ("ops", "Value")}
-"""Matches a use of each name before any quote on its line."""
-
-
-class GeneratedModule(Frozen):
-    """A generated Python file. `lines` maps its lines to source spans, where they have one."""
-
-    filename: str
-    text: str
-    lines: LineTable = ()
-
 
 class GeneratedProgram(Frozen):
-    """The modules of a program, with `program.py` last. `runtime` is the package they import."""
+    """The modules of a program, each after those that it imports, and the runtime's name."""
 
     name: str
     modules: tuple[GeneratedModule, ...]
@@ -63,10 +48,11 @@ class GeneratedProgram(Frozen):
 
 
 def generate(
-    program: Program, manifest: Manifest, *, runtime: str = "._somart"
+    program: Program, manifest: Manifest, *, runtime: str = "._somart", split: bool = True
 ) -> GeneratedProgram:
     """Generate the Python modules of a program that was loaded without errors.
 
+    Without `split`, a cell has no private module, so that `soma eval` can run its module alone.
     Raises `CompileError` if the program is nested too deeply for Python.
     """
     if "rules" in manifest.verify:
@@ -82,10 +68,13 @@ def generate(
     any_key = slots_with_any_key(program, listed)
     context = partial(ModuleContext, *analyses, fully_listed=listed - any_key, any_key=any_key)
     modules = [
-        _cell_module(cell, context(), runtime) for cell in program.cells if not is_plain_type(cell)
+        module
+        for cell in program.cells
+        if not is_plain_type(cell)
+        for module in CellModules(cell, context(), runtime).render(split)
     ]
     if parameters.types.cells:  # first, as modules are loaded into memory in this order
-        text = parameters.types.module(_file_name(program.source), runtime)
+        text = parameters.types.module(file_name(program.source), runtime)
         modules.insert(0, GeneratedModule(f"{MODULE}.py", text))
     modules.append(_program_module(program, manifest, routines, runtime))
 
@@ -95,59 +84,6 @@ def generate(
         return client_module(program, routines, responses, runtime)
 
     return GeneratedProgram(manifest.package.name, tuple(modules), program.sources, runtime, client)
-
-
-def _cell_module(cell: n.Cell, context: ModuleContext, runtime: str) -> GeneratedModule:
-    classes = [CellLowering(context, one).lower() for one in _cells_postorder(cell)]
-    imports = context.imports.union(*(one.runtime_names() for one in classes))
-    types, decimals = context.parameters.types.imports(context.annotations)
-
-    def rendered() -> tuple[str, LineTable]:
-        return render_mapped(
-            "cell.py.j2",
-            name=cell.name,
-            source=_file_name(cell.span.source),
-            runtime=runtime,
-            imports=sorted(imports - {"enforced_rules"}, key=_import_order),
-            enforces="enforced_rules" in imports,
-            cells=classes,
-            types=types,
-            decimals=decimals,
-        )
-
-    text, table = rendered()
-    if unused := {name for name in imports & _USES.keys() if not _uses(text, name)}:
-        imports -= unused  # the lowering dropped every line that needed them
-        text, table = rendered()
-    if "preempt" in imports and "preempt." not in text:
-        imports.remove("preempt")
-        text, table = rendered()
-    check_nesting(text, table, cell.span)
-    if any(one.rules.methods for one in classes):  # those of soma.toml are in no source file
-        paths = {source.path for source in context.routines.program.sources}
-        table = tuple((line, x if x.source.path in paths else cell.span) for line, x in table)
-    return GeneratedModule(f"{context.routines.names.of(cell).module}.py", text, table)
-
-
-def _cells_postorder(cell: n.Cell) -> Iterable[n.Cell]:
-    """Yield a cell and its interior cells, children before their parents."""
-    for interior in sections(cell, n.Interior):
-        for child in interior.cells:
-            yield from _cells_postorder(child)
-    yield cell
-
-
-def _uses(module: str, name: str) -> bool:
-    """Return whether a module refers to a name outside of string literals."""
-    if _USES[name].search(module):
-        return True
-    nodes = ast.walk(ast.parse(module))
-    return any(isinstance(node, ast.Name) and node.id == name for node in nodes)
-
-
-def _import_order(name: str) -> tuple[int, str]:
-    """Sort as ruff's rule I001 does: constants, then classes, then the rest."""
-    return (0 if name.isupper() else 1 if name[0].isupper() else 2, name)
 
 
 def _exposure(program: Program, manifest: Manifest) -> dict[str, object]:
@@ -168,7 +104,7 @@ def _exposure(program: Program, manifest: Manifest) -> dict[str, object]:
         "no_broadcast": program.has.closed_by_default or bool(socket_events(program)),
         "dashboard_token": program.has.closed_by_default,
         "warnings": tuple(
-            f"{_file_name(one.span.source)}:{one.span.line}: {one.message}; {one.fix}"
+            f"{file_name(one.span.source)}:{one.span.line}: {one.message}; {one.fix}"
             for one in exposure_diagnostics(program, manifest)
             if one.span is not None
         ),
@@ -182,9 +118,9 @@ def _program_module(
     names = [routines.names.of(cell) for cell in program.cells if not is_plain_type(cell)]
     text = render(
         "program.py.j2",
-        source=_file_name(program.source),
+        source=file_name(program.source),
         runtime=runtime,
-        imports=sorted((one.module, one.class_name) for one in names),
+        imports=sorted((cell.module, cell.class_name, cell.cell.kind == "test") for cell in names),
         cells=[one.class_name for one in names if one.cell.kind != "test"],
         tests=[one.class_name for one in names if one.cell.kind == "test"],
         variants={name: info.type_name for name, info in program.variants.items()},
@@ -237,7 +173,3 @@ def _settings(section: Frozen) -> dict[str, object]:
     """Return the keys that a section of the manifest sets."""
     values = {name: getattr(section, name) for name in type(section).kinds}
     return {name: value for name, value in values.items() if value is not None}
-
-
-def _file_name(source: Source) -> str:
-    return source.path.rsplit("/", 1)[-1]

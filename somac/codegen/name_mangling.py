@@ -38,6 +38,7 @@ RUNTIME_NAMES = frozenset(
         "RulePart",
         "RuleRead",
         "RuleSpec",
+        "DeferredCells",
         "DropSpec",
         "StepSpec",
         "WorkflowSpec",

@@ -71,11 +71,18 @@ def project_name(text: str) -> str:
     return name or "app"
 
 
+def shared_runtime_requirement() -> str:
+    """Return the requirement for `--runtime shared`: this version, or a later patch of it."""
+    major, minor = __version__.split(".")[:2]
+    return f"soma-lang>={__version__},<{major}.{int(minor) + 1}"
+
+
 def package_files(modules: Mapping[str, str], options: PackageOptions) -> dict[str, str | bytes]:
     """Return the distribution's files by path. `modules` maps file names to formatted sources."""
     runtime = "somart" if options.shared_runtime else f".{VENDORED_NAME}"
     inner: dict[str, str | bytes] = {
         "__init__.py": _template("__init__.py", options, runtime, has_types="types.py" in modules),
+        "_service.py": _template("_service.py", options, runtime),
         "__main__.py": _template("__main__.py", options, runtime),
         "testing.py": _template("testing.py", options, runtime),
         "py.typed": "",
@@ -83,7 +90,7 @@ def package_files(modules: Mapping[str, str], options: PackageOptions) -> dict[s
         **options.data,
     }
     inner[CERTIFICATE] = _certificate(options, inner)
-    requirements: tuple[str, ...] = (f"soma-lang>={__version__}",)
+    requirements: tuple[str, ...] = (shared_runtime_requirement(),)
     has_postgres = True
     if not options.shared_runtime:
         vendored = vendor_runtime(modules.values(), options.with_compiler, options.backend)
@@ -134,6 +141,7 @@ def _template(name: str, options: PackageOptions, runtime: str, **more: object) 
         source=options.source,
         runtime=runtime,
         shared=options.shared_runtime,
+        shared_requirement=shared_runtime_requirement(),
         **more,
     )
 
@@ -157,6 +165,7 @@ def _pyproject(
         source=options.source,
         dependencies=(*requirements, *options.requires),
         has_postgres=has_postgres,
+        shared=options.shared_runtime,
         installed=sorted(installed),
     )
 

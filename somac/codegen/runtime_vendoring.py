@@ -72,7 +72,7 @@ PARTS = {
     "password_hashes": Part(("check_password",), ("bcrypt", "argon2")),
     "native_regex": Part(("regex_count", "regex_match", "regex_replace"), ("regex",)),
 }
-"""The parts that a package can have. Only the `soma` command uses `sim` and `cell_tests`."""
+"""The parts that a package can have. Only the `soma` command uses the others."""
 
 
 @dataclass(frozen=True)

@@ -11,8 +11,7 @@ from somart.core.validation.declared_types import WITHIN, is_string
 from somart.core.validation.mismatch import TypeMismatch
 from somart.core.validation.settings import Settings, codecs_of
 from somart.core.values import Value
-from somart.sim.random_arguments import ArgumentGenerator, IdentifierPool
-from somart.sim.sample_settings import with_sample_settings
+from somart.samples.entry import ArgumentGenerator, IdentifierPool, with_sample_settings
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk

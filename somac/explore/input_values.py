@@ -493,7 +493,7 @@ def _accepted(kind: Type, values: Iterable[object]) -> list[object]:
 def _at_bounds(kind: ConstrainedType, plain: list[object]) -> list[object]:
     """Return the two simplest of `plain` that are valid, then candidates at the constraints."""
     from somart.core.model.stored_types import TypeName
-    from somart.sim.constrained_values import constrained_scalar
+    from somart.samples.entry import constrained_scalar
 
     simplest = _accepted(kind, plain)[:2]
     if kind.name.startswith(("List", "Map")):

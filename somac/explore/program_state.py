@@ -44,7 +44,7 @@ from somart.core.txn.caught_failures import unless_failed
 from somart.core.txn.transaction import CURRENT, Transaction, drive
 from somart.core.values import Variant
 from somart.core.values.each_steps import Steps
-from somart.sim.random_arguments import ArgumentGenerator, IdentifierPool
+from somart.samples.entry import ArgumentGenerator, IdentifierPool
 
 from ..frontend.lazy_dataclass import Frozen
 from .change_monitor import ChangeMonitor, Committed

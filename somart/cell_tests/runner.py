@@ -86,6 +86,7 @@ def run_tests(
     property tests, on every Python version, and the results of `random`. By default each run picks
     its own seed, and prints it for results that depend on sampling.
     """
+    program = program.with_tests()
     cells = [cell for cell in program.tests if file is None or _is_in(file, program, cell)]
     if not cells:
         err.write(NO_TESTS + "\n")

@@ -205,7 +205,7 @@ class _Extended:
 
     def __init__(self, cell: Cell, compiled: type[Cell]) -> None:
         self._soma_cell = cell
-        for name, member in vars(compiled).items():
+        for name, member in compiled.soma_members().items():
             if isinstance(member, FunctionType) and not hasattr(type(cell), name):
                 setattr(self, name, MethodType(member, self))
 

@@ -11,9 +11,9 @@ from ..core.executor.app import App
 from ..core.jobs.dispatcher import JobDispatcher
 from ..core.txn.program import ProgramSpec
 from ..core.values import Value
+from ..samples.random_arguments import ArgumentGenerator, IdentifierPool
 from .client_operations import ERROR, OK, RUNNING, UNKNOWN, ClientOperation
 from .machine import Machine
-from .random_arguments import ArgumentGenerator, IdentifierPool
 from .state_machine_checks import AllRules, StateObserver
 from .timers import SimulatedTimers
 

@@ -33,7 +33,7 @@ COUNTER = """cell Counter {
     }
 }
 """
-TOOLS = {"cell_tests", "sim"}
+TOOLS = {"cell_tests", "samples", "sim"}
 ALL_MARKERS = [marker for part in PARTS.values() for marker in part.markers or ()]
 VARIANTS = {
     "nothing": "",
@@ -89,6 +89,11 @@ def test_each_part_has_an_entry_point_and_an_error_for_its_absence():
         == {p.parent.name for p in RUNTIME.glob("*/entry.py")} - TOOLS
     )
     assert all(parts.load(name).__name__ == f"somart.{name}.entry" for name in PARTS)
+
+
+def test_only_the_core_and_the_public_api_have_no_entry_point():
+    packages = {path.parent for path in RUNTIME.glob("*/__init__.py")}
+    assert {path.name for path in packages if not (path / "entry.py").exists()} == {"asgi", "core"}
 
 
 def test_a_program_that_uses_everything_lacks_only_the_toolchain():

@@ -22,7 +22,7 @@ SOURCE = """cell Shop {
 def test_each_line_maps_to_its_source(tmp_path):
     path = tmp_path / 'a"b.cell'
     path.write_text(SOURCE)
-    module = generate(load(path).program, Manifest()).modules[0]
+    module = generate(load(path).program, Manifest()).modules[1]
     lines = module.text.split("\n")
     origins = {lines[number - 1].strip(): span.line for number, span in module.lines}
     expected = {

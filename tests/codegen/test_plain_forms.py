@@ -18,7 +18,7 @@ def body(statements: str, edition: str | None = LATEST) -> str:
         f"cell A {{ {SLOT} on f(a: Any, b: Any) {{ {statements} }} }}", edition=edition
     )
     assert loaded.program is not None, loaded.diagnostics
-    module = generate(loaded.program, Manifest()).modules[0].text
+    module = generate(loaded.program, Manifest()).modules[1].text
     return module[module.index("def f(") :].split('"""', 2)[2]
 
 

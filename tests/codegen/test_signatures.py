@@ -16,7 +16,7 @@ def signature(source: str, name: str, edition: str | None = LATEST) -> str:
     """Return the parameter list of a generated method."""
     program = load_text(source, edition=edition).program
     assert program is not None
-    text = generate(program, Manifest()).modules[0].text
+    text = generate(program, Manifest()).modules[1].text
     found = re.search(rf"def {name}\(self(?:, )?(.*)\) -> Value:", text)
     assert found is not None
     return found[1]

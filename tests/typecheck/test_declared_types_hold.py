@@ -261,7 +261,7 @@ def test_a_route_omits_undeclared_fields_for_clients_and_for_handlers():
 
 def test_generated_python_shows_the_types():
     texts = {one.filename: one.text for one in generate(loaded(USERS, "2028"), Manifest()).modules}
-    assert list(texts) == ["types.py", "users.py", "program.py"]
+    assert list(texts) == ["types.py", "_users_base.py", "users.py", "program.py"]
     assert "class User(TypedDict):" in texts["types.py"]
     assert "def older(self, user: User, years: int) -> int:" in texts["users.py"]
     assert 'return user["age"] + years' in texts["users.py"]

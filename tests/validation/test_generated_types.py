@@ -17,7 +17,7 @@ from somac.frontend.load import load_text
 from somart.core.validation.dispatcher import Dispatcher, Principal
 from somart.core.values.json_codec import to_json
 from somart.embedded import open_app
-from somart.sim.random_arguments import ArgumentGenerator, IdentifierPool
+from somart.samples.random_arguments import ArgumentGenerator, IdentifierPool
 from somart.testing import TestApp
 
 pytestmark = pytest.mark.slow

@@ -20,7 +20,7 @@ from somart.core.validation.declared_types import STORED
 from somart.core.validation.mismatch import TypeMismatch
 from somart.core.values.json_codec import to_json
 from somart.core.values.scalars import JSON_NATIVE, SCALARS
-from somart.sim.random_arguments import ArgumentGenerator, IdentifierPool
+from somart.samples.random_arguments import ArgumentGenerator, IdentifierPool
 
 SOURCE = """cell type Row { id: Int, item: SCALAR }
 cell A {

@@ -135,7 +135,7 @@ class App:
         self.persistent: bool = any(_persistent(cell) for cell in spec.all_cells)
         self.has_timers = any(cell.soma_timers for cell in spec.all_cells)
         self.top_level: tuple[Cell, ...] = tuple(cell(self) for cell in spec.cells)
-        self.tests: tuple[Cell, ...] = tuple(test(self) for test in spec.tests)
+        self.tests: tuple[Cell, ...] = tuple(test(self) for test in spec.loaded_tests)
         self.only_machine: list[Machine] = []
         self.cells: dict[str, Cell] = {}
         """Every cell by its path."""

@@ -1,8 +1,8 @@
 """The base class of cells and the decorators that declare their parts.
 
-A generated cell is a subclass of `Cell` with one method per handler. The class collects the
-declarations of its decorators, and an app creates one instance of each class. See `program_spec.py`
-for a complete example.
+A generated cell is a class with one method per handler, and a base class with what the compiler
+derived. The class collects the declarations of their decorators, and an app creates one instance of
+it. See `program_spec.py` for a complete example.
 """
 
 from __future__ import annotations
@@ -269,6 +269,10 @@ class Cell:
     soma_checks: ClassVar[tuple[TestAssert | TestBlock | TestProperty, ...]] = ()
     soma_slots: ClassVar[dict[str, SlotDecl[Any]]] = {}
     soma_machines: ClassVar[dict[str, MachineDecl]] = {}
+    soma_slot_layouts: ClassVar[dict[str, dict[str, Any]]] = {}
+    """The keywords of each `SlotDecl` that the compiler derived, such as its indexes and plans."""
+    soma_handler_facts: ClassVar[dict[str, dict[str, Any]]] = {}
+    """The fields of each `HandlerInfo` that the compiler derived, by method, in source order."""
 
     app: CellHost
     soma_interior: tuple[Cell, ...] = ()
@@ -278,12 +282,13 @@ class Cell:
 
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()
-        if "soma_path" not in cls.__dict__:
+        if "soma_name" in cls.__dict__ and "soma_path" not in cls.__dict__:
             cls.soma_path = cls.soma_name
+        members, facts = cls.soma_members(), cls.soma_handler_facts
         declared = [
-            _with_method(found, name, value)
-            for name, value in cls.__dict__.items()
-            if (found := getattr(value, _DECLARATION, None)) is not None
+            _with_method(declaration, name, members[name], facts.get(name, {}))
+            for name in {**facts, **members}
+            if (declaration := getattr(members.get(name), _DECLARATION, None)) is not None
         ]
         cls.soma_handlers = {d.name: d for d in declared if isinstance(d, HandlerInfo)}
         cls.soma_timers = tuple(d for d in declared if isinstance(d, TimerInfo))
@@ -291,13 +296,18 @@ class Cell:
         cls.soma_checks = tuple(
             d for d in declared if isinstance(d, TestAssert | TestBlock | TestProperty)
         )
-        members = list(cls.__dict__.values())
-        cls.soma_slots = {m.name: m for m in members if isinstance(m, SlotDecl)}
-        cls.soma_machines = {m.name: m for m in members if isinstance(m, MachineDecl)}
+        cls.soma_slots = {m.name: m for m in members.values() if isinstance(m, SlotDecl)}
+        cls.soma_machines = {m.name: m for m in members.values() if isinstance(m, MachineDecl)}
         for slot in cls.soma_slots.values():
             slot.table = slot.table or f"{cls.soma_path}.{slot.name}"
         for machine in cls.soma_machines.values():
             machine.table = machine.table or f"{cls.soma_path}.#machine.{machine.name}"
+
+    @classmethod
+    def soma_members(cls) -> dict[str, Any]:
+        """Return the generated attributes: those of a cell's class and of its private base."""
+        generated = reversed(cls.__mro__[: cls.__mro__.index(Cell)])
+        return {name: member for base in generated for name, member in vars(base).items()}
 
     def __init__(self, app: CellHost, parent: Cell | None = None) -> None:
         self.app = app
@@ -602,8 +612,8 @@ def _delegate_failed(error: Exception) -> NoReturn:
     raise type_error(f"{_DELEGATED}{failure}") from error
 
 
-def _with_method(declaration: Any, method: str, function: Any) -> Any:
-    values = {name: getattr(declaration, name) for name in declaration.__slots__}
+def _with_method(declaration: Any, method: str, function: Any, facts: dict[str, Any]) -> Any:
+    values = {name: getattr(declaration, name) for name in declaration.__slots__} | facts
     values["method"] = method
     if isinstance(declaration, HandlerInfo):
         values["is_async"] = iscoroutinefunction(function)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -33,13 +33,26 @@ if TYPE_CHECKING:
     from .cell import Cell
 
 
+class DeferredCells(Sequence["type[Cell]"]):
+    """The test cells of a package, whose modules are imported when they are first listed."""
+
+    def __init__(self, load: Callable[[], Sequence[type[Cell]]]) -> None:
+        self._load = load
+
+    def __len__(self) -> int:
+        return len(self._load())
+
+    def __getitem__(self, index: Any) -> Any:
+        return self._load()[index]
+
+
 @dataclass(frozen=True)
 class ProgramSpec:
     """A whole program. `cells` are the top-level cells of every kind but test, in source order."""
 
     name: str
     cells: tuple[type[Cell], ...]
-    tests: tuple[type[Cell], ...] = ()
+    tests: Sequence[type[Cell]] = ()
     manifest: ManifestSpec = field(default_factory=ManifestSpec)
     source_map: SourceMap = field(default_factory=SourceMap)
     variants: Mapping[str, Any] = field(default_factory=dict)
@@ -78,6 +91,15 @@ class ProgramSpec:
     def has(self) -> Behaviours:
         """The behaviours of the program's edition."""
         return behaviours_of(self.edition)
+
+    @property
+    def loaded_tests(self) -> Sequence[type[Cell]]:
+        """The test cells that an app of this program has: none, until `with_tests`."""
+        return () if isinstance(self.tests, DeferredCells) else self.tests
+
+    def with_tests(self) -> ProgramSpec:
+        """Return the program with its test cells imported."""
+        return replace(self, tests=tuple(self.tests))
 
     @cached_property
     def types(self) -> StoredTypes:
@@ -147,7 +169,7 @@ class ProgramSpec:
             for child in cell.soma_children:
                 walk(child)
 
-        for cell in (*self.cells, *self.tests):
+        for cell in (*self.cells, *self.loaded_tests):
             walk(cell)
         return tuple(found)
 
@@ -166,7 +188,7 @@ class ProgramSpec:
     def cell_at(self, path: str) -> type[Cell]:
         """Return the cell with a path as the source writes it, such as "Shop.Till"."""
         *above, name = path.split(".")
-        cells = (*self.cells, *self.tests)
+        cells = (*self.cells, *self.loaded_tests)
         for step in above:
             cells = tuple(one for c in cells if c.soma_name == step for one in c.soma_children)
         return next(cell for cell in cells if cell.soma_name == name)

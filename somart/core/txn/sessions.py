@@ -80,7 +80,7 @@ def revokes_sessions(spec: ProgramSpec) -> bool:
 
     This inspects the compiled handlers, so it also holds for packages built by version 0.1.0.
     """
-    methods = (member for cell in spec.all_cells for member in vars(cell).values())
+    methods = (member for cell in spec.all_cells for member in cell.soma_members().values())
     codes = (method.__code__ for method in methods if hasattr(method, "__code__"))
     return any("sign_out" in _names_in(code) for code in codes)
 

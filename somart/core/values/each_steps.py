@@ -94,9 +94,9 @@ def resumable(digest: str) -> Callable[[Continuation], Continuation]:
     return declare
 
 
-def continuations_of(cell: object) -> dict[str, Continuation]:
+def continuations_of(cell: Any) -> dict[str, Continuation]:
     """Return the continuations that a cell declares, by digest."""
-    members = vars(type(cell)).items()
+    members = cell.soma_members().items()
     return {
         getattr(member, _DIGEST): getattr(cell, name)
         for name, member in members

@@ -2,18 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from ._job_queue_base import _JobQueueBase
 from ._somart import (
     Arrow,
-    Cell,
     Lambda,
     MachineDecl,
     Prop,
-    RulePart,
-    RuleRead,
-    RuleSpec,
-    ScaleSpec,
     SlotDecl,
     Value,
     every,
@@ -25,91 +19,11 @@ from ._somart import (
 )
 from .types import Job, JobView, NewJob, Stats
 
-if TYPE_CHECKING:
-    from .program import App
 
-
-class JobQueue(Cell):
+class JobQueue(_JobQueueBase):
     """cell JobQueue — app.cell:21"""
 
-    soma_name = "JobQueue"
-    soma_loops = ("claim", "sweep", "_every_1")
-    soma_scale = ScaleSpec(replicas=10, consistency="strong", tolerance=2, memory="1Gi")
-    soma_migrations = ()
-    soma_rules = (
-        RuleSpec(
-            "rule",
-            "completed jobs have results",
-            "2349edb894bf",
-            (
-                RulePart(
-                    "_rule_1",
-                    reads=(
-                        RuleRead("JobQueue.#machine.job_lifecycle"),
-                        RuleRead("JobQueue.jobs", uses=("result",)),
-                    ),
-                ),
-            ),
-            enforced=False,
-        ),
-    )
-    if TYPE_CHECKING:
-        app: App
-
-    jobs = SlotDecl(
-        "jobs",
-        "Map<String, Job>",
-        (Prop("persistent"),),
-        shared=True,
-        any_key=True,
-        indexes=(".expires_ms:Int", ".id|state:String"),
-        plans={
-            '[[["filter"],["take"]],[[[".id|state:String","=="]]]]': "[[[[[1,[0],[],[],true]],[],false,false,true],[[[1,[0],[],[],true]],null,false,false,true],[null,[]]]]",
-            '[[["filter"]],[[[".expires_ms:Int","<="]]]]': "[[[[[0,[],[0],[],true]],null,false,false,true],[null,[]]]]",
-        },
-    )
-    workers = SlotDecl(
-        "workers", "Map<String, Int>", (Prop("ephemeral"), Prop("local")), any_key=True
-    )
-    job_lifecycle = MachineDecl(
-        "job_lifecycle",
-        "queued",
-        (
-            Arrow("queued", "claimed"),
-            Arrow("claimed", "running"),
-            Arrow("running", "completed"),
-            Arrow("running", "failed"),
-            Arrow("failed", "queued"),
-            Arrow("queued", "cancelled"),
-            Arrow("claimed", "cancelled"),
-            Arrow("*", "expired"),
-        ),
-        any_id=True,
-        shared=True,
-    )
-
-    async def _rule_1(self, _id: str) -> Value:
-        _holds = await self.get_status_async(_id) != "completed"
-        if not _holds:
-            _value: Value
-            _subject: Value = await self.jobs.get(_id)
-            if _subject is None:
-                _value = None
-            else:
-                the_value = _subject
-                _value = ops.entry(the_value, "result")
-            _holds = _value is not None
-        return _holds
-
-    @handler(
-        "submit",
-        "new: NewJob",
-        http_route="POST /submit",
-        returns="JobView",
-        answers=("404", "409"),
-        memory_only=True,
-        affinity={"jobs": "new.id", "#states": ""},
-    )
+    @handler("submit", "new: NewJob", http_route="POST /submit", returns="JobView")
     async def submit(self, new: NewJob) -> JobView:
         """on submit(new: NewJob) — app.cell:38"""
         id_: str = (
@@ -132,15 +46,7 @@ class JobQueue(Cell):
             )
         )
 
-    @handler(
-        "claim",
-        "worker: String",
-        http_route="POST /claim/{worker}",
-        returns="JobView",
-        inferred=True,
-        answers=("204", "404", "409"),
-        memory_only=True,
-    )
+    @handler("claim", "worker: String", http_route="POST /claim/{worker}")
     async def claim(self, worker: str) -> Value:
         """on claim(worker: String) — app.cell:45"""
         self.workers.set(worker, self.app.codecs.checked(std.now_ms(), "workers", "Int"))
@@ -178,9 +84,6 @@ class JobQueue(Cell):
         "result: String",
         http_route="POST /complete/{id}/{result}",
         returns="JobView",
-        answers=("404", "409"),
-        memory_only=True,
-        affinity={"#states": "id", "jobs": "id"},
     )
     async def complete(self, id_: str, result: str) -> JobView:
         """on complete(id: String, result: String) — app.cell:53"""
@@ -194,8 +97,6 @@ class JobQueue(Cell):
         "reason: String",
         http_route="POST /fail/{id}/{reason}",
         returns="JobView",
-        answers=("404", "409"),
-        memory_only=True,
     )
     async def report_failure(self, id_: str, reason: str) -> JobView:
         """on report_failure(id: String, reason: String) — app.cell:57"""
@@ -205,15 +106,7 @@ class JobQueue(Cell):
             await self.transition_async(id_, "queued")
         return await self.save(ops.typed(std.with_(await self.stored(id_), "reason", reason)))
 
-    @handler(
-        "cancel",
-        "id: String",
-        http_route="POST /cancel/{id}",
-        returns="JobView",
-        answers=("404", "409"),
-        memory_only=True,
-        affinity={"#states": "id", "jobs": "id"},
-    )
+    @handler("cancel", "id: String", http_route="POST /cancel/{id}", returns="JobView")
     async def cancel(self, id_: str) -> JobView:
         """on cancel(id: String) — app.cell:62"""
         read_ahead.expect(self.soma_keys_cancel, id_)
@@ -222,20 +115,7 @@ class JobQueue(Cell):
             ops.typed(std.with_(await self.stored(id_), "reason", "cancelled by the client"))
         )
 
-    @handler(
-        "job",
-        "id: String",
-        http_route="GET /job/{id}",
-        returns="JobView",
-        answers=("404",),
-        memory_only=True,
-        affinity={"jobs": "id", "#states": "id"},
-        read_plan=(
-            '[["const",null],["const",true],["arg",0],["row",["JobQueue","jobs"],1,2],["call","==",3,0],["!",null,4],["state",["JobQueue",""],5,2]]',
-            {},
-        ),
-        changes=False,
-    )
+    @handler("job", "id: String", http_route="GET /job/{id}", returns="JobView")
     async def job(self, id_: str) -> JobView:
         """on job(id: String) — app.cell:66"""
         read_ahead.expect(self.soma_keys_job, id_)
@@ -243,31 +123,12 @@ class JobQueue(Cell):
             std.with_(await self.stored(id_), "status", await self.get_status_async(id_))
         )
 
-    @handler(
-        "stats",
-        http_route="GET /stats",
-        returns="Stats",
-        memory_only=True,
-        read_plan=(
-            '[["const",true],["size",["JobQueue","jobs"],0],["size",["JobQueue","workers"],0]]',
-            {},
-        ),
-        changes=False,
-    )
+    @handler("stats", http_route="GET /stats", returns="Stats")
     async def stats(self) -> Stats:
         """on stats() — app.cell:67"""
         return ops.typed({"jobs": await self.jobs.len(), "workers": self.workers.len()})
 
-    @handler(
-        "stored",
-        "id: String",
-        returns="Job",
-        answers=("404",),
-        memory_only=True,
-        affinity={"jobs": "id"},
-        changes=False,
-        inner=True,
-    )
+    @handler("stored", "id: String", returns="Job")
     async def stored(self, id_: str) -> Job:
         """on stored(id: String) — app.cell:69"""
         _subject: Value = await self.jobs.get(id_)
@@ -276,27 +137,13 @@ class JobQueue(Cell):
             raise ops.refused(404, f"unknown job {id_}")
         return ops.typed(the_value)
 
-    @handler(
-        "save",
-        "row: Job",
-        returns="JobView",
-        answers=("404",),
-        memory_only=True,
-        affinity={"jobs": "row.id", "#states": "row.id"},
-        inner=True,
-    )
+    @handler("save", "row: Job", returns="JobView")
     async def save(self, row: Job) -> JobView:
         """on save(row: Job) — app.cell:70"""
         await self.jobs.set(row["id"], self.app.codecs.checked(row, "jobs", "Job"))
         return await self.job(row["id"])
 
-    @handler(
-        "sweep",
-        answers=("409",),
-        memory_only=True,
-        affinity={"jobs": "", "#states": ""},
-        inner=True,
-    )
+    @handler("sweep")
     async def sweep(self) -> Value:
         """on sweep() — app.cell:75"""
         j: Value
@@ -324,32 +171,32 @@ class JobQueue(Cell):
         """every — app.cell:83"""
         return await self.sweep()
 
-    def soma_keys_complete(
-        self, soma_keys: read_ahead.KeyCollector, id_: Value = None, result: Value = None
-    ) -> None:
-        soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys_stored, id_)
-
-    def soma_keys_report_failure(
-        self, soma_keys: read_ahead.KeyCollector, id_: Value = None, reason: Value = None
-    ) -> None:
-        soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys_stored, id_)
-
-    def soma_keys_cancel(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
-        soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys_stored, id_)
-
-    def soma_keys_job(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
-        soma_keys.call(self.soma_keys_stored, id_)
-        soma_keys.state(self, id_)
-
-    def soma_keys_stored(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
-        soma_keys.row(self.jobs, id_)
-
-    def soma_keys_save(self, soma_keys: read_ahead.KeyCollector, row: Value = None) -> None:
-        soma_keys.call(self.soma_keys_job, row["id"])
-
-    def soma_keys_1_sweep(self, soma_keys: read_ahead.KeyCollector, j: Value) -> None:
-        soma_keys.state(self, j["id"])
-        soma_keys.state(self, j["id"], changes=True)
+    jobs = SlotDecl(
+        "jobs",
+        "Map<String, Job>",
+        (Prop("persistent"),),
+        shared=True,
+        **_JobQueueBase.soma_slot_layouts["jobs"],
+    )
+    workers = SlotDecl(
+        "workers",
+        "Map<String, Int>",
+        (Prop("ephemeral"), Prop("local")),
+        **_JobQueueBase.soma_slot_layouts["workers"],
+    )
+    job_lifecycle = MachineDecl(
+        "job_lifecycle",
+        "queued",
+        (
+            Arrow("queued", "claimed"),
+            Arrow("claimed", "running"),
+            Arrow("running", "completed"),
+            Arrow("running", "failed"),
+            Arrow("failed", "queued"),
+            Arrow("queued", "cancelled"),
+            Arrow("claimed", "cancelled"),
+            Arrow("*", "expired"),
+        ),
+        any_id=True,
+        shared=True,
+    )

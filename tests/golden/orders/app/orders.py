@@ -2,17 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from ._orders_base import _OrdersBase
 from ._somart import (
     Arrow,
-    Cell,
     Lambda,
     MachineDecl,
     Prop,
-    RulePart,
-    RuleRead,
-    RuleSpec,
     SlotDecl,
     Value,
     handler,
@@ -22,71 +17,9 @@ from ._somart import (
 )
 from .types import OrderView, Profile
 
-if TYPE_CHECKING:
-    from .program import App
 
-
-class Orders(Cell):
+class Orders(_OrdersBase):
     """cell Orders — app.cell:9"""
-
-    soma_name = "Orders"
-    soma_loops = ("mine",)
-    soma_shareable = True
-    soma_migrations = ()
-    soma_rules = (
-        RuleSpec(
-            "rule",
-            "only an order with a price is paid or refunded",
-            "ba6087573e0f",
-            (
-                RulePart(
-                    "_rule_1",
-                    reads=(
-                        RuleRead("Orders.#machine.order"),
-                        RuleRead("Orders.orders", uses=("cents",)),
-                    ),
-                ),
-            ),
-            enforced=False,
-        ),
-    )
-    if TYPE_CHECKING:
-        app: App
-
-    customers = SlotDecl(
-        "customers", "Map<String, Customer>", (Prop("persistent"),), shared=True, any_key=True
-    )
-    orders = SlotDecl(
-        "orders",
-        "Map<String, Order>",
-        (Prop("persistent"),),
-        shared=True,
-        any_key=True,
-        indexes=(".customer:String",),
-        plans={
-            '[[["filter"]],[[[".customer:String","=="]]]]': "[[[[[0,[0],[],[],true]],[],false,false,true],[[[0,[0],[],[],true]],null,false,false,true],[null,[]]]]"
-        },
-    )
-    order = MachineDecl(
-        "order",
-        "open",
-        (Arrow("open", "paid"), Arrow("paid", "refunded"), Arrow("open", "cancelled")),
-        any_id=True,
-        shared=True,
-    )
-
-    async def _rule_1(self, _id: str) -> Value:
-        _holds = await self.get_status_async(_id) == "open"
-        if not _holds:
-            _value: Value
-            _subject: Value = await self.orders.get(_id)
-            if _subject is None:
-                _value = None
-            else:
-                the_value = _subject
-                _value = the_value["cents"]
-            _holds = (_value if _value is not None else 0) > 0
-        return _holds
 
     @handler(
         "register",
@@ -94,8 +27,6 @@ class Orders(Cell):
         "password: String [min_length(8)]",
         http_route="POST /register",
         returns="Profile",
-        answers=("409",),
-        affinity={"customers": "name"},
     )
     async def register(self, name: str, password: str) -> Profile:
         """on register(name: String [pattern( ^  w+$ ), max_length(40)], password: String [min_length(8)]) — app.cell:22"""
@@ -108,13 +39,7 @@ class Orders(Cell):
         return ops.typed({"name": name, "roles": []})
 
     @handler(
-        "login",
-        "name: String",
-        "password: String",
-        http_route="POST /login",
-        returns="Profile",
-        answers=("401",),
-        affinity={"customers": "name"},
+        "login", "name: String", "password: String", http_route="POST /login", returns="Profile"
     )
     async def login(self, name: str, password: str) -> Profile:
         """on login(name: String, password: String) — app.cell:31"""
@@ -149,10 +74,7 @@ class Orders(Cell):
         "role: String",
         http_route="POST /appoint/{name}/{role}",
         returns="Profile",
-        answers=("404",),
         roles=("admin",),
-        memory_only=True,
-        affinity={"customers": "name"},
     )
     async def appoint(self, name: str, role: str) -> Profile:
         """on appoint(name: String, role: String) — app.cell:41"""
@@ -172,11 +94,7 @@ class Orders(Cell):
         "cents: Int [gt(0)]",
         http_route="POST /buy",
         returns="OrderView",
-        answers=("404",),
         user=True,
-        requests=("req",),
-        memory_only=True,
-        affinity={"orders": "", "#states": ""},
     )
     async def buy(self, req: Value, item: str, cents: int) -> OrderView:
         """on buy(req: Request, item: String, cents: Int [gt(0)]) — app.cell:48"""
@@ -191,22 +109,7 @@ class Orders(Cell):
         )
         return await self.view(id_)
 
-    @handler(
-        "mine",
-        "req: Request",
-        http_route="GET /mine",
-        returns="List<OrderView>",
-        answers=("404",),
-        user=True,
-        requests=("req",),
-        memory_only=True,
-        affinity={"orders": "req.user", "#states": ""},
-        read_plan=(
-            '[["const",null],["const",true],["const",false],["arg",0],["field","user",3],["compare",[".customer:String","=="],4],["query",["Orders","orders","values",[["filter",[],false,false,""]]],1,5,1,2,0],["item",null,6],["row",["Orders","orders"],1,7],["field","customer",8],["call","==",9,4],["field","id",8],["row",["Orders","orders"],10,11],["call","==",12,0],["!",null,13],["&&",null,10,14],["state",["Orders",""],15,11]]',
-            {},
-        ),
-        changes=False,
-    )
+    @handler("mine", "req: Request", http_route="GET /mine", returns="List<OrderView>", user=True)
     async def mine(self, req: Value) -> list[OrderView]:
         """on mine(req: Request) — app.cell:53"""
         _value: Value = (
@@ -237,11 +140,7 @@ class Orders(Cell):
         "id: String",
         http_route="POST /cancel/{id}",
         returns="OrderView",
-        answers=("404", "409"),
         user=True,
-        requests=("req",),
-        memory_only=True,
-        affinity={"orders": "id", "#states": "id"},
     )
     async def cancel(self, req: Value, id_: str) -> OrderView:
         """on cancel(req: Request, id: String) — app.cell:56"""
@@ -257,18 +156,7 @@ class Orders(Cell):
             raise ops.refused(404, f"no order {id_}")
         return await self.advance(id_, "cancelled")
 
-    @handler(
-        "paid",
-        "event: Map",
-        http_route="POST /paid",
-        returns="Map",
-        shape={"received": "Any"},
-        inferred=True,
-        answers=("404", "409"),
-        signed=("payments",),
-        memory_only=True,
-        affinity={"#states": "event.order", "orders": "event.order"},
-    )
+    @handler("paid", "event: Map", http_route="POST /paid", signed=("payments",))
     async def paid(self, event: dict[str, Value]) -> Value:
         """on paid(event: Map) — app.cell:62"""
         read_ahead.expect(self.soma_keys_paid, event)
@@ -289,38 +177,18 @@ class Orders(Cell):
         "id: String",
         http_route="POST /refund/{id}",
         returns="OrderView",
-        answers=("404", "409"),
         roles=("refunds",),
-        memory_only=True,
-        affinity={"#states": "id", "orders": "id"},
     )
     async def refund(self, id_: str) -> OrderView:
         """on refund(id: String) — app.cell:68"""
         return await self.advance(id_, "refunded")
 
-    @handler(
-        "changes",
-        http_route="GET /changes",
-        returns="Map",
-        inferred=True,
-        answers=("200 text/event-stream",),
-        roles=("refunds",),
-        changes=False,
-    )
+    @handler("changes", http_route="GET /changes", roles=("refunds",))
     def changes(self) -> Value:
         """on changes() — app.cell:71"""
         return std.sse("order_changed")
 
-    @handler(
-        "advance",
-        "id: String",
-        "status: String",
-        returns="OrderView",
-        answers=("404", "409"),
-        memory_only=True,
-        affinity={"#states": "id", "orders": "id"},
-        inner=True,
-    )
+    @handler("advance", "id: String", "status: String", returns="OrderView")
     async def advance(self, id_: str, status: str) -> OrderView:
         """on advance(id: String, status: String) — app.cell:73"""
         read_ahead.expect(self.soma_keys_advance, id_, status)
@@ -328,16 +196,7 @@ class Orders(Cell):
         self.emit("order_changed", id_, status)
         return await self.view(id_)
 
-    @handler(
-        "view",
-        "id: String",
-        returns="OrderView",
-        answers=("404",),
-        memory_only=True,
-        affinity={"orders": "id", "#states": "id"},
-        changes=False,
-        inner=True,
-    )
+    @handler("view", "id: String", returns="OrderView")
     async def view(self, id_: str) -> OrderView:
         """on view(id: String) — app.cell:78"""
         read_ahead.expect(self.soma_keys_view, id_)
@@ -346,46 +205,24 @@ class Orders(Cell):
             raise ops.refused(404, f"no order {id_}")
         return ops.typed(std.with_(found, "status", await self.get_status_async(id_)))
 
-    def soma_keys_register(
-        self, soma_keys: read_ahead.KeyCollector, name: Value = None, password: Value = None
-    ) -> None:
-        soma_keys.row(self.customers, name)
-
-    def soma_keys_login(
-        self, soma_keys: read_ahead.KeyCollector, name: Value = None, password: Value = None
-    ) -> None:
-        soma_keys.row(self.customers, name)
-
-    def soma_keys_appoint(
-        self, soma_keys: read_ahead.KeyCollector, name: Value = None, role: Value = None
-    ) -> None:
-        soma_keys.row(self.customers, name)
-
-    def soma_keys_cancel(
-        self, soma_keys: read_ahead.KeyCollector, req: Value = None, id_: Value = None
-    ) -> None:
-        soma_keys.row(self.orders, id_)
-        soma_keys.call(self.soma_keys_advance, id_, None)
-
-    def soma_keys_paid(self, soma_keys: read_ahead.KeyCollector, event: Value = None) -> None:
-        soma_keys.state(self, ops.entry(event, "order"))
-        soma_keys.call(
-            self.soma_keys_advance,
-            self.app.codecs.typed(
-                ops.entry(event, "order"), "String", "parameter 'id' of 'advance'"
-            ),
-            None,
-        )
-
-    def soma_keys_refund(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
-        soma_keys.call(self.soma_keys_advance, id_, None)
-
-    def soma_keys_advance(
-        self, soma_keys: read_ahead.KeyCollector, id_: Value = None, status: Value = None
-    ) -> None:
-        soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys_view, id_)
-
-    def soma_keys_view(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
-        soma_keys.row(self.orders, id_)
-        soma_keys.state(self, id_)
+    customers = SlotDecl(
+        "customers",
+        "Map<String, Customer>",
+        (Prop("persistent"),),
+        shared=True,
+        **_OrdersBase.soma_slot_layouts["customers"],
+    )
+    orders = SlotDecl(
+        "orders",
+        "Map<String, Order>",
+        (Prop("persistent"),),
+        shared=True,
+        **_OrdersBase.soma_slot_layouts["orders"],
+    )
+    order = MachineDecl(
+        "order",
+        "open",
+        (Arrow("open", "paid"), Arrow("paid", "refunded"), Arrow("open", "cancelled")),
+        any_id=True,
+        shared=True,
+    )

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from ._pricing_engine_base import _PricingEngineBase
 from ._somart import (
     Arrow,
-    Cell,
     Lambda,
     MachineDecl,
     Prop,
-    ScaleSpec,
     SlotDecl,
     Value,
     every,
@@ -22,71 +19,11 @@ from ._somart import (
 )
 from .types import NewTrade, Position, Quote, TradeView
 
-if TYPE_CHECKING:
-    from .program import App
 
-
-class PricingEngine(Cell):
+class PricingEngine(_PricingEngineBase):
     """cell PricingEngine — app.cell:16"""
 
-    soma_name = "PricingEngine"
-    soma_loops = ("blotter", "revalue", "freeze", "_every_1")
-    soma_scale = ScaleSpec(replicas=50, consistency="strong", tolerance=2, cpu=4, memory="8Gi")
-    soma_migrations = ()
-    if TYPE_CHECKING:
-        app: App
-
-    trades = SlotDecl(
-        "trades",
-        "Map<String, Trade>",
-        (Prop("persistent"),),
-        shared=True,
-        any_key=True,
-        plans={
-            '[[["map"]],[[]]]': "[[[[[null,[],[],[],true]],[],false,false,true],[null,[],false,false,true]]]",
-            '[[["map"],["filter"]],[[]]]': "[[[[[null,[],[],[],true]],[],false,false,true],[null,[],false,false,true]]]",
-        },
-    )
-    greeks = SlotDecl(
-        "greeks",
-        "Map<String, Position>",
-        (Prop("persistent"),),
-        shared=True,
-        any_key=True,
-        plans={
-            "[[],[[]]]": "[[[[[null,[],[],[],true]],[],false,false,true],[null,[],false,false,true]]]"
-        },
-    )
-    price_cache = SlotDecl(
-        "price_cache", "Map<String, Float>", (Prop("ephemeral"), Prop("local")), any_key=True
-    )
-    trade_lifecycle = MachineDecl(
-        "trade_lifecycle",
-        "pending",
-        (
-            Arrow("pending", "confirmed"),
-            Arrow("confirmed", "executed"),
-            Arrow("executed", "settled"),
-            Arrow("pending", "cancelled"),
-            Arrow("confirmed", "cancelled"),
-            Arrow("executed", "failed"),
-            Arrow("failed", "retrying"),
-            Arrow("retrying", "settled"),
-            Arrow("retrying", "failed"),
-            Arrow("*", "eod_frozen"),
-        ),
-        any_id=True,
-        shared=True,
-    )
-
-    @handler(
-        "book_trade",
-        "data: NewTrade",
-        http_route="POST /book_trade",
-        returns="TradeView",
-        answers=("404", "409"),
-        memory_only=True,
-    )
+    @handler("book_trade", "data: NewTrade", http_route="POST /book_trade", returns="TradeView")
     async def book_trade(self, data: NewTrade) -> TradeView:
         """on book_trade(data: NewTrade) — app.cell:36"""
         read_ahead.expect(self.soma_keys_book_trade, data)
@@ -106,103 +43,49 @@ class PricingEngine(Cell):
         )
         return latest
 
-    @handler(
-        "confirm",
-        "id: String",
-        http_route="POST /confirm/{id}",
-        returns="TradeView",
-        answers=("404", "409"),
-        memory_only=True,
-    )
+    @handler("confirm", "id: String", http_route="POST /confirm/{id}", returns="TradeView")
     async def confirm(self, id_: str) -> TradeView:
         """on confirm(id: String) — app.cell:47"""
         read_ahead.expect(self.soma_keys_confirm, id_)
         await self.transition_async(id_, "confirmed")
         return await self.trade(id_)
 
-    @handler(
-        "execute",
-        "id: String",
-        http_route="POST /execute/{id}",
-        returns="TradeView",
-        answers=("404", "409"),
-        memory_only=True,
-    )
+    @handler("execute", "id: String", http_route="POST /execute/{id}", returns="TradeView")
     async def execute(self, id_: str) -> TradeView:
         """on execute(id: String) — app.cell:51"""
         read_ahead.expect(self.soma_keys_execute, id_)
         await self.transition_async(id_, "executed")
         return await self.trade(id_)
 
-    @handler(
-        "settle",
-        "id: String",
-        http_route="POST /settle/{id}",
-        returns="TradeView",
-        answers=("404", "409"),
-        memory_only=True,
-    )
+    @handler("settle", "id: String", http_route="POST /settle/{id}", returns="TradeView")
     async def settle(self, id_: str) -> TradeView:
         """on settle(id: String) — app.cell:55"""
         read_ahead.expect(self.soma_keys_settle, id_)
         await self.transition_async(id_, "settled")
         return await self.trade(id_)
 
-    @handler(
-        "reject",
-        "id: String",
-        http_route="POST /reject/{id}",
-        returns="TradeView",
-        answers=("404", "409"),
-        memory_only=True,
-    )
+    @handler("reject", "id: String", http_route="POST /reject/{id}", returns="TradeView")
     async def reject(self, id_: str) -> TradeView:
         """on reject(id: String) — app.cell:59"""
         read_ahead.expect(self.soma_keys_reject, id_)
         await self.transition_async(id_, "failed")
         return await self.trade(id_)
 
-    @handler(
-        "retry",
-        "id: String",
-        http_route="POST /retry/{id}",
-        returns="TradeView",
-        answers=("404", "409"),
-        memory_only=True,
-    )
+    @handler("retry", "id: String", http_route="POST /retry/{id}", returns="TradeView")
     async def retry(self, id_: str) -> TradeView:
         """on retry(id: String) — app.cell:63"""
         read_ahead.expect(self.soma_keys_retry, id_)
         await self.transition_async(id_, "retrying")
         return await self.trade(id_)
 
-    @handler(
-        "cancel",
-        "id: String",
-        http_route="POST /cancel/{id}",
-        returns="TradeView",
-        answers=("404", "409"),
-        memory_only=True,
-    )
+    @handler("cancel", "id: String", http_route="POST /cancel/{id}", returns="TradeView")
     async def cancel(self, id_: str) -> TradeView:
         """on cancel(id: String) — app.cell:67"""
         read_ahead.expect(self.soma_keys_cancel, id_)
         await self.transition_async(id_, "cancelled")
         return await self.trade(id_)
 
-    @handler(
-        "trade",
-        "id: String",
-        http_route="GET /trade/{id}",
-        returns="TradeView",
-        answers=("404",),
-        memory_only=True,
-        read_plan=(
-            '[["const",null],["const",true],["arg",0],["row",["PricingEngine","trades"],1,2],["call","==",3,0],["!",null,4],["field","symbol",3],["row",["PricingEngine","price_cache"],5,6],["state",["PricingEngine",""],5,2]]',
-            {},
-        ),
-        changes=False,
-    )
+    @handler("trade", "id: String", http_route="GET /trade/{id}", returns="TradeView")
     async def trade(self, id_: str) -> TradeView:
         """on trade(id: String) — app.cell:72"""
         read_ahead.expect(self.soma_keys_trade, id_)
@@ -231,18 +114,7 @@ class PricingEngine(Cell):
             )
         )
 
-    @handler(
-        "blotter",
-        http_route="GET /blotter",
-        returns="List<TradeView>",
-        answers=("404",),
-        memory_only=True,
-        read_plan=(
-            '[["const",null],["const",true],["const",false],["query",["PricingEngine","trades","keys",[["map",[""],false,false,""]]],1,1,1,2,0],["item",null,3],["row",["PricingEngine","trades"],1,4],["call","==",5,0],["!",null,6],["field","symbol",5],["row",["PricingEngine","price_cache"],7,8],["state",["PricingEngine",""],7,4]]',
-            {},
-        ),
-        changes=False,
-    )
+    @handler("blotter", http_route="GET /blotter", returns="List<TradeView>")
     async def blotter(self) -> list[TradeView]:
         """on blotter() — app.cell:78"""
         _value: Value = std.query(self.trades, "keys")
@@ -252,23 +124,12 @@ class PricingEngine(Cell):
 
         return ops.typed(await _value.map(Lambda("argument 1", _step, batched=True)).run_async())
 
-    @handler(
-        "risk",
-        http_route="GET /risk",
-        returns="List<Position>",
-        memory_only=True,
-        affinity={"greeks": ""},
-        read_plan=(
-            '[["const",null],["const",true],["const",false],["query",["PricingEngine","greeks","values",null],1,1,1,2,0],["item",null,3],["row",["PricingEngine","greeks"],1,4]]',
-            {},
-        ),
-        changes=False,
-    )
+    @handler("risk", http_route="GET /risk", returns="List<Position>")
     async def risk(self) -> list[Position]:
         """on risk() — app.cell:79"""
         return ops.typed(await self.greeks.values())
 
-    @handler("revalue", answers=("404",), memory_only=True, inner=True)
+    @handler("revalue")
     async def revalue(self) -> Value:
         """on revalue() — app.cell:82"""
         for symbol in read_ahead.items(await self.greeks.keys(), self.soma_keys_1_revalue):
@@ -310,9 +171,7 @@ class PricingEngine(Cell):
             )
         return None
 
-    @handler(
-        "freeze", http_route="POST /freeze", returns="Int", answers=("404", "409"), memory_only=True
-    )
+    @handler("freeze", http_route="POST /freeze", returns="Int")
     async def freeze(self) -> int:
         """on freeze() — app.cell:93"""
         frozen: int = 0
@@ -332,52 +191,41 @@ class PricingEngine(Cell):
         """every — app.cell:90"""
         return await self.revalue()
 
-    async def _query_1_blotter(self) -> Value:
-        _value_2: Value = std.query(self.trades, "keys")
-
-        async def _step_2(argument_1: Value) -> Value:
-            return await self.trade(argument_1)
-
-        return _value_2.map(Lambda("argument 1", _step_2, batched=True))
-
-    def soma_keys_book_trade(self, soma_keys: read_ahead.KeyCollector, data: Value = None) -> None:
-        soma_keys.row(self.trades, data["id"])
-        soma_keys.call(self.soma_keys_trade, data["id"])
-
-    def soma_keys_confirm(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
-        soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys_trade, id_)
-
-    def soma_keys_execute(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
-        soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys_trade, id_)
-
-    def soma_keys_settle(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
-        soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys_trade, id_)
-
-    def soma_keys_reject(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
-        soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys_trade, id_)
-
-    def soma_keys_retry(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
-        soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys_trade, id_)
-
-    def soma_keys_cancel(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
-        soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys_trade, id_)
-
-    def soma_keys_trade(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
-        soma_keys.row(self.trades, id_)
-        soma_keys.state(self, id_)
-
-    def soma_keys_1_revalue(self, soma_keys: read_ahead.KeyCollector, symbol: Value) -> None:
-        soma_keys.row(self.greeks, symbol)
-
-    def soma_keys_2_revalue(self, soma_keys: read_ahead.KeyCollector, t: Value) -> None:
-        soma_keys.row(self.greeks, t["symbol"])
-
-    def soma_keys_1_freeze(self, soma_keys: read_ahead.KeyCollector, id_: Value) -> None:
-        soma_keys.state(self, id_)
-        soma_keys.state(self, id_, changes=True)
+    trades = SlotDecl(
+        "trades",
+        "Map<String, Trade>",
+        (Prop("persistent"),),
+        shared=True,
+        **_PricingEngineBase.soma_slot_layouts["trades"],
+    )
+    greeks = SlotDecl(
+        "greeks",
+        "Map<String, Position>",
+        (Prop("persistent"),),
+        shared=True,
+        **_PricingEngineBase.soma_slot_layouts["greeks"],
+    )
+    price_cache = SlotDecl(
+        "price_cache",
+        "Map<String, Float>",
+        (Prop("ephemeral"), Prop("local")),
+        **_PricingEngineBase.soma_slot_layouts["price_cache"],
+    )
+    trade_lifecycle = MachineDecl(
+        "trade_lifecycle",
+        "pending",
+        (
+            Arrow("pending", "confirmed"),
+            Arrow("confirmed", "executed"),
+            Arrow("executed", "settled"),
+            Arrow("pending", "cancelled"),
+            Arrow("confirmed", "cancelled"),
+            Arrow("executed", "failed"),
+            Arrow("failed", "retrying"),
+            Arrow("retrying", "settled"),
+            Arrow("retrying", "failed"),
+            Arrow("*", "eod_frozen"),
+        ),
+        any_id=True,
+        shared=True,
+    )

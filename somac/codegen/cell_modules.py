@@ -1,0 +1,141 @@
+"""Renders the two modules of a top-level cell, each with the imports that it uses.
+
+    cell Shop { memory { … }  on buy() { … } }
+
+becomes `class Shop(_ShopBase)` in `shop.py`, with what the user wrote, and `class _ShopBase(Cell)`
+in `_shop_base.py`, with the specifications, plans and helper methods.
+"""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Iterable, Sequence
+from functools import cached_property
+
+from ..frontend import nodes as n
+from ..frontend.lazy_dataclass import Frozen
+from ..frontend.program import sections
+from ..frontend.source import Source
+from .cell_classes import CellLowering
+from .lowering import ModuleContext
+from .nesting_limits import check_nesting
+from .templates import LineTable, render, render_mapped
+
+_Imports = list[tuple[str, list[str]]]
+"""Modules, each with the names to import from it."""
+
+
+class GeneratedModule(Frozen):
+    """A generated Python file. `lines` maps its lines to source spans, where they have one."""
+
+    filename: str
+    text: str
+    lines: LineTable = ()
+
+
+class _Classes:
+    """The rendered classes of one module."""
+
+    def __init__(self, text: str, lines: LineTable) -> None:
+        self.text, self.lines = text, lines
+
+    def __add__(self, other: _Classes) -> _Classes:
+        offset = self.text.count("\n")
+        moved = ((line + offset, span) for line, span in other.lines)
+        return _Classes(self.text + other.text, (*self.lines, *moved))
+
+    def uses(self, name: str) -> bool:
+        """Return whether the code refers to a global name. Only doubtful cases are parsed."""
+        text, is_mentioned = self.text, False
+        for mention in re.finditer(rf"{name}(?<![\w.\"']{name})(?![\w=\"'])", text):
+            before = text[text.rfind("\n", 0, mention.start()) : mention.start()]
+            if '"' not in before and "'" not in before:
+                return True
+            is_mentioned = True
+        return is_mentioned and name in self._names
+
+    @cached_property
+    def _names(self) -> set[str]:
+        return {node.id for node in ast.walk(ast.parse(self.text)) if isinstance(node, ast.Name)}
+
+
+class CellModules:
+    """Lowers a top-level cell and its interior cells."""
+
+    def __init__(self, cell: n.Cell, context: ModuleContext, runtime: str) -> None:
+        self._cell, self._context, self._runtime = cell, context, runtime
+        self._classes = [CellLowering(context, inner).lower() for inner in _cells_postorder(cell)]
+        self._name = context.routines.names.of(cell).module
+
+    def render(self, split: bool) -> list[GeneratedModule]:
+        """Return the private module and then the cell's, or one module with both."""
+        bases, cells = self._rendered("cell_base.py.j2"), self._rendered("cell.py.j2")
+        title = f"Cell {self._cell.name} of {file_name(self._cell.span.source)}."
+        app: _Imports = [(".program", ["App"])]
+        if not split:
+            return [self._module(self._name, title, bases + cells, [], app)]
+        private = f"_{self._name}_base"
+        subclasses = [cell.class_name for cell in self._classes if bases.uses(cell.class_name)]
+        derived = f"The specifications, plans and helper methods of `{self._name}.py`."
+        own: _Imports = [(f".{private}", [cell.base_name for cell in self._classes])]
+        return [
+            self._module(private, derived, bases, [], [*app, (f".{self._name}", subclasses)]),
+            self._module(self._name, title, cells, own, []),
+        ]
+
+    def _rendered(self, template: str) -> _Classes:
+        text, lines = render_mapped(template, cells=self._classes)
+        check_nesting(text, lines, self._cell.span)
+        paths = {source.path for source in self._context.routines.program.sources}
+        # The rules of soma.toml are in no source file.
+        located = ((at, x if x.source.path in paths else self._cell.span) for at, x in lines)
+        return _Classes(text, tuple(located))
+
+    def _module(
+        self, name: str, title: str, classes: _Classes, local: _Imports, type_only: _Imports
+    ) -> GeneratedModule:
+        context = self._context
+        offered = context.imports.union(*(cell.runtime_names() for cell in self._classes))
+        used = set(filter(classes.uses, offered))
+        runtime: _Imports = [
+            (self._runtime, list(used - {"enforced_rules"})),
+            (f"{self._runtime}.core.executor", list(used & {"enforced_rules"})),
+        ]
+        types, has_decimals = context.parameters.types.imports(context.annotations)
+        local = [*local, (".types", list(filter(classes.uses, types)))]
+        groups = [runtime + local] if self._runtime.startswith(".") else [runtime, local]
+        head = render(
+            "cell_imports.py.j2",
+            title=title,
+            decimals=has_decimals and classes.uses("Decimal"),
+            groups=list(map(_sorted, groups)),
+            type_imports=_sorted(type_only),
+            subclasses=any(names for _, names in type_only[1:]),
+        )
+        whole = _Classes(head, ()) + classes
+        return GeneratedModule(f"{name}.py", whole.text, whole.lines)
+
+
+def _sorted(imports: Sequence[tuple[str, list[str]]]) -> _Imports:
+    """Return the imports that have names, in the order of ruff's rule I001."""
+    return sorted((module, sorted(names, key=_import_order)) for module, names in imports if names)
+
+
+def _cells_postorder(cell: n.Cell) -> Iterable[n.Cell]:
+    """Yield a cell and its interior cells, children before their parents."""
+    for interior in sections(cell, n.Interior):
+        for child in interior.cells:
+            yield from _cells_postorder(child)
+    yield cell
+
+
+def _import_order(name: str) -> tuple[int, str]:
+    """Sort as ruff's rule I001 does: constants, then classes, then the rest."""
+    is_constant = name.isupper() and len(name) > 1
+    return (0 if is_constant else 1 if name[0].isupper() else 2, name.lower())
+
+
+def file_name(source: Source) -> str:
+    """Return the name of a source file without its directory."""
+    return source.path.rsplit("/", 1)[-1]

@@ -1,0 +1,165 @@
+"""The specifications, plans and helper methods of `job_queue.py`."""
+
+# Helper methods call handlers, so their `self` is the subclass.
+# mypy: disable-error-code="misc"
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ._somart import Cell, RulePart, RuleRead, RuleSpec, ScaleSpec, Value, ops, read_ahead
+
+if TYPE_CHECKING:
+    from .job_queue import JobQueue
+    from .program import App
+
+
+class _JobQueueBase(Cell):
+    """What the compiler derived from cell JobQueue."""
+
+    soma_name = "JobQueue"
+    soma_loops = ("claim", "sweep", "_every_1")
+    soma_scale = ScaleSpec(replicas=10, consistency="strong", tolerance=2, memory="1Gi")
+    soma_migrations = ()
+    soma_rules = (
+        RuleSpec(
+            "rule",
+            "completed jobs have results",
+            "2349edb894bf",
+            (
+                RulePart(
+                    "_rule_1",
+                    reads=(
+                        RuleRead("JobQueue.#machine.job_lifecycle"),
+                        RuleRead("JobQueue.jobs", uses=("result",)),
+                    ),
+                ),
+            ),
+            enforced=False,
+        ),
+    )
+    soma_slot_layouts = {
+        "jobs": {
+            "any_key": True,
+            "indexes": (".expires_ms:Int", ".id|state:String"),
+            "plans": {
+                '[[["filter"],["take"]],[[[".id|state:String","=="]]]]': "[[[[[1,[0],[],[],true]],[],false,false,true],[[[1,[0],[],[],true]],null,false,false,true],[null,[]]]]",
+                '[[["filter"]],[[[".expires_ms:Int","<="]]]]': "[[[[[0,[],[0],[],true]],null,false,false,true],[null,[]]]]",
+            },
+        },
+        "workers": {"any_key": True},
+    }
+    soma_handler_facts = {
+        "submit": {
+            "answers": ("404", "409"),
+            "memory_only": True,
+            "affinity": {"jobs": "new.id", "#states": ""},
+        },
+        "claim": {
+            "returns": "JobView",
+            "inferred": True,
+            "answers": ("204", "404", "409"),
+            "memory_only": True,
+        },
+        "complete": {
+            "answers": ("404", "409"),
+            "memory_only": True,
+            "affinity": {"#states": "id", "jobs": "id"},
+        },
+        "report_failure": {"answers": ("404", "409"), "memory_only": True},
+        "cancel": {
+            "answers": ("404", "409"),
+            "memory_only": True,
+            "affinity": {"#states": "id", "jobs": "id"},
+        },
+        "job": {
+            "answers": ("404",),
+            "memory_only": True,
+            "affinity": {"jobs": "id", "#states": "id"},
+            "read_plan": (
+                '[["const",null],["const",true],["arg",0],["row",["JobQueue","jobs"],1,2],["call","==",3,0],["!",null,4],["state",["JobQueue",""],5,2]]',
+                {},
+            ),
+            "changes": False,
+        },
+        "stats": {
+            "memory_only": True,
+            "read_plan": (
+                '[["const",true],["size",["JobQueue","jobs"],0],["size",["JobQueue","workers"],0]]',
+                {},
+            ),
+            "changes": False,
+        },
+        "stored": {
+            "answers": ("404",),
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"jobs": "id"},
+            "changes": False,
+        },
+        "save": {
+            "answers": ("404",),
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"jobs": "row.id", "#states": "row.id"},
+        },
+        "sweep": {
+            "answers": ("409",),
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"jobs": "", "#states": ""},
+        },
+    }
+    if TYPE_CHECKING:
+        app: App
+
+    async def _rule_1(self: JobQueue, _id: str) -> Value:
+        _holds = await self.get_status_async(_id) != "completed"
+        if not _holds:
+            _value: Value
+            _subject: Value = await self.jobs.get(_id)
+            if _subject is None:
+                _value = None
+            else:
+                the_value = _subject
+                _value = ops.entry(the_value, "result")
+            _holds = _value is not None
+        return _holds
+
+    def soma_keys_complete(
+        self: JobQueue, soma_keys: read_ahead.KeyCollector, id_: Value = None, result: Value = None
+    ) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys_stored, id_)
+
+    def soma_keys_report_failure(
+        self: JobQueue, soma_keys: read_ahead.KeyCollector, id_: Value = None, reason: Value = None
+    ) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys_stored, id_)
+
+    def soma_keys_cancel(
+        self: JobQueue, soma_keys: read_ahead.KeyCollector, id_: Value = None
+    ) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys_stored, id_)
+
+    def soma_keys_job(
+        self: JobQueue, soma_keys: read_ahead.KeyCollector, id_: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys_stored, id_)
+        soma_keys.state(self, id_)
+
+    def soma_keys_stored(
+        self: JobQueue, soma_keys: read_ahead.KeyCollector, id_: Value = None
+    ) -> None:
+        soma_keys.row(self.jobs, id_)
+
+    def soma_keys_save(
+        self: JobQueue, soma_keys: read_ahead.KeyCollector, row: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys_job, row["id"])
+
+    def soma_keys_1_sweep(self: JobQueue, soma_keys: read_ahead.KeyCollector, j: Value) -> None:
+        soma_keys.state(self, j["id"])
+        soma_keys.state(self, j["id"], changes=True)

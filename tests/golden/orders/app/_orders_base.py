@@ -1,0 +1,174 @@
+"""The specifications, plans and helper methods of `orders.py`."""
+
+# Helper methods call handlers, so their `self` is the subclass.
+# mypy: disable-error-code="misc"
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ._somart import Cell, RulePart, RuleRead, RuleSpec, Value, ops, read_ahead
+
+if TYPE_CHECKING:
+    from .orders import Orders
+    from .program import App
+
+
+class _OrdersBase(Cell):
+    """What the compiler derived from cell Orders."""
+
+    soma_name = "Orders"
+    soma_loops = ("mine",)
+    soma_shareable = True
+    soma_migrations = ()
+    soma_rules = (
+        RuleSpec(
+            "rule",
+            "only an order with a price is paid or refunded",
+            "ba6087573e0f",
+            (
+                RulePart(
+                    "_rule_1",
+                    reads=(
+                        RuleRead("Orders.#machine.order"),
+                        RuleRead("Orders.orders", uses=("cents",)),
+                    ),
+                ),
+            ),
+            enforced=False,
+        ),
+    )
+    soma_slot_layouts = {
+        "customers": {"any_key": True},
+        "orders": {
+            "any_key": True,
+            "indexes": (".customer:String",),
+            "plans": {
+                '[[["filter"]],[[[".customer:String","=="]]]]': "[[[[[0,[0],[],[],true]],[],false,false,true],[[[0,[0],[],[],true]],null,false,false,true],[null,[]]]]"
+            },
+        },
+    }
+    soma_handler_facts = {
+        "register": {"answers": ("409",), "affinity": {"customers": "name"}},
+        "login": {"answers": ("401",), "affinity": {"customers": "name"}},
+        "logout": {},
+        "appoint": {"answers": ("404",), "memory_only": True, "affinity": {"customers": "name"}},
+        "buy": {
+            "answers": ("404",),
+            "requests": ("req",),
+            "memory_only": True,
+            "affinity": {"orders": "", "#states": ""},
+        },
+        "mine": {
+            "answers": ("404",),
+            "requests": ("req",),
+            "memory_only": True,
+            "affinity": {"orders": "req.user", "#states": ""},
+            "read_plan": (
+                '[["const",null],["const",true],["const",false],["arg",0],["field","user",3],["compare",[".customer:String","=="],4],["query",["Orders","orders","values",[["filter",[],false,false,""]]],1,5,1,2,0],["item",null,6],["row",["Orders","orders"],1,7],["field","customer",8],["call","==",9,4],["field","id",8],["row",["Orders","orders"],10,11],["call","==",12,0],["!",null,13],["&&",null,10,14],["state",["Orders",""],15,11]]',
+                {},
+            ),
+            "changes": False,
+        },
+        "cancel": {
+            "answers": ("404", "409"),
+            "requests": ("req",),
+            "memory_only": True,
+            "affinity": {"orders": "id", "#states": "id"},
+        },
+        "paid": {
+            "returns": "Map",
+            "shape": {"received": "Any"},
+            "inferred": True,
+            "answers": ("404", "409"),
+            "memory_only": True,
+            "affinity": {"#states": "event.order", "orders": "event.order"},
+        },
+        "refund": {
+            "answers": ("404", "409"),
+            "memory_only": True,
+            "affinity": {"#states": "id", "orders": "id"},
+        },
+        "changes": {
+            "returns": "Map",
+            "inferred": True,
+            "answers": ("200 text/event-stream",),
+            "changes": False,
+        },
+        "advance": {
+            "answers": ("404", "409"),
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"#states": "id", "orders": "id"},
+        },
+        "view": {
+            "answers": ("404",),
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"orders": "id", "#states": "id"},
+            "changes": False,
+        },
+    }
+    if TYPE_CHECKING:
+        app: App
+
+    async def _rule_1(self: Orders, _id: str) -> Value:
+        _holds = await self.get_status_async(_id) == "open"
+        if not _holds:
+            _value: Value
+            _subject: Value = await self.orders.get(_id)
+            if _subject is None:
+                _value = None
+            else:
+                the_value = _subject
+                _value = the_value["cents"]
+            _holds = (_value if _value is not None else 0) > 0
+        return _holds
+
+    def soma_keys_register(
+        self: Orders, soma_keys: read_ahead.KeyCollector, name: Value = None, password: Value = None
+    ) -> None:
+        soma_keys.row(self.customers, name)
+
+    def soma_keys_login(
+        self: Orders, soma_keys: read_ahead.KeyCollector, name: Value = None, password: Value = None
+    ) -> None:
+        soma_keys.row(self.customers, name)
+
+    def soma_keys_appoint(
+        self: Orders, soma_keys: read_ahead.KeyCollector, name: Value = None, role: Value = None
+    ) -> None:
+        soma_keys.row(self.customers, name)
+
+    def soma_keys_cancel(
+        self: Orders, soma_keys: read_ahead.KeyCollector, req: Value = None, id_: Value = None
+    ) -> None:
+        soma_keys.row(self.orders, id_)
+        soma_keys.call(self.soma_keys_advance, id_, None)
+
+    def soma_keys_paid(
+        self: Orders, soma_keys: read_ahead.KeyCollector, event: Value = None
+    ) -> None:
+        soma_keys.state(self, ops.entry(event, "order"))
+        soma_keys.call(
+            self.soma_keys_advance,
+            self.app.codecs.typed(
+                ops.entry(event, "order"), "String", "parameter 'id' of 'advance'"
+            ),
+            None,
+        )
+
+    def soma_keys_refund(
+        self: Orders, soma_keys: read_ahead.KeyCollector, id_: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys_advance, id_, None)
+
+    def soma_keys_advance(
+        self: Orders, soma_keys: read_ahead.KeyCollector, id_: Value = None, status: Value = None
+    ) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys_view, id_)
+
+    def soma_keys_view(self: Orders, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
+        soma_keys.row(self.orders, id_)
+        soma_keys.state(self, id_)

@@ -1,0 +1,152 @@
+"""The specifications, plans and helper methods of `pricing_engine.py`."""
+
+# Helper methods call handlers, so their `self` is the subclass.
+# mypy: disable-error-code="misc"
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ._somart import Cell, Lambda, ScaleSpec, Value, read_ahead, std
+
+if TYPE_CHECKING:
+    from .pricing_engine import PricingEngine
+    from .program import App
+
+
+class _PricingEngineBase(Cell):
+    """What the compiler derived from cell PricingEngine."""
+
+    soma_name = "PricingEngine"
+    soma_loops = ("blotter", "revalue", "freeze", "_every_1")
+    soma_scale = ScaleSpec(replicas=50, consistency="strong", tolerance=2, cpu=4, memory="8Gi")
+    soma_migrations = ()
+    soma_slot_layouts = {
+        "trades": {
+            "any_key": True,
+            "plans": {
+                '[[["map"]],[[]]]': "[[[[[null,[],[],[],true]],[],false,false,true],[null,[],false,false,true]]]",
+                '[[["map"],["filter"]],[[]]]': "[[[[[null,[],[],[],true]],[],false,false,true],[null,[],false,false,true]]]",
+            },
+        },
+        "greeks": {
+            "any_key": True,
+            "plans": {
+                "[[],[[]]]": "[[[[[null,[],[],[],true]],[],false,false,true],[null,[],false,false,true]]]"
+            },
+        },
+        "price_cache": {"any_key": True},
+    }
+    soma_handler_facts = {
+        "book_trade": {"answers": ("404", "409"), "memory_only": True},
+        "quote": {},
+        "confirm": {"answers": ("404", "409"), "memory_only": True},
+        "execute": {"answers": ("404", "409"), "memory_only": True},
+        "settle": {"answers": ("404", "409"), "memory_only": True},
+        "reject": {"answers": ("404", "409"), "memory_only": True},
+        "retry": {"answers": ("404", "409"), "memory_only": True},
+        "cancel": {"answers": ("404", "409"), "memory_only": True},
+        "trade": {
+            "answers": ("404",),
+            "memory_only": True,
+            "read_plan": (
+                '[["const",null],["const",true],["arg",0],["row",["PricingEngine","trades"],1,2],["call","==",3,0],["!",null,4],["field","symbol",3],["row",["PricingEngine","price_cache"],5,6],["state",["PricingEngine",""],5,2]]',
+                {},
+            ),
+            "changes": False,
+        },
+        "blotter": {
+            "answers": ("404",),
+            "memory_only": True,
+            "read_plan": (
+                '[["const",null],["const",true],["const",false],["query",["PricingEngine","trades","keys",[["map",[""],false,false,""]]],1,1,1,2,0],["item",null,3],["row",["PricingEngine","trades"],1,4],["call","==",5,0],["!",null,6],["field","symbol",5],["row",["PricingEngine","price_cache"],7,8],["state",["PricingEngine",""],7,4]]',
+                {},
+            ),
+            "changes": False,
+        },
+        "risk": {
+            "memory_only": True,
+            "affinity": {"greeks": ""},
+            "read_plan": (
+                '[["const",null],["const",true],["const",false],["query",["PricingEngine","greeks","values",null],1,1,1,2,0],["item",null,3],["row",["PricingEngine","greeks"],1,4]]',
+                {},
+            ),
+            "changes": False,
+        },
+        "revalue": {"answers": ("404",), "memory_only": True, "inner": True},
+        "freeze": {"answers": ("404", "409"), "memory_only": True},
+    }
+    if TYPE_CHECKING:
+        app: App
+
+    async def _query_1_blotter(self: PricingEngine) -> Value:
+        _value_2: Value = std.query(self.trades, "keys")
+
+        async def _step_2(argument_1: Value) -> Value:
+            return await self.trade(argument_1)
+
+        return _value_2.map(Lambda("argument 1", _step_2, batched=True))
+
+    def soma_keys_book_trade(
+        self: PricingEngine, soma_keys: read_ahead.KeyCollector, data: Value = None
+    ) -> None:
+        soma_keys.row(self.trades, data["id"])
+        soma_keys.call(self.soma_keys_trade, data["id"])
+
+    def soma_keys_confirm(
+        self: PricingEngine, soma_keys: read_ahead.KeyCollector, id_: Value = None
+    ) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys_trade, id_)
+
+    def soma_keys_execute(
+        self: PricingEngine, soma_keys: read_ahead.KeyCollector, id_: Value = None
+    ) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys_trade, id_)
+
+    def soma_keys_settle(
+        self: PricingEngine, soma_keys: read_ahead.KeyCollector, id_: Value = None
+    ) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys_trade, id_)
+
+    def soma_keys_reject(
+        self: PricingEngine, soma_keys: read_ahead.KeyCollector, id_: Value = None
+    ) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys_trade, id_)
+
+    def soma_keys_retry(
+        self: PricingEngine, soma_keys: read_ahead.KeyCollector, id_: Value = None
+    ) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys_trade, id_)
+
+    def soma_keys_cancel(
+        self: PricingEngine, soma_keys: read_ahead.KeyCollector, id_: Value = None
+    ) -> None:
+        soma_keys.state(self, id_, changes=True)
+        soma_keys.call(self.soma_keys_trade, id_)
+
+    def soma_keys_trade(
+        self: PricingEngine, soma_keys: read_ahead.KeyCollector, id_: Value = None
+    ) -> None:
+        soma_keys.row(self.trades, id_)
+        soma_keys.state(self, id_)
+
+    def soma_keys_1_revalue(
+        self: PricingEngine, soma_keys: read_ahead.KeyCollector, symbol: Value
+    ) -> None:
+        soma_keys.row(self.greeks, symbol)
+
+    def soma_keys_2_revalue(
+        self: PricingEngine, soma_keys: read_ahead.KeyCollector, t: Value
+    ) -> None:
+        soma_keys.row(self.greeks, t["symbol"])
+
+    def soma_keys_1_freeze(
+        self: PricingEngine, soma_keys: read_ahead.KeyCollector, id_: Value
+    ) -> None:
+        soma_keys.state(self, id_)
+        soma_keys.state(self, id_, changes=True)
