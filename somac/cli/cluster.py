@@ -180,6 +180,8 @@ def _print_status(status: Mapping[str, Any]) -> None:
         print_stdout(printable(f"warning: {node} is not ready: {reason or 'starting or stopping'}"))
     for work in status.get("degraded", ()):
         print_stdout(printable(f"warning: degraded: {work} keeps failing"))
+    for warning in status.get("warnings", ()):
+        print_stdout(printable(f"warning: {warning}"))
     if status.get("shards"):
         _print_shards(status)
     if status.get("deploy", {}).get("phase"):

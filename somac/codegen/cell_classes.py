@@ -12,12 +12,14 @@ from somart.core.model.read_plan import CALL
 from somart.core.values.string_format import float_text
 
 from ..check.storage.affinity import affinity_of
+from ..check.storage.unshared_cells import unshared_parts
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.builtin_types import has_int_keys, tuple_key
 from ..frontend.operators import COMPARISONS
 from ..frontend.printer import expr_text, params_text
 from ..frontend.program import Program, handlers_of, per_program, python_of, sections
+from ..frontend.program_scale import is_local
 from ..frontend.source import Span
 from ..plan.pipelines import Instance
 from ..plan.program_plans import plans_of
@@ -177,6 +179,8 @@ class CellClass(NamedTuple):
     loops: list[str]  # the methods of the handlers and timers that may compute for long
     scale: dict[str, object] | None
     shareable: bool
+    is_local: bool
+    unshared: tuple[str, ...]
     runtime: list[RuntimeEntry] | None
     migrations: list[Migration] | None
     workflows: list[str]  # the expression of each `WorkflowSpec`
@@ -265,6 +269,8 @@ class CellLowering:
             loops=self._loops,
             scale=self._scale(),
             shareable=is_shared(self._routines.program, self._cell),
+            is_local=is_local(cell),
+            unshared=unshared_parts(self._routines.program, cell),
             runtime=self._runtime_entries(),
             migrations=migrations_of(self._routines, cell),
             workflows=[*map(repr, self._routines.program.workflows_of(cell).values())],

@@ -117,6 +117,8 @@ CELL_ATTRIBUTES = frozenset(
         "soma_runtime",
         "soma_scale",
         "soma_shareable",
+        "soma_local",
+        "soma_unshared",
         "soma_slots",
         "soma_timers",
         "soma_invariants",

@@ -3,10 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Container, Iterator
+from contextlib import suppress
 from importlib import import_module
+from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ..core.backends.placement import cell_counters, database_scale
+from ..core.backends.placement import (
+    SCHEMA,
+    cell_counters,
+    database_scale,
+    database_tables_of,
+    row_tables_of,
+)
+from ..core.backends.sqlite.closed_directory import closed_directory
+from ..core.backends.sqlite.database import DATABASE
 from ..core.errors import SomaError
 from ..core.model.slot_properties import rules_of
 
@@ -49,7 +59,7 @@ def per_process_warnings(spec: ProgramSpec, shared: Container[str]) -> Iterator[
     """
     sources = spec.source_map.sources.values()
     may_draw_ids = not sources or any("next_id" in source for source in sources)
-    for cell in _cells(spec):
+    for cell in (cell for cell in _cells(spec) if not cell.soma_local):
         slots = (slot for slot in cell.soma_slots.values() if slot.table not in shared)
         own = [f"slot '{one.name}'" for one in slots if "local" not in {p.name for p in one.props}]
         fixes = ["add `local` to a slot if that is intended"] if own else []
@@ -64,6 +74,23 @@ def per_process_warnings(spec: ProgramSpec, shared: Container[str]) -> Iterator[
             yield (
                 f"warning: cell {cell.soma_path}: each node and worker has its own "
                 f"{', '.join(own)}; {', or '.join(fixes)}"
+            )
+
+
+def rows_left_on_disk(spec: ProgramSpec, folder: Path) -> Iterator[str]:
+    """Name the rows that a node stored while they were `local`, and that it no longer reads."""
+    if not (folder / DATABASE).exists():
+        return
+    shared = database_tables_of(spec)
+    tables = [name for cell in _cells(spec) for name in row_tables_of(cell) if name in shared]
+    with suppress(SomaError), closed_directory(folder) as directory:  # a worker may have it open
+        is_embedded = directory.count(SCHEMA)  # its rows move by backup and restore
+        counts = {name: 0 if is_embedded else directory.count(name) for name in tables}
+        if listed := ", ".join(f"{name}: {count}" for name, count in counts.items() if count):
+            yield (
+                f"warning: this node's own rows ({listed}) are not in the database, which now "
+                f"holds these tables. To keep them, serve '{folder}' without --database, and use "
+                "`soma export` and `soma import`"
             )
 
 

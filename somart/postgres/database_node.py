@@ -30,7 +30,13 @@ from ..core.node.purge import run_purge
 from ..core.protocols.cluster_phase import DISTRIBUTED, PARTITIONED, SINGLE
 from ..core.protocols.wire.messages import DATA_COMMANDS, PURGE_STEPS, Command, Done, Status
 from ..core.schema.check import identify
-from .database_checks import check_program, local_slots, per_process_warnings, require_driver
+from .database_checks import (
+    check_program,
+    local_slots,
+    per_process_warnings,
+    require_driver,
+    rows_left_on_disk,
+)
 from .lease_policy import LeasePolicy
 from .store.leadership import Leadership
 
@@ -102,6 +108,8 @@ class DatabaseNode:
         self._nursery: trio.Nursery
         self._forwarder: Forwarder | None = None
         self._contact = ""
+        for warning in rows_left_on_disk(spec, settings.data) if settings.data else ():
+            log(warning)
         data = settings.data if local_slots(spec) else None
         self.store = store_of(spec, settings._replace(data=data))
         self.store.notify = log

@@ -149,3 +149,17 @@ def test_a_job_whose_commit_is_always_rejected_fails():
     with pytest.raises(SomaError, match="kept changing"):
         trio.run(commit, app, app.top_level[0], rejected, rejected, clock=MockClock(0, 0))
     assert len(runs) == limits.JOB_COMMIT_ATTEMPTS + 1
+
+
+@pytest.mark.slow
+def test_rows_that_are_no_longer_local_are_reported(database_url, tmp_path):
+    source = """cell Notes {
+        memory { notes: Map<String, Int> [persistent, local] }
+        on put() [POST "/put", public] { notes.set("a", 1) }
+    }"""
+    with NodeProcess(tmp_path, "a", database_url, program=project(tmp_path, source)) as node:
+        assert node.ready().request("POST", "/put")[0] == 200
+        assert "own rows" not in node.log
+    shared = project(tmp_path, source.replace(", local", ""))
+    with NodeProcess(tmp_path, "a", database_url, program=shared) as node:
+        assert "own rows (Notes.notes: 1) are not in the database" in node.ready().log

@@ -34,6 +34,8 @@ def unshared_parts(program: Program, cell: n.Cell) -> tuple[str, ...]:
     """Describe what each node of a cluster has for itself in a cell, unless that is declared."""
     if cell.kind not in LIVE_KINDS or scale_of(cell) is not None or is_local(cell):
         return ()
+    if all(scale_of(other) is None for other in program.all_cells):
+        return ()  # it cannot join a cluster
     table = property_table(program)
     cells = without_generated_code(program).all_cells
     written = next(other for other in cells if (other.name, other.span) == (cell.name, cell.span))

@@ -87,6 +87,18 @@ def strong_tables_of(spec: ProgramSpec) -> frozenset[str]:
     return frozenset({*found, ANSWERS, ATTEMPTS, COMMITS, SCHEMA, *everywhere})
 
 
+def shared_tables_of(cell: type[Cell]) -> list[str]:
+    """Return the tables of a cell that an embedded cluster replicates."""
+    return [] if cell.soma_scale is None else list(_placements_of(cell, cell.soma_scale))
+
+
+def row_tables_of(cell: type[Cell]) -> list[str]:
+    """Return the tables with a cell's rows, states and jobs, without those that describe them."""
+    slots = [slot.table + suffix for slot in cell.soma_slots.values() for suffix in ("", "#log")]
+    machines = [machine.table for machine in cell.soma_machines.values()]
+    return [*slots, *machines, f"{cell.soma_path}.{OUTBOX}"]
+
+
 def database_scale(cell: type[Cell] | Cell) -> ScaleSpec | None:
     """Return the settings with which PostgreSQL holds a cell, or None if each process has one."""
     return cell.soma_scale or (ScaleSpec() if cell.soma_shareable else None)

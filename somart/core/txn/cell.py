@@ -248,6 +248,10 @@ class Cell:
     soma_scale: ClassVar[ScaleSpec | None] = None
     soma_shareable: ClassVar[bool] = False
     """Whether the nodes on PostgreSQL share the cell although it has no `scale`."""
+    soma_local: ClassVar[bool] = False
+    """Whether the cell is declared to stay on its node."""
+    soma_unshared: ClassVar[tuple[str, ...]] = ()
+    """What each node of a cluster has for itself in this cell, although that is not declared."""
     soma_awaits: ClassVar[tuple[str, ...]] = ()
     soma_stores: ClassVar[bool] = False
     soma_counters: ClassVar[tuple[str, ...]] = ()
