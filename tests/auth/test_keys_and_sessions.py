@@ -18,7 +18,7 @@ from somart.core.http.auth.api_keys import keys_in_file, new_key, parse_keys
 from somart.core.http.auth.credentials import SESSION_KEY, credentials_of
 from somart.core.http.auth.passwords import QUICK, make_password_hash
 from somart.core.http.auth.secrets import secret_of
-from somart.core.http.auth.sessions import SessionSigner
+from somart.core.http.auth.sessions import SessionSigner, _signature
 from somart.core.txn.sessions import Session
 from somart.password_hashes.verification import verify_password
 
@@ -96,7 +96,7 @@ def test_renewal_ends_at_the_absolute_lifetime():
 def test_tokens_are_compatible_with_version_0_1_0():
     sessions = signer(lambda: 20 * DAY)
     body = urlsafe_b64encode(json.dumps(["ann", ["clerk"], int(33 * DAY)]).encode()).rstrip(b"=")
-    old = sessions.read((body + b"." + sessions._signature(body)).decode()).session
+    old = sessions.read((body + b"." + _signature(sessions._keys[0], body)).decode()).session
     assert (old.user, old.roles, old.started) == ("ann", ("clerk",), 19 * DAY * 1000)
     renewed = sessions.token(old)
     assert sessions.read(renewed).session == old

@@ -96,18 +96,19 @@ def record_keys(entries: Iterable[TableEntry], origin: str) -> list[str]:
 
 def quarantine_database(folder: Path) -> Path | None:
     """Move the database of a closed data directory into a subdirectory, so that the node starts
-    empty.
+    empty. Its session secrets go too, since their users are not those of the cluster.
 
-    Returns that subdirectory, or None if there is no database. Nothing is deleted. Raises OSError
-    if the move fails.
+    Returns that subdirectory, or None if there is nothing to move. Nothing is deleted. Raises
+    OSError if the move fails.
     """
-    found = [path for path in sorted(folder.glob("soma.db*")) if path.is_file()]
-    if not found:
+    matches = (path for pattern in ("soma.db*", "session.key*") for path in folder.glob(pattern))
+    files = sorted(filter(Path.is_file, matches))
+    if not files:
         return None
     number = 1
     while (target := folder / f"{_ARCHIVE}-{number}").exists():
         number += 1
     make_folder(target)
-    for path in found:
+    for path in files:
         path.rename(target / path.name)
     return target

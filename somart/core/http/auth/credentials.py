@@ -47,6 +47,8 @@ class Credentials:
     """The code flow of each provider, which only the `login` part uses."""
     clock: Callable[[], float] | None = None
     """The clock of a test, by which tokens expire."""
+    own_secret: bytes = field(default=b"", repr=False)
+    """The session secret if it is that of the data directory, which other nodes lack."""
 
 
 def credentials_of(
@@ -62,7 +64,10 @@ def credentials_of(
     """
     manifest = spec.manifest
     environment = environment_of(spec) if environment is None else environment
-    secret = _session_secret(spec, data, shared, environment)
+    given, own = _given_secret(spec, shared, environment), b""
+    if not given and data is not None and needs_sessions(spec):
+        own = _persistent_secret(data / SESSION_KEY)
+    secret = given or own or secrets.token_bytes(_SECRET_BYTES)
     idle_hours, max_hours = lifetimes_of(spec)
     return Credentials(
         SessionSigner(secret, spec.name, idle_hours * 3_600, max_hours * 3_600),
@@ -74,6 +79,7 @@ def credentials_of(
         secret if manifest.auth.get("secret") else b"",
         _tokens(spec, environment, log),
         _logins(manifest, environment, log),
+        own_secret=own,
     )
 
 
@@ -99,20 +105,11 @@ def _tokens(
     return verifier
 
 
-def _session_secret(
-    spec: ProgramSpec,
-    data: Path | None,
-    shared: bytes | None,
-    environment: Mapping[str, str] | None,
-) -> bytes:
+def _given_secret(
+    spec: ProgramSpec, shared: bytes | None, environment: Mapping[str, str] | None
+) -> bytes | None:
     named = spec.manifest.auth.get("secret", "")
-    if named:
-        return signing_secret_of(named, "[auth] secret", environment)
-    if shared is not None:
-        return shared
-    if data is None or not needs_sessions(spec):
-        return secrets.token_bytes(_SECRET_BYTES)
-    return _persistent_secret(data / SESSION_KEY)
+    return signing_secret_of(named, "[auth] secret", environment) if named else shared
 
 
 def needs_sessions(spec: ProgramSpec) -> bool:

@@ -7,7 +7,7 @@ import hmac
 import json
 import time
 from base64 import urlsafe_b64decode, urlsafe_b64encode
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from ...txn.sessions import Session, SessionToken
 from .credential_cache import CredentialCache
@@ -32,20 +32,26 @@ class SessionSigner:
         max_lifetime: float,
         clock: Callable[[], float] = time.time,
     ) -> None:
-        # Programs that share a secret must not accept each other's sessions.
-        self._key = hmac.digest(secret, f"soma session {program}".encode(), hashlib.sha256)
+        self._program = program
         self._lifetime = lifetime
-        self._max_lifetime = max_lifetime
+        self.max_lifetime = max_lifetime
         self._clock = clock
         self._verified = CredentialCache[tuple[Session, int]]()
+        self.use([secret])
+
+    def use(self, secrets: Sequence[bytes]) -> None:
+        """Sign with the first secret from now on, and accept the tokens of all."""
+        # Programs that share a secret must not accept each other's sessions.
+        purpose = f"soma session {self._program}".encode()
+        self._keys = [hmac.digest(secret, purpose, hashlib.sha256) for secret in secrets]
 
     def key_for(self, purpose: str) -> bytes:
         """Return a key that all nodes share, and whose signatures are no sessions."""
-        return hmac.digest(self._key, f"key for {purpose}".encode(), hashlib.sha256)
+        return hmac.digest(self._keys[0], f"key for {purpose}".encode(), hashlib.sha256)
 
     def seconds_left(self, session: Session) -> float:
         """Return how long a token for this session would be valid if it were written now."""
-        return min(self._lifetime, session.started / 1000 + self._max_lifetime - self._clock())
+        return min(self._lifetime, session.started / 1000 + self.max_lifetime - self._clock())
 
     def token(self, session: Session) -> str:
         """Return the token of a session. Raises ValueError if no cookie could hold it."""
@@ -59,7 +65,7 @@ class SessionSigner:
         body = urlsafe_b64encode(content.encode()).rstrip(b"=")
         if session.claims:  # versions without claims find no valid signature in such a token
             body += b"." + urlsafe_b64encode(session.claims.encode()).rstrip(b"=")
-        token = (body + b"." + self._signature(body)).decode("ascii")
+        token = (body + b"." + _signature(self._keys[0], body)).decode("ascii")
         if len(token) > _LONGEST:
             raise ValueError("the user, the roles and the claims are too long for a session")
         return token
@@ -77,7 +83,7 @@ class SessionSigner:
     def _verify(self, token: str) -> tuple[Session, int] | None:
         """Return the session of a token and its end, or None if the signature is wrong."""
         body, _, signature = token.encode("utf-8", "replace").rpartition(b".")
-        if not hmac.compare_digest(self._signature(body), signature):
+        if not any(hmac.compare_digest(_signature(key, body), signature) for key in self._keys):
             return None
         content, claims = (urlsafe_b64decode(part + b"==") for part in body.partition(b".")[::2])
         user, roles, number = json.loads(content, parse_float=str, parse_int=str)
@@ -91,5 +97,6 @@ class SessionSigner:
         self._verified.put(token, (session, int(end)))
         return session, int(end)
 
-    def _signature(self, body: bytes) -> bytes:
-        return urlsafe_b64encode(hmac.digest(self._key, body, hashlib.sha256)).rstrip(b"=")
+
+def _signature(key: bytes, body: bytes) -> bytes:
+    return urlsafe_b64encode(hmac.digest(key, body, hashlib.sha256)).rstrip(b"=")

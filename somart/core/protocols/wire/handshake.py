@@ -34,6 +34,9 @@ FRAGMENTATION = True
 version do not, and omit the flag from their hello.
 """
 
+SESSION_KEYS, GUARDS_OWN_ROWS = FEATURES = ("session keys", "guards own rows")
+"""What members do since 0.5.0: read `SessionKeys`, and reject a peer that shares their own rows."""
+
 NONCE_BYTES = 32
 HANDSHAKE_BYTES = 64 * 1024
 """The maximum size of a handshake frame."""
@@ -58,6 +61,7 @@ class Hello(Struct, frozen=True, array_like=True):
       dialled address (`cluster/membership/cluster_id.py`). Both may be empty.
     * `fragmentation`: whether it accepts fragmented messages (`FRAGMENTATION`), set by the
       handshake.
+    * `features`: those of `FEATURES` that a member has.
     """
 
     role: Role
@@ -69,6 +73,7 @@ class Hello(Struct, frozen=True, array_like=True):
     digests: Annotated[dict[Name, Name], Meta(max_length=DIGESTS_MAX)] = {}
     seeks: Name = ""
     fragmentation: bool = False
+    features: Annotated[tuple[Name, ...], Meta(max_length=64)] = ()
 
 
 class Opening(Struct, frozen=True, array_like=True, tag="SOMA"):

@@ -463,6 +463,22 @@ class Traffic(_Message, frozen=True, tag="BUS TRAFFIC"):
     lost: Count = 0
 
 
+SESSION_KEYS_MAX = 256
+
+
+class SessionKey(_Message, frozen=True):
+    """A node's session secret, and the Unix time in ms since which it is offered to others."""
+
+    since: Count
+    secret: Annotated[bytes, Meta(min_length=16)]
+
+
+class SessionKeys(_Message, frozen=True, tag="SESSION KEYS"):
+    """The session secrets that a member knows. Only peers with that feature can decode it."""
+
+    keys: Annotated[list[SessionKey], Meta(max_length=SESSION_KEYS_MAX)]
+
+
 class Status(_Message, frozen=True, tag="CLUSTER STATUS"):
     """A node's cluster status (JSON), for links with the role `status`. Also the response to
     commands that request a list.
@@ -554,6 +570,7 @@ Message = (
     | Signal
     | Handled
     | TimerRan
+    | SessionKeys
     | Traffic
     | Status
     | Command
