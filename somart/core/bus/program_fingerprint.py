@@ -57,14 +57,25 @@ def digests_of(spec: ProgramSpec) -> dict[str, str]:
     return found
 
 
+def scale_name(path: str) -> str:
+    """Return the name of the digest of a cell's `scale`."""
+    return f"scale of {path}"
+
+
+def slot_name(table: str) -> str:
+    """Return the name of the digest of a slot, without `ENCRYPTED`."""
+    home, _, name = table.rpartition(".")
+    return f"slot {name} of {home}"
+
+
 def _digests_of_cell(cell: type[Cell], former_types: Mapping[str, str]) -> dict[str, str]:
     """Return the digests of a cell. They use stored names, so that a rename changes none."""
     path = cell.soma_path or cell.soma_name
     scale: Any = cell.soma_scale
     stored = {name: slot.table.rpartition(".")[2] for name, slot in cell.soma_slots.items()}
     shards = ",".join(sorted(stored.get(name, name) for name in scale.shards)) or None
-    found = {
-        f"scale of {path}": _digest([shards, scale.consistency, scale.replicas, scale.tolerance])
+    digests = {
+        scale_name(path): _digest([shards, scale.consistency, scale.replicas, scale.tolerance])
     }
     plain = {}
     for slot in cell.soma_slots.values():
@@ -73,30 +84,28 @@ def _digests_of_cell(cell: type[Cell], former_types: Mapping[str, str]) -> dict[
         names = {prop[0] for prop in props}
         if not names & _NODE_LOCAL:
             sealed = ENCRYPTED if "encrypted" in names else ""
-            home, _, name = slot.table.rpartition(".")
             declared = re.sub(
                 r"\w+", lambda word: former_types.get(word[0], word[0]), slot.type_text
             )
-            found[f"{sealed}slot {name} of {home}"] = _digest([declared, props])
+            digests[sealed + slot_name(slot.table)] = _digest([declared, props])
             if names.intersection(INDEXING):
                 others = [prop for prop in props if prop[0] not in INDEXING]
-                plain[f"{_MIGRATED}slot {name} of {home}"] = _digest([declared, others])
+                plain[_MIGRATED + slot_name(slot.table)] = _digest([declared, others])
     for migration in cell.soma_migrations or ():
         targets = map(
             cell.soma_table, [s.target for s in migration.conversions] + migration.rekeyed
         )
         for table in (*targets, *(drop.tables(path)[0] for drop in migration.drops)):
-            home, _, name = table.rpartition(".")
-            found[f"{_MIGRATED}slot {name} of {home}"] = str(migration.number)
-    found |= {name: found.get(name, "") + _PLAIN + digest for name, digest in plain.items()}
+            digests[_MIGRATED + slot_name(table)] = str(migration.number)
+    digests |= {name: digests.get(name, "") + _PLAIN + digest for name, digest in plain.items()}
     for machine in cell.soma_machines.values():
         home, _, name = machine.table.partition(".#machine.")
         lifecycle = f"lifecycle {name} of {home}"
-        found[lifecycle] = _digest([machine.stored(machine.initial)])
+        digests[lifecycle] = _digest([machine.stored(machine.initial)])
         for transition in () if cell.soma_steps(machine.name) else machine.arrows:
             source, target = machine.stored(transition.source), machine.stored(transition.target)
-            found[_shorten_name(f"arrow {source} -> {target} of {lifecycle}")] = ""
-    return found
+            digests[_shorten_name(f"arrow {source} -> {target} of {lifecycle}")] = ""
+    return digests
 
 
 def _arguments(slot: SlotDecl[Any], prop: Prop, former_types: Mapping[str, str]) -> list[str]:

@@ -17,6 +17,7 @@ SEVERAL = 2
 """The number of members from which every harmful change applies."""
 
 STOP = "stop all nodes, then start them with the new version"
+_MERGE = f"{STOP}: each member of a cluster merges its rows, or warns that they conflict"
 _FRESH = "take a backup with the old version, and restore it into a fresh cluster"
 
 
@@ -42,6 +43,8 @@ def scale_changes(old: Schema, new: Schema) -> Iterator[ScaleChange]:
     """Yield the changes for each cell, and for each table that has changed its cell."""
     with_data = {table.cell for table in old.tables.values() if table.kept}
     for path in (path for path in old.cells if path in new.cells):
+        if path not in with_data and path not in old.scales:
+            continue  # it has nothing to merge, like many cells that a top-level `scale` reaches
         for change in _of_cell(path, old.scales.get(path), new.scales.get(path)):
             yield change if path in with_data else change._replace(members=0)
     for name, was in old.tables.items():
@@ -51,7 +54,17 @@ def scale_changes(old: Schema, new: Schema) -> Iterator[ScaleChange]:
             scales = old.scales.get(was.cell), new.scales.get(now.cell)
             own = (s and replace(s, shards=(stored,) * (stored in s.shards)) for s in scales)
             yield from _of_cell(name, *own)
+        if now is not None and was.kept and _loses_local(old, new, name):
+            yield ScaleChange(f"{now} is now shared: it was local to each node", _MERGE)
     yield from _of_raft_log(old, new)
+
+
+def _loses_local(old: Schema, new: Schema, table: str) -> bool:
+    """Return whether a table of a cell that already had `scale` is no longer `local`."""
+    before, after = ((schema.declarations or {}).get(table) for schema in (old, new))
+    if before is None or after is None or old.tables[table].cell not in old.scales:
+        return False
+    return "local" in before.properties and "local" not in after.properties
 
 
 def _of_cell(path: str, before: Scale | None, after: Scale | None) -> Iterator[ScaleChange]:
@@ -60,11 +73,8 @@ def _of_cell(path: str, before: Scale | None, after: Scale | None) -> Iterator[S
             text = f"'{path}' is no longer scaled: the nodes' data would diverge"
             yield ScaleChange(text, members=SEVERAL)
         elif after is not None:
-            yield ScaleChange(
-                f"'{path}' is now scaled: its memory was previously local to each node",
-                "start the node whose data you want to keep, and join the others with"
-                " --discard-local",
-            )
+            text = f"'{path}' is now scaled: its memory was previously local to each node"
+            yield ScaleChange(text, _MERGE)
         return
     if before.shards != after.shards:
         was, now = (", ".join(scale.shards) or "none" for scale in (before, after))

@@ -1,0 +1,202 @@
+"""Writes the rows that a member has set aside to the shared tables: all of them, or none.
+
+Nodes have drawn the same ids for different things. If order 1 of this node conflicts with the
+cluster's, its state, its lines and its jobs must not attach to the other order either.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing
+from functools import partial
+from itertools import islice
+from typing import TYPE_CHECKING, TypeVar
+
+import trio
+
+from ...core.backends.placement import row_tables_of
+from ...core.backends.sqlite.database import Database
+from ...core.base.log_escaping import printable
+from ...core.errors import SomaError
+from ...core.executor.schema_tables import is_shared
+from ...core.jobs.transactions import commit
+from ...core.model.slot_properties import SlotRules
+from ...core.storage.interface import TRANSIENT, TableHandle
+from ...core.storage.rows import Key, TableEntry
+from ...core.txn.job_outbox import OUTBOX
+from ...core.txn.transaction import CURRENT, fetched
+from ...core.values import equal
+
+if TYPE_CHECKING:
+    from ...core.executor.app import App
+    from ..engine import ClusterEngine
+    from .set_aside import Ledger, SetAside
+
+T = TypeVar("T")
+Rows = Sequence[tuple[TableHandle, Key, TableEntry]]
+
+BATCH_ROWS = 40
+"""The rows of one transaction. With their reads, they fit etcd's default of 128 operations."""
+TURN_MS = 60_000
+"""How long a node may make no progress before another one takes its turn to merge."""
+_TURN_POLL_SECONDS = 0.1
+_TURN = "merging"
+"""The key, in the table of the schema, of the node that is merging and of its last step."""
+_PROGRESS = "#merged_rows"
+
+
+def declare_progress(engine: ClusterEngine) -> TableHandle:
+    """Return the node's own table of merged and skipped rows, by folder. Call it before `open`."""
+    return engine.table(_PROGRESS, SlotRules(persistent=True))
+
+
+class RowMerge:
+    """Merges one record of a ledger. It continues after a crash, and writes no row twice."""
+
+    def __init__(self, app: App, engine: ClusterEngine, ledger: Ledger, record: SetAside) -> None:
+        self._app, self._engine, self._ledger, self._record = app, engine, ledger, record
+        self._folder = ledger.data / record.folder
+        cells = [app.cells[kind.soma_path] for kind in app.spec.all_cells]
+        self._row_tables = {name for cell in cells for name in row_tables_of(type(cell))}
+        slots = (
+            getattr(cell, decl.attribute) for cell in cells for decl in cell.soma_slots.values()
+        )
+        self._slots = [getattr(slot, "local", slot) for slot in slots]
+        tables = filter(None, map(engine.local.known, record.rows))
+        self._tables = sorted(
+            tables, key=lambda table: OUTBOX in table.name
+        )  # jobs need their rows
+
+    async def run(self, despite_conflicts: bool) -> str:
+        """Merge the rows if that is safe or wanted. Return a line for the log if none warns.
+
+        It waits for a quorum. Raises SomaError or OSError.
+        """
+        record = self._record
+        with closing(Database(self._folder)) as archive:
+            if record.state != "merging" and not despite_conflicts:
+                conflicts: list[str] = []
+                for rows in self._batches(archive):
+                    conflicts += await self._in_turn(partial(self._conflicts, rows))
+                if conflicts:
+                    return await self._finish_with_conflicts(conflicts)
+            record.state = "merging"
+            self._ledger.save()
+            start = skipped = 0
+            for rows in self._batches(archive):
+                skipped = await self._in_turn(partial(self._write, rows, start))
+                start += len(rows)
+        return await self._finish(skipped)
+
+    def _batches(self, archive: Database) -> Iterator[Rows]:
+        rows = ((table, *item) for table in self._tables for item in archive.load(table))
+        while batch := list(islice(rows, BATCH_ROWS)):
+            yield batch
+
+    async def _in_turn(self, step: Callable[[], T], is_last: bool = False) -> T:
+        """Run a step as a transaction, while no other node is between its first and last step."""
+        app, turns = self._app, self._app.schema_tables[0]
+
+        def attempt() -> list[T]:
+            transaction, now = CURRENT.get(), app.engine.clock()
+            transaction.row_limit, transaction.unchecked = 0, True
+            if not is_shared(turns):
+                return [step()]
+            turn = transaction.get(turns, _TURN)
+            if turn and turn.value[0] != app.node and turn.value[1] + TURN_MS > now:
+                return []
+            result = step()
+            transaction.write(turns, _TURN, None if is_last else TableEntry([app.node, now]))
+            return [result]
+
+        while True:
+            done: list[T] = await commit(app, app.top_level[0], partial(fetched, attempt))
+            if done:
+                return done[0]
+            await trio.sleep(_TURN_POLL_SECONDS)
+
+    def _conflicts(self, rows: Rows) -> list[str]:
+        """Return the table of each row that conflicts with the cluster's."""
+        return [row[0].name for row in rows if self._is_conflict(*row)]
+
+    def _is_conflict(self, table: TableHandle, key: Key, entry: TableEntry) -> bool:
+        transaction = CURRENT.get()
+        if table.name not in self._row_tables or self._has_expired(entry):
+            return False
+        if not table.log and (theirs := transaction.get(table, key)) is not None:
+            return not equal(theirs.value, entry.value)
+        slots = (slot for slot in self._slots if table in (slot.table, slot.log))
+        try:
+            for unique in (unique for slot in slots for unique in slot.unique):
+                unique.check(transaction, table, "" if table.log else key, entry.value)
+        except SomaError as error:
+            if error.kind in TRANSIENT:
+                raise
+            return True
+        return False
+
+    def _has_expired(self, entry: TableEntry) -> bool:
+        return 0 < entry.expires <= self._engine.clock()
+
+    def _write(self, rows: Rows, start: int) -> int:
+        """Write the rows from position `start`, and return how many were skipped so far."""
+        transaction, progress = CURRENT.get(), declare_progress(self._engine)
+        done, skipped = (transaction.get(progress, self._record.folder) or TableEntry([0, 0])).value
+        if done > start:
+            return int(skipped)
+        # All reads come first, because one that must wait repeats this step.
+        fitting = [row for row in rows if not self._is_conflict(*row)]
+        missing = [row for row in fitting if row[0].log or transaction.get(*row[:2]) is None]
+        for table, key, entry in missing:
+            if not self._has_expired(entry):
+                copy = TableEntry(entry.value, entry.written, entry.expires)
+                transaction.write(
+                    table, self._app.engine.record_key(table) if table.log else key, copy
+                )
+        skipped += len(rows) - len(fitting)
+        transaction.write(progress, self._record.folder, TableEntry([start + len(rows), skipped]))
+        return int(skipped)
+
+    async def _finish_with_conflicts(self, conflicts: list[str]) -> str:
+        await self._in_turn(lambda: None, is_last=True)
+        self._record.state = "conflicting"
+        self._record.warning = (
+            f"{self._summary} are not shared, because {len(conflicts)} of them conflict with the "
+            f"cluster's in {', '.join(dict.fromkeys(conflicts))}. They are in '{self._folder}': "
+            "restart with --join and --merge to add the others, or serve a copy with --data "
+            "to read them, and then delete that directory"
+        )
+        self._ledger.save()
+        return ""
+
+    async def _finish(self, skipped: int) -> str:
+        rules = self._app.rules
+        forget = (lambda: None) if rules is None else lambda: rules.forget_unenforced(CURRENT.get())
+        await self._in_turn(forget, is_last=True)  # so that the rules are validated again
+        record = self._record
+        record.state, record.warning = "merged", ""
+        originals = f"They are also in '{self._folder}', which --data can open, until you delete it"
+        if skipped:
+            record.warning = (
+                f"{self._summary} were merged, except for {skipped} that conflict with the "
+                f"cluster's. {originals}"
+            )
+        elif not all(table.strong for table in self._tables):
+            record.warning = (
+                f"{self._summary} were merged, but another node's row with the same key may "
+                f"replace one. {originals}"
+            )
+        self._ledger.save()
+        if record.warning:
+            return ""
+        shutil.rmtree(self._folder)
+        return f"cluster: {self._summary} were merged"
+
+    @property
+    def _summary(self) -> str:
+        rows = (
+            (name, size) for name, size in self._record.rows.items() if name in self._row_tables
+        )
+        listed = ", ".join(f"{name}: {size}" for name, size in sorted(rows))
+        return printable(f"this node's own rows ({listed})")

@@ -1,0 +1,85 @@
+"""A member's own data: what its program does not share, and what it has only begun to share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+import trio
+
+from ...core.backends.sqlite.disk_health import storage_error
+from ...core.node.single_node import replicas_of
+from .merge import RowMerge, declare_progress
+from .peers import SharingGuard
+from .set_aside import set_aside_rows
+
+if TYPE_CHECKING:
+    from ...core.executor.app import App
+    from ...core.node.options import ServeOptions
+    from ...core.node.shutdown_signals import ShutdownController
+    from ...core.protocols.wire.handshake import Hello
+    from ...core.txn.program import ProgramSpec
+    from ..engine import ClusterEngine
+
+
+class OwnData:
+    """Create it before `engine` opens. Raises SomaError or OSError."""
+
+    def __init__(self, spec: ProgramSpec, options: ServeOptions, engine: ClusterEngine) -> None:
+        self._spec, self._options, self._engine = spec, options, engine
+        self._ledger = set_aside_rows(spec, options.data, options.etcd is not None)
+        if self._ledger.unmerged():
+            declare_progress(engine)
+
+    def guard(self, me: Hello) -> SharingGuard:
+        """Return the judge of this node's peers."""
+        tables = {name for record in self._ledger.records for name in record.tables}
+        return SharingGuard(self._spec, me, tables)
+
+    def warnings(self) -> list[str]:
+        """Return what differs from node to node although the program does not say so."""
+        is_cluster = replicas_of(self._spec) > 1 or self._options.etcd is not None
+        unshared = (
+            f"each node has its own {', '.join(cell.soma_unshared)} of cell '{cell.soma_name}': "
+            "share it with `scale` in the cell or at the top level of the main file, or declare it "
+            f"`cell {cell.soma_name} [local]` (see `soma fix`)"
+            for cell in self._spec.all_cells
+            if cell.soma_unshared and is_cluster
+        )
+        return [*unshared, *self._ledger.warnings()]
+
+    async def merge(
+        self, app: App, log: Callable[[str], None], stopper: ShutdownController
+    ) -> bool:
+        """Share the rows that were set aside, and log the warnings. Raises SomaError.
+
+        Returns False if the node is to stop first, which it may while it waits for a quorum.
+        """
+        if self._ledger.unmerged():
+            async with trio.open_nursery() as waiting:
+
+                async def give_up() -> None:
+                    await stopper.wait(1)
+                    waiting.cancel_scope.cancel()
+
+                waiting.start_soon(give_up)
+                await self._merge_all(app, log)
+                waiting.cancel_scope.cancel()
+            if stopper.requests:
+                return False
+        for warning in self.warnings():
+            log(f"warning: {warning}")
+        return True
+
+    async def _merge_all(self, app: App, log: Callable[[str], None]) -> None:
+        choice = self._options.cluster.local_data
+        for record in self._ledger.unmerged():
+            if record.state == "conflicting" and choice != "merge":
+                continue  # the cluster's rows may be gone by now, but not what refers to them
+            log(f"cluster: merging this node's own rows from '{self._ledger.data / record.folder}'")
+            try:
+                merge = RowMerge(app, self._engine, self._ledger, record)
+                if line := await merge.run(despite_conflicts=choice == "merge"):
+                    log(line)
+            except OSError as error:
+                raise storage_error(f"cannot merge this node's own rows: {error}") from error

@@ -1,0 +1,67 @@
+"""Keeps a node that shares a table apart from one that has its own rows in it.
+
+A member applies the Raft log to every table that the log names, so the second node would overwrite
+its rows with the cluster's.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from typing import TYPE_CHECKING
+
+from ...core.backends.placement import STRONG, row_tables_of
+from ...core.bus.program_fingerprint import CONSENSUS, ENCRYPTED, scale_name, slot_name
+from ...core.protocols.wire.handshake import GUARDS_OWN_ROWS, Hello
+
+if TYPE_CHECKING:
+    from ...core.txn.program import ProgramSpec
+
+
+class SharingGuard:
+    """Judges the peers of a node that has set the tables `formerly_own` aside."""
+
+    def __init__(self, spec: ProgramSpec, me: Hello, formerly_own: Collection[str]) -> None:
+        self._me = me
+        self._own = list(_own_parts(spec)) if CONSENSUS in me.digests else []
+        parts = _strong_parts(spec, formerly_own)
+        self._shared = [name for name in parts if _shares(me, name)]
+
+    def objection(self, peer: Hello) -> str:
+        """Return why a peer is rejected, or "" to admit it."""
+        if name := next((name for name in self._own if _shares(peer, name)), ""):
+            return _reason(name, peer, self._me)
+        if GUARDS_OWN_ROWS in peer.features:
+            return ""
+        name = next((name for name in self._shared if not _shares(peer, name)), "")
+        return name and _reason(name, self._me, peer)
+
+
+def _shares(node: Hello, name: str) -> bool:
+    return name in node.digests or ENCRYPTED + name in node.digests
+
+
+def _reason(name: str, sharing: Hello, other: Hello) -> str:
+    return (
+        f"'{sharing.id}' shares {name.replace('scale of', 'cell')}, but '{other.id}' has its own "
+        "rows there: stop all nodes, then start them with the new version"
+    )
+
+
+def _own_parts(spec: ProgramSpec) -> Iterator[str]:
+    """Yield the names of the digests with which a peer would share this node's own tables."""
+    for cell in spec.all_cells:
+        if cell.soma_scale is None and (cell.soma_machines or cell.soma_stores):
+            yield scale_name(cell.soma_path)
+        for slot in cell.soma_slots.values():
+            if cell.soma_scale is None or not slot.shared:
+                yield slot_name(slot.table)
+
+
+def _strong_parts(spec: ProgramSpec, tables: Collection[str]) -> Iterator[str]:
+    """Yield the names of the digests with which a peer shares those of `tables` that are strong."""
+    for cell in spec.all_cells:
+        if cell.soma_scale is not None and cell.soma_scale.consistency == STRONG:
+            if any(name in tables for name in row_tables_of(cell)):
+                yield scale_name(cell.soma_path)
+            slots = cell.soma_slots.values()
+            yield from (slot_name(slot.table) for slot in slots if slot.table in tables)

@@ -1,0 +1,204 @@
+"""Moves a member's own rows out of the tables that its program now shares.
+
+Left in place, they would be visible on this replica only. They go to a data directory of their
+own, `set-aside-N`, before the engine opens; `merge.py` then writes them in ordinary transactions.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Collection, Iterator
+from itertools import count
+from pathlib import Path
+from typing import TYPE_CHECKING, Literal
+
+import apsw
+import msgspec
+
+from ...core.backends.placement import SCHEMA, row_tables_of, shared_tables_of
+from ...core.backends.sqlite.closed_directory import ClosedDirectory, closed_directory
+from ...core.backends.sqlite.database import DATABASE
+from ...core.backends.sqlite.disk_health import storage_error
+from ...core.backends.sqlite.member_directory import RAFT_META
+from ...core.backends.sqlite.staging_tables import GONE
+from ...core.backends.version_rows import STAMPS, SYSTEM
+from ...core.base.atomic_files import make_folder, make_private, sync_folder, write_atomic
+from ...core.executor.schema_tables import OWN_SCHEMA
+from ...core.model.migration_spec import MIGRATIONS
+from ...core.schema.comparison import between_versions
+from ...core.schema.model import KEY, Schema, decode_record, schema_of
+from ..strong.raft_driver import KEPT
+
+if TYPE_CHECKING:
+    from ...core.txn.cell import Cell
+    from ...core.txn.program import ProgramSpec
+
+LEDGER = "set-aside.json"
+_KEY_FILE = "soma.key"
+
+
+class SetAside(msgspec.Struct):
+    """The `tables` that became shared at one start, and the `folder` with their `rows`.
+
+    `state` is "waiting" until the rows have been compared with the cluster's, then "conflicting"
+    or "merging", and at last "merged". `warning` is shown for as long as the folder exists.
+    """
+
+    tables: list[str]
+    rows: dict[str, int]
+    folder: str = ""
+    state: Literal["waiting", "conflicting", "merging", "merged"] = "merged"
+    warning: str = ""
+
+
+class _Stored(msgspec.Struct):
+    records: list[SetAside]
+    format: Literal[1] = 1
+
+
+class Ledger:
+    """The record of what a data directory has set aside. Raises SomaError or OSError."""
+
+    def __init__(self, data: Path) -> None:
+        self.data, self._file = data, data / LEDGER
+        try:
+            content = self._file.read_bytes() if self._file.exists() else b'{"records": []}'
+            self.records = msgspec.json.decode(content, type=_Stored).records
+        except msgspec.MsgspecError as error:
+            raise storage_error(f"cannot read '{self._file}': {error}") from error
+
+    def save(self) -> None:
+        write_atomic(self._file, msgspec.json.encode(_Stored(self.records)))
+
+    def _with_rows(self) -> Iterator[SetAside]:
+        """Yield the records whose folder an operator has not deleted."""
+        folders = (record for record in self.records if record.folder)
+        return (record for record in folders if (self.data / record.folder / DATABASE).exists())
+
+    def unmerged(self) -> list[SetAside]:
+        return [record for record in self._with_rows() if record.state != "merged"]
+
+    def warnings(self) -> list[str]:
+        return [record.warning for record in self._with_rows() if record.warning]
+
+
+def set_aside_rows(spec: ProgramSpec, data: Path, uses_etcd: bool) -> Ledger:
+    """Empty the newly shared tables of a closed directory. Raises SomaError or OSError."""
+    ledger = Ledger(data)
+    shared = {name for cell in spec.all_cells for name in shared_tables_of(cell)}
+    for record in ledger.unmerged():
+        if unshared := sorted(record.rows.keys() - shared):
+            raise storage_error(
+                f"the rows of {', '.join(unshared)} wait in '{data / record.folder}' to be shared: "
+                "start the version that shares them, or move that directory away to go without them"
+            )
+    if not (data / DATABASE).exists():
+        return ledger
+    with closed_directory(data) as directory:
+        old = _own_schema(directory)
+        if tables := list(_newly_shared(spec, directory, old, uses_etcd)):
+            # After a crash, the ledger may have tables that are still in place.
+            known = {name for record in ledger.unmerged() for name in record.tables}
+            if fresh := [name for name in tables if name not in known]:
+                ledger.records.append(_archive(spec, directory, old, fresh, data))
+                ledger.save()
+            with directory.connection:
+                retire = "UPDATE soma_tables SET name = ? || tbl WHERE name = ?"
+                directory.connection.executemany(retire, [(GONE, name) for name in tables])
+    return ledger
+
+
+def _own_schema(directory: ClosedDirectory) -> Schema | None:
+    """Return the schema of the last program that ran on this node."""
+    stored = directory.string(OWN_SCHEMA, KEY) or directory.string(SCHEMA, KEY)
+    return decode_record(stored).schemas[0] if stored else None
+
+
+def _newly_shared(
+    spec: ProgramSpec, directory: ClosedDirectory, old: Schema | None, uses_etcd: bool
+) -> Iterator[str]:
+    """Yield the stored tables that the program shares, but that were never replicated here."""
+    predates_marks = directory.count(RAFT_META) and not directory.count(SYSTEM + KEPT)
+    if not directory.members or predates_marks:
+        return  # a standalone or restored directory founds a cluster with all its rows
+    # Tables can also lack a mark because a standalone process has created them, or etcd has them.
+    needs_evidence = uses_etcd or not directory.is_member
+    for cell in spec.all_cells:
+        unmarked = [
+            name
+            for name in shared_tables_of(cell)
+            if name in directory.names
+            and name + STAMPS not in directory.names
+            and directory.string(SYSTEM + KEPT, name) is None
+            and not name.endswith(MIGRATIONS)  # every node has run the same migrations
+        ]
+        own = [name for name in row_tables_of(cell) if name in unmarked]
+        if any(not needs_evidence or _was_local(old, cell, name) for name in own):
+            yield from unmarked
+
+
+def _was_local(old: Schema | None, cell: type[Cell], table: str) -> bool:
+    if old is None or table not in old.tables:
+        return False
+    declared = (old.declarations or {}).get(table)
+    return cell.soma_path not in old.scales or bool(declared and "local" in declared.properties)
+
+
+def _archive(
+    spec: ProgramSpec, directory: ClosedDirectory, old: Schema | None, tables: list[str], data: Path
+) -> SetAside:
+    """Copy the tables to a new folder, unless they are empty."""
+    rows = {name: size for name in tables if (size := directory.count(name))}
+    if not rows:
+        return SetAside(tables, rows)
+    if old is not None:
+        _reject_other_changes(old, schema_of(spec), rows)
+    folder = next(path for at in count(1) if not (path := data / f"set-aside-{at}").exists())
+    try:
+        make_folder(folder)
+        if (data / _KEY_FILE).exists():
+            write_atomic(folder / _KEY_FILE, (data / _KEY_FILE).read_bytes())
+        schema = OWN_SCHEMA if directory.count(OWN_SCHEMA) else SCHEMA
+        sources = {name: name for name in tables} | {SCHEMA: schema}
+        _copy_tables(directory, sources, folder / DATABASE)
+        make_private(folder / DATABASE)
+        sync_folder(folder)
+    except (OSError, apsw.Error) as error:
+        shutil.rmtree(folder, ignore_errors=True)
+        raise storage_error(f"cannot copy this node's rows to '{folder}': {error}") from error
+    return SetAside(tables, rows, folder.name, "waiting")
+
+
+def _reject_other_changes(old: Schema, new: Schema, tables: Collection[str]) -> None:
+    """Raise SomaError if the rows need a check or a conversion, which would not see them."""
+    changes = [
+        difference.text
+        for difference in between_versions(old, new)
+        if difference.table in tables and not difference.is_legacy
+    ]
+    changes += [f"'{name}' is migrated" for name in tables if name in new.migrated(old.migrations)]
+    if changes:
+        raise storage_error(
+            f"this version shares rows that each node had for itself, and {changes[0]}: deploy "
+            "the two changes one after the other"
+        )
+
+
+def _copy_tables(directory: ClosedDirectory, sources: dict[str, str], file: Path) -> None:
+    """Write a database whose tables have the stored rows of their `sources`. Raises apsw.Error."""
+    read, copy = directory.connection.execute, apsw.Connection(str(file))
+    present = {name: directory.names[of] for name, of in sources.items() if of in directory.names}
+    try:
+        with copy:
+            for table in ("soma_meta", "soma_tables", *present.values()):
+                copy.execute(read("SELECT sql FROM sqlite_master WHERE name = ?", (table,)).get)
+            meta = read("SELECT key, value FROM soma_meta WHERE key IN ('schema', 'proof')")
+            copy.executemany("INSERT INTO soma_meta VALUES (?, ?)", meta)
+            copy.executemany("INSERT INTO soma_tables VALUES (?, ?)", present.items())
+            for table in present.values():
+                rows = read(
+                    f'SELECT key, value, type, written, expires FROM "{table}" ORDER BY key'
+                )
+                copy.executemany(f'INSERT INTO "{table}" VALUES (?, ?, ?, ?, ?)', rows)
+    finally:
+        copy.close()
