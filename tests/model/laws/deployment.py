@@ -87,6 +87,9 @@ class Deployment(ExitStack):
         for name, text in files.items():
             (self._folder / name).parent.mkdir(exist_ok=True)
             (self._folder / name).write_text(text, "utf-8")
+        return self._load()
+
+    def _load(self):
         main = self._folder / "app.cell"
         loaded = load(main)
         if loaded.program is None:
@@ -148,7 +151,7 @@ class Deployment(ExitStack):
         """Return the status, the content type and the body of the response to a call."""
         headers = {"Content-Type": "application/json"} if call.body else {}
         if call.user:
-            headers["X-API-Key"] = _API_KEYS[call.user][0]
+            headers |= self._credentials(call.user)
         try:
             with closing(HTTPConnection("127.0.0.1", self._port, TIMEOUT_SECONDS)) as connection:
                 connection.request(call.method, call.target, call.body, headers)
@@ -158,6 +161,9 @@ class Deployment(ExitStack):
             raise Mismatch(f"no response: {call}: {error!r}\n{self._node.log()}") from None
         expect(response.status < 500, f"server error: {call}: {body}\n{self._node.log()}")
         return response.status, response.getheader("Content-Type"), body
+
+    def _credentials(self, user):
+        return {"X-API-Key": _API_KEYS[user][0]}
 
     def settle(self):
         """Wait for the jobs and timeouts that are about to run."""

@@ -1,0 +1,161 @@
+"""The cluster law: a service responds alike on one node and through any node of three.
+
+The service has several files, sessions and a timer besides its drawn constructs. If it lacks a
+`scale` section somewhere, `check` must warn, and the law must hold after `soma fix`.
+"""
+
+from __future__ import annotations
+
+import json
+import traceback
+from contextlib import closing
+from http.client import HTTPConnection
+from itertools import zip_longest
+from random import Random
+
+from features.base import Mismatch, expect
+from ports import free_port
+
+from somac.cli.compile_pipeline import compile_in_memory
+from somac.frontend.diagnostics import Severity
+
+from .constructs import generate_service
+from .deployment import Deployment, soma
+from .nodes import TIMEOUT_SECONDS, SourceNode
+from .service_program import MAIN_CELL, USERS, Call
+
+SCALE = "scale { replicas: 3, consistency: strong, tolerance: 1 }"
+FORMS = ("top_level", "forgotten", "each_cell")
+"""Where `scale` is: at the top of the main file, in all cells but one, or in all cells."""
+TIMER_CELL = "Metronome"
+_IN_CALL_ORDER = ("/open_ticket",)
+"""The routes that show the order of drawn ids, which is that of the calls only on one node."""
+
+
+def _add_sessions(program):
+    parameters = {"name": "String"}
+    program.add_route("POST enter", parameters, "sign_in(name, [])", access="public", weight=0)
+
+
+def _add_timer(program):
+    """Nine ticks take at least 700 ms, unless several nodes run the timer."""
+    program.add_slot("beats", "Map<String, Int>", "public")
+    program.add_section("""on is_beating() { (beats["left"] ?? 0) > 0 }
+        on beat() {
+        if is_beating() {
+        beats.set("left", (beats["left"] ?? 0) - 1)
+        beats.set("end", now_ms())
+        }
+        }""")
+    program.add_section(f"every 100ms {{ {MAIN_CELL}.beat() }}", cell=TIMER_CELL)
+    body = 'beats.set("left", 9)\nbeats.set("start", now_ms())'
+    program.add_route("POST start_beats", {}, body, weight=0)
+    body = 'return (beats["end"] ?? 0) - (beats["start"] ?? 0) >= 600'
+    program.add_route("GET beats_were_apart", {}, body, weight=0)
+    for method, target in (("POST", "/start_beats"), ("GET", "/beats_were_apart")):
+        program.last_calls.append(Call(method, target, None, USERS[0]))
+    program.pending.append("is_beating()")
+    program.routes = [route for route in program.routes if route.name != "pending"]
+    access = "public, scan" + ", bypass_policies" * ("policies" in program.traits)
+    program.add_route("GET pending", {}, " || ".join(program.pending), access=access, weight=0)
+
+
+class ClusterDeployment(Deployment):
+    """Nodes that have joined the first with no other setting. Users present session cookies."""
+
+    def __init__(self, program, size, rng):
+        super().__init__(program)
+        self._size, self._rng = size, rng
+        self._members, self._cookies = [], {}
+
+    def fix(self):
+        """Run `soma fix`, and return the diagnostics that remain."""
+        soma("fix", self._unit.path)
+        return self._load()
+
+    def launch(self):
+        spec = compile_in_memory(self._unit)
+        for _ in range(self._size):
+            self._port = free_port()
+            seed = [f"--join=127.0.0.1:{port}" for port, _ in self._members[:1]]
+            options = [f"--port={self._port}", f"--data={self.new_path()}", *seed]
+            self._node = SourceNode(spec, {}, options)
+            self.callback(self._node.stop)
+            self._members.append((self._port, self._node))
+            self._wait_until(self._is_ready, "start")
+
+    def send_to_any(self, call):
+        is_pinned = call.target in _IN_CALL_ORDER
+        self._port, self._node = self._members[0] if is_pinned else self._rng.choice(self._members)
+        return self.send(call)
+
+    def _credentials(self, user):
+        """Sign a user in on the node of their first call."""
+        if user not in self._cookies:
+            with closing(HTTPConnection("127.0.0.1", self._port, TIMEOUT_SECONDS)) as connection:
+                connection.request("POST", "/enter", json.dumps({"name": user}))
+                self._cookies[user] = connection.getresponse().headers["Set-Cookie"].split(";")[0]
+        return {"Cookie": self._cookies[user]}
+
+
+class ClusterTrial:
+    """The seed chooses the form of `scale`, and the cell that is `forgotten` unless it is given."""
+
+    def __init__(self, seed, forgotten=None):
+        self.seed, self.form = seed, "forgotten" if forgotten else FORMS[seed % len(FORMS)]
+        self.program = program = generate_service(seed)
+        _add_sessions(program)
+        _add_timer(program)
+        self.calls = program.draw_calls()
+        rng = Random(f"cluster/{seed}")
+        self.forgotten = forgotten
+        if self.form == "forgotten" and not forgotten:
+            self.forgotten = rng.choice(list(program.cells))
+        self._distribute(rng)
+
+    def _distribute(self, rng):
+        program = self.program
+        if self.form == "top_level":
+            program.declarations.append(SCALE)
+        else:
+            for cell in program.cells.keys() - {self.forgotten}:
+                program.add_section(SCALE, cell)
+        program.moved = {
+            position: rng.choice(["first", "second"])
+            for position, source in enumerate(program.top_level())
+            if source != SCALE and rng.random() < 0.8
+        }
+
+    def mismatch(self):
+        """Return the first response that three nodes give differently, or "" if there is none."""
+        try:
+            for alone, together in zip_longest(self._run(1), self._run(3)):
+                expect(alone == together, f"responses:\n  one node: {alone}\n  three: {together}")
+        except Mismatch as mismatch:
+            return str(mismatch)
+        except Exception:
+            return f"crash: {traceback.format_exc()}"
+        return ""
+
+    def _run(self, size):
+        responses = []
+        with ClusterDeployment(self.program, size, Random(f"nodes/{self.seed}")) as deployment:
+            diagnostics = deployment.check()
+            if size > 1 and any(diagnostic.code == "W171" for diagnostic in diagnostics):
+                diagnostics = deployment.fix()
+                expect(all(d.code != "W171" for d in diagnostics), "unfixed: W171 remains")
+            errors = [d.message for d in diagnostics if d.severity is Severity.ERROR]
+            expect(not errors, f"rejected: {errors}")
+            deployment.launch()
+            for number, call in enumerate(self.calls):
+                responses.append((number, call, *deployment.send_to_any(call)))
+                if call.method != "GET":
+                    deployment.settle()
+        return responses
+
+    def report(self, mismatch):
+        """Return the program, its calls, and how to repeat the trial."""
+        lines = [f"// {path}\n{text}" for path, text in self.program.files().items()]
+        lines += [f"{number:>3} {call}" for number, call in enumerate(self.calls)]
+        command = f"python tests/soak/cluster_law_campaign.py 1 {self.seed}"
+        return "\n".join([*lines, "", mismatch, f"to reproduce: {command}"])
