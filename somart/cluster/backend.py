@@ -21,7 +21,7 @@ from ..standalone.backend import load_data
 from ..standalone.backup import BackupError
 from ..standalone.bus_host import BusHost, BusMember, OperatorServices
 from .bootstrap import ClusterNode
-from .join_checks import BootError, validate_program
+from .join_checks import BootError, validate_program, with_seeds_to_ask
 from .log_purge import await_replication, purge_before_stop, purge_logs
 from .member_deploy import MemberDeploy
 from .online_backup import member_backup, recovery_backup
@@ -66,6 +66,8 @@ class ClusterBackend:
             if self._options.cluster.join:
                 validate_program(self._spec, self._options)
             restore_recovery_backup(self._options.data, self._log.line)
+            cluster = with_seeds_to_ask(self._spec, self._options)
+            self._options = replace(self._options, cluster=cluster)
             stop = self._context.stopper.request
             return ClusterNode(self._spec, self._options, self._on_cluster_event, stop)
         except (BootError, BackupError, OSError) as error:
@@ -134,13 +136,17 @@ class ClusterBackend:
     def successor(self) -> ServeOptions | None:
         """See `NodeBackend.successor`.
 
-        After recovery from quorum loss, the node founds a new cluster. A founder that lost its disk
-        rejoins its old cluster and merges the writes that it accepted in the meantime.
+        The node founds a cluster after recovery from quorum loss, or if its seeds have none. A
+        founder that lost its disk rejoins its old cluster and merges the writes that it accepted in
+        the meantime.
         """
         cluster, stopper = self._options.cluster, self._context.stopper
         returning = self._member.returning
         if self._begins_anew and stopper.withdraw():
-            cluster = replace(cluster, join=())
+            cluster = replace(cluster, join=(), other_seeds=())
+        elif self._member.stops_to_found and stopper.withdraw():
+            if self._member.cluster_identity.newcomer:  # else a seed has admitted it meanwhile
+                cluster = replace(cluster, join=(), other_seeds=())
         elif not returning.begun or not stopper.withdraw():
             return None
         elif returning.address:

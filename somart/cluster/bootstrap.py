@@ -32,6 +32,7 @@ from .log_messages import ClockSkewLogger, ClusterEventLogger, ReadinessLogger
 from .membership.cluster_id import ClusterIdentity
 from .membership.duplicate_ids import is_duplicate_id
 from .membership.member_table import JOINING, REMOVED, Change, Superseded
+from .membership.seed_survey import survey_status, undecided_seeds
 from .node_assembly import NodeComponents, NodeSettings, voter_count
 from .replication.core import ClusterCore
 from .replication.status import raft_status, status_of
@@ -137,6 +138,8 @@ class ClusterNode:
         self.driver: NodeDriver | None = None
         self.core: ClusterCore | None = None
         self.stop = stop
+        self.stops_to_found = False
+        """Whether the node is stopping in order to found a cluster, since its seeds have none."""
         self._bus: Bus | None = None
         self._writable_at = -math.inf
         self._leaving: Decommission | None = None
@@ -158,7 +161,14 @@ class ClusterNode:
     def attach(self, addresses: NodeAddresses, hub: EventHub) -> None:
         """Assemble and start the node. `hub` carries the program's events. Raises SomaError."""
         cluster = self._options.cluster
-        setting = NodeSettings(addresses, cluster.join, cluster.config, self.clock, self.rng)
+        setting = NodeSettings(
+            addresses,
+            cluster.join,
+            cluster.config,
+            self.clock,
+            self.rng,
+            may_found=bool(cluster.other_seeds),
+        )
         self._parts = parts = NodeComponents(self._spec, self.engine, hub, setting, self)
         self.core, self.driver = parts.core, parts.driver
         if self._etcd is not None:
@@ -238,6 +248,7 @@ class ClusterNode:
                     self._disk.run_background_flush, self.engine.local.commits, self._log_error
                 )
                 nursery.start_soon(self._log_while_unready)
+                nursery.start_soon(self._survey_seeds)
                 nursery.start_soon(self._scrub)
                 nursery.start_soon(self._confirm_redundancy)
                 if self._etcd is not None:
@@ -256,6 +267,26 @@ class ClusterNode:
             await trio.sleep(ELECTION_SECONDS / 4)
             if self.engine.log.service is not None and not self._consensus_problem():
                 self._writable_at = time.monotonic()
+
+    async def _survey_seeds(self) -> None:
+        assert self._bus is not None
+        while self._asks_seeds:
+            if not undecided_seeds(self._options.cluster.other_seeds, self._bus.dial_failures):
+                self._log(f"cluster: {self._survey_status()}")
+                self.stops_to_found = True
+                self.stop()
+                return
+            await trio.sleep(READY_POLL_SECONDS)
+
+    @property
+    def _asks_seeds(self) -> bool:
+        return bool(self._options.cluster.other_seeds) and self.cluster_identity.newcomer
+
+    def _survey_status(self) -> str:
+        cluster, bus = self._options.cluster, self._bus
+        failures = {} if bus is None else bus.dial_failures
+        status = survey_status(cluster.own_seed, cluster.other_seeds, failures)
+        return f"{bus.distrust}; {status}" if bus is not None and bus.distrust else status
 
     async def _scrub(self) -> None:
         """Find damage in rows that no request reads."""
@@ -379,6 +410,8 @@ class ClusterNode:
             return "starting"
         if self.engine.halted:
             return self.engine.halted
+        if self._asks_seeds:
+            return f"joining: {self._survey_status()}"
         if core.membership.me.ring == JOINING:
             if any(core.membership.is_linked(id) for id in core.membership.live()):
                 return "joining: fetching its data"

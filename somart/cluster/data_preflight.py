@@ -42,6 +42,8 @@ class DataPreflight:
         """
         self.in_vain = False
         """Whether the node tried to join a cluster but was never admitted."""
+        self.has_cluster = False
+        """Whether the node has founded a cluster or was admitted to one."""
         self.entries: dict[str, int] = {}
         """The number of entries per replicated table, including those of strong cells."""
         self.strong = False
@@ -63,7 +65,9 @@ class DataPreflight:
         try:
             tables = catalogue(connection)
             self.member = bool(other_members(connection, tables))
-            self.in_vain = not self.member and _is_joining(connection, tables)
+            ring = _own_ring_state(connection, tables)
+            self.in_vain = not self.member and ring == JOINING
+            self.has_cluster = self.member or ring not in (None, JOINING)
             if self.member or not counted:
                 return
             replicated = {*placements_of(spec), *strong} - {SCHEMA, ADDED_FIELDS}
@@ -124,10 +128,10 @@ def _count(connection: apsw.Connection, table: str) -> int:
     return int(str(row[0]))
 
 
-def _is_joining(connection: apsw.Connection, tables: dict[str, str]) -> bool:
-    """Return whether the directory belongs to a node that has not yet fetched its data."""
+def _own_ring_state(connection: apsw.Connection, tables: dict[str, str]) -> str | None:
+    """Return whether the directory's node is joining or ready, or None if it was never a member."""
     if MEMBERS not in tables:
-        return False
-    found = connection.execute(f"SELECT value FROM \"{tables[MEMBERS]}\" WHERE key = '#me'")
-    record = next(found, None)
-    return record is not None and json.loads(str(record[0]))[_RING] == JOINING
+        return None
+    rows = connection.execute(f"SELECT value FROM \"{tables[MEMBERS]}\" WHERE key = '#me'")
+    record = next(rows, None)
+    return None if record is None else str(json.loads(str(record[0]))[_RING])

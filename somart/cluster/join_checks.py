@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..core.errors import SomaError
@@ -16,6 +17,7 @@ from .eventual.standalone_import import quarantine_database
 
 if TYPE_CHECKING:
     from ..core.node.options import ServeOptions
+    from ..core.protocols.wire.cluster_options import ClusterOptions
     from ..core.txn.program import ProgramSpec
 
 _CHOICES = "use --merge to add it to the cluster, or --discard-local to archive it"
@@ -23,6 +25,19 @@ _CHOICES = "use --merge to add it to the cluster, or --discard-local to archive 
 
 class BootError(Exception):
     """The node cannot start as a cluster member. The message is for the user."""
+
+
+def with_seeds_to_ask(spec: ProgramSpec, options: ServeOptions) -> ClusterOptions:
+    """Return options with which a first seed tries to join the others, unless it has data.
+
+    Standalone or restored data is meant to found a cluster. `other_seeds` remains only if it asks.
+    """
+    cluster, folder = options.cluster, options.data
+    if not cluster.other_seeds:
+        return cluster
+    if DataPreflight(spec, folder, counted=False).has_cluster or DataPreflight(spec, folder).total:
+        return replace(cluster, other_seeds=())
+    return replace(cluster, join=cluster.other_seeds, local_data="ask")
 
 
 def prepare(spec: ProgramSpec, options: ServeOptions, log: Callable[[str], None]) -> None:

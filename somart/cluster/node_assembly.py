@@ -41,7 +41,8 @@ class NodeSettings:
     """The settings for one run of a node.
 
     Without `seeds`, it founds a cluster unless its data already belongs to one. `service` sets the
-    limits of the Raft log, which tests may lower.
+    limits of the Raft log, which tests may lower. With `may_found`, its host restarts it without
+    seeds if none of them has a cluster (`membership/seed_survey.py`).
     """
 
     addresses: NodeAddresses
@@ -50,6 +51,7 @@ class NodeSettings:
     clock: Clock
     rng: Random
     service: ServiceConfig | None = None
+    may_found: bool = False
 
 
 class NodeComponents:
@@ -98,6 +100,7 @@ class NodeComponents:
             known=stored_members(shared),
             cluster=stored_cluster(shared),
             missed=host.missed,
+            may_found=setting.may_found,
         )
 
     def start(self) -> None:

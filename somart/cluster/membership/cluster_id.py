@@ -18,6 +18,7 @@ from ...core.protocols.wire.messages import Join, MemberState
 from ..timer_queue import WakeupFlag
 from .member_table import REMOVED, MemberTable
 from .peer_dialer import DialTargets
+from .seed_survey import NO_CLUSTER
 
 _ID_CHARS = 200
 _EPOCH_CHARS = 8
@@ -37,7 +38,7 @@ class ClusterIdentity:
     """The cluster that a node belongs to. `name` is empty until it is final.
 
     `newcomer` means that the node is joining and has not been admitted yet. `first` means that this
-    process founded the cluster.
+    process founded the cluster. `may_found` means that it will if its seeds have none.
     """
 
     def __init__(
@@ -50,7 +51,9 @@ class ClusterIdentity:
         newcomer: bool,
         first: bool,
         missed: Missed | None,
+        may_found: bool = False,
     ) -> None:
+        self._may_found = may_found
         self.name = cluster_name_for(me) if first else name
         self.newcomer = newcomer
         self._missed = missed
@@ -89,10 +92,7 @@ class ClusterIdentity:
         if reason is not None or not (self.newcomer or peer.cluster):
             return reason
         if self.newcomer and not dialled:
-            waits = f"'{self._me}' has not joined a cluster"
-            return (
-                waits if peer.cluster else f"{waits} either: start one node without --join or seeds"
-            )
+            return self._newcomer_reply(peer)
         if not (self.newcomer or self.name or self._is_known_peer(peer, dialled)):
             return (
                 f"'{peer.id}' belongs to cluster {peer.cluster}, which is unknown to '{self._me}'"
@@ -102,6 +102,14 @@ class ClusterIdentity:
         self._announced = self.greeting()  # the new link sends its own greeting
         self._bell.rung = True  # a new name must be stored
         return None
+
+    def _newcomer_reply(self, peer: Hello) -> str:
+        """Return why this node, which has no cluster, accepts no link."""
+        if peer.cluster:
+            return f"'{self._me}' has not joined a cluster"
+        if self._may_found and self._me < peer.id:  # of two first seeds, only one may found
+            return f"'{self._me}' is asking its seeds whether a cluster exists"
+        return f"'{self._me}' {NO_CLUSTER}: start one node without --join or seeds"
 
     def _lost_member_claim(self, peer: Hello) -> str:
         """Return this node's reaction if the peer claims it as a lost member, else ""."""

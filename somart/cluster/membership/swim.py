@@ -119,6 +119,7 @@ class Membership:
         known: Iterable[MemberState] = (),
         cluster: str = "",
         missed: Missed | None = None,
+        may_found: bool = False,
     ) -> None:
         self.config = config
         self.id = record.id
@@ -155,7 +156,15 @@ class Membership:
         first = self._fresh and record.ring == READY
         newcomer = record.ring == JOINING and not (others or cluster)
         self.cluster_identity = ClusterIdentity(
-            self.me, cluster, self.members, self._dialling, self.bell, newcomer, first, missed
+            self.me,
+            cluster,
+            self.members,
+            self._dialling,
+            self.bell,
+            newcomer,
+            first,
+            missed,
+            may_found,
         )
         self._comparing = MemberTableSync(
             config, clock, self.agenda, self.members, self.send, self.cluster_identity

@@ -160,7 +160,8 @@ class Bus:
         self._authenticated = 0
         self._pending: OrderedDict[trio.CancelScope, None] = OrderedDict()
         self._dialling: dict[str, trio.CancelScope] = {}
-        self._tried: set[str] = set()
+        self.dial_failures: dict[str, str] = {}
+        """Why the last dial of each address has failed, or "" if it has succeeded."""
         self._complaints = RateLimitedLog(clock, log)
         self._sleeping_until = 0
         self._woken = trio.Event()
@@ -178,7 +179,7 @@ class Bus:
 
     def has_tried(self, address: str) -> bool:
         """Return whether `address` has been dialled at least once, successfully or not."""
-        return address in self._tried
+        return address in self.dial_failures
 
     @property
     def pending(self) -> int:
@@ -541,7 +542,7 @@ class Bus:
                     if error.speaks_http and target == address:
                         target = bus_address_for(address) or address
                         continue
-                    self._tried.add(address)
+                    self.dial_failures[address] = str(error)
                     if str(error) in (ITSELF, f"refused: {ITSELF}"):
                         await trio.sleep_forever()  # our own address: wait for `Undial`
                     if str(error) not in (last_error, DUPLICATE_SEEN, DUPLICATE):
@@ -552,7 +553,7 @@ class Bus:
                 except Exception as error:
                     self._fault(innermost_error(error))
                 else:
-                    self._tried.add(address)
+                    self.dial_failures[address] = ""
                     known, last_error = channel.peer.id, ""
                     self.rejected_by = self.distrust = ""
                     backoff.reset()

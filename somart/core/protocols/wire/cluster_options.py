@@ -37,6 +37,8 @@ class ClusterOptions:
     """The seeds to join, the bus security settings, and the policy for a joining node's data.
 
     `advertise` is the address that other nodes dial, if it differs from the listening address.
+    A node that is the first of the seeds, as `own_seed`, has the rest in `other_seeds` and not in
+    `join`, since only its data can tell whether it needs them.
     """
 
     join: tuple[str, ...] = ()
@@ -47,6 +49,8 @@ class ClusterOptions:
     local_data: LocalData = "ask"
     advertise: str | None = None
     config: ClusterConfig = field(default_factory=ClusterConfig)
+    own_seed: str = ""
+    other_seeds: tuple[str, ...] = ()
 
 
 def add_cluster_arguments(parser: argparse.ArgumentParser) -> None:
@@ -102,7 +106,7 @@ def add_cluster_arguments(parser: argparse.ArgumentParser) -> None:
 
 def cluster_options_of(
     parser: argparse.ArgumentParser,
-    found: argparse.Namespace,
+    parsed: argparse.Namespace,
     environment: Mapping[str, str],
     seeds: tuple[str, ...],
     http_port: int,
@@ -112,7 +116,7 @@ def cluster_options_of(
 
     Seeds come from `--join`, or else `SOMA_SEEDS`, or else `[cluster] seeds`.
     """
-    given = tuple(found.join) or _split_commas(environment.get("SOMA_SEEDS", "")) or seeds
+    given = tuple(parsed.join) or _split_commas(environment.get("SOMA_SEEDS", "")) or seeds
     given = tuple(map(address_of, given))
     for address in given:
         if split_address(address) is None:
@@ -121,31 +125,34 @@ def cluster_options_of(
                 f"{MAX_PORT}"
             )
     own = http_port + BUS_OFFSET
-    here = found.advertise or found.host
+    here = parsed.advertise or parsed.host
     joined = tuple(address for address in given if not _is_own(address, own, here))
-    if not found.join and here and given and _is_own(given[0], own, here):
-        joined = ()  # all nodes share the list, and its first node founds the cluster
-    if found.join and not joined:
+    is_first = not parsed.join and here and given and _is_own(given[0], own, here)
+    if parsed.join and not joined:
         parser.error("a node cannot join itself: --join takes the address of another node")
-    if found.dead_after is not None:
-        intervals = {**intervals, "forget_ms": found.dead_after}
+    if parsed.dead_after is not None:
+        intervals = {**intervals, "forget_ms": parsed.dead_after}
     try:
         config = ClusterConfig().adjusted(intervals)
     except ValueError as error:
         parser.error(f"[cluster] in soma.toml: {error}")
-    local_data: LocalData = "merge" if found.merge else "discard" if found.discard_local else "ask"
+    local_data: LocalData = (
+        "merge" if parsed.merge else "discard" if parsed.discard_local else "ask"
+    )
     if local_data != "ask" and not given:
-        option = "--merge" if found.merge else "--discard-local"
+        option = "--merge" if parsed.merge else "--discard-local"
         parser.error(f"{option} applies only when joining a cluster: add --join HOST:PORT")
     return ClusterOptions(
-        join=joined,
-        secret=_secret(parser, found.cluster_secret_file),
-        secret_file=found.cluster_secret_file,
-        tls=_tls(parser, found),
-        insecure=found.insecure,
+        join=() if is_first else joined,
+        secret=_secret(parser, parsed.cluster_secret_file),
+        secret_file=parsed.cluster_secret_file,
+        tls=_tls(parser, parsed),
+        insecure=parsed.insecure,
         local_data=local_data,
-        advertise=found.advertise,
+        advertise=parsed.advertise,
         config=config,
+        own_seed=given[0] if is_first else "",
+        other_seeds=joined if is_first else (),
     )
 
 

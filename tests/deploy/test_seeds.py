@@ -1,0 +1,154 @@
+"""Real nodes with the seeds of the generated files found one cluster, and only one.
+
+Each generated host name stands for a port on the loopback address.
+"""
+
+from __future__ import annotations
+
+import re
+from contextlib import contextmanager
+
+import pytest
+from processes import Cluster, build, until
+
+from somac.cli import run_command
+
+pytestmark = pytest.mark.slow
+
+PROGRAM = """
+cell Seats {
+    memory { buyers: Map<String, String> [persistent] }
+    scale { replicas: 3, consistency: LEVEL, tolerance: 1 }
+    on buy(seat: String) [PUT "/seats/{seat}"] { buyers.set(seat, "ann") }
+    on sold() [GET "/seats"] { buyers.keys }
+}
+"""
+
+
+@pytest.fixture(scope="module")
+def deployed(tmp_path_factory):
+    packages = {}
+
+    @contextmanager
+    def deployed(platform, consistency="strong"):
+        if consistency not in packages:
+            source = PROGRAM.replace("LEVEL", consistency)
+            packages[consistency] = build(source, tmp_path_factory.mktemp(consistency))
+        folder, package = tmp_path_factory.mktemp(platform), packages[consistency]
+        program = str(package.parent / "nodes.cell")
+        assert run_command(["deploy", platform, program, "-o", str(folder)]) == 0
+        text = (folder / f"{platform}.yaml").read_text()
+        (seeds,) = re.findall(r"SOMA_SEEDS(?::|\s+value:) (\S+)", text)
+        with Cluster(package, folder) as cluster:
+            nodes = [cluster.add(name=re.split("[.:]", seed)[0]) for seed in seeds.split(",")]
+            for node in nodes:
+                node.environment = {"SOMA_SEEDS": ",".join(map(address_of, nodes))}
+                node.options = ("--advertise", "127.0.0.1")
+            yield cluster
+
+    return deployed
+
+
+def address_of(node):
+    return f"127.0.0.1:{node.port}"
+
+
+def waits_for(node, *seeds):
+    """Return whether a node is unready, and names exactly these seeds as the reason."""
+    if node.ready():
+        return False
+    try:
+        reason = str(node.request("GET", "/__soma/ready").body)
+    except OSError:
+        return False
+    named = re.findall(r"(127\.0\.0\.1:\d+) \((?!no response)", reason)
+    return named == [*map(address_of, seeds)] and f"SOMA_SEEDS={address_of(node)}" in reason
+
+
+def sell(node):
+    until(lambda: node.request("PUT", "/seats/12A").status == 200, "the seat is sold")
+
+
+def has_the_sale(node):
+    return node.ready() and "12A" in str(node.request("GET", "/seats").body)
+
+
+def soak(*values):
+    return pytest.param(*values, marks=pytest.mark.soak)
+
+
+@pytest.mark.parametrize(
+    ("platform", "consistency", "lost", "is_removed"),
+    [
+        ("kubernetes", "strong", 0, True),
+        soak("compose", "eventual", 0, True),
+        soak("compose", "strong", 0, False),
+        soak("kubernetes", "eventual", 0, False),
+        soak("compose", "strong", 1, True),
+        soak("kubernetes", "strong", 2, False),
+    ],
+)
+def test_a_replaced_node_joins_its_cluster(deployed, platform, consistency, lost, is_removed):
+    with deployed(platform, consistency) as cluster:
+        first, second, third = nodes = cluster.nodes
+        first.start()
+        until(lambda: waits_for(first, second, third), "the first seed waits for both")
+        third.start()
+        until(lambda: waits_for(first, second), "an empty majority is not enough")
+        second.start()
+        for node in nodes:
+            node.wait_ready()
+        if consistency == "strong":
+            cluster.all_vote()
+        victim, witness = nodes[lost], nodes[lost - 1]
+        name = witness.status()["cluster"]
+        sell(witness)
+        assert victim.stop() == 0
+        victim.wipe()
+        if is_removed:
+            until(lambda: witness.observe_change()[victim.name] == "left", "it has left")
+            assert run_command(["cluster", "remove", address_of(witness), victim.name]) == 0
+            for node in (witness, nodes[lost - 2]):
+                until(lambda node=node: victim.name not in node.observe_change(), "it is removed")
+        victim.start()
+        until(lambda: has_the_sale(victim), "the replacement has the data")
+        assert victim.status()["cluster"] == name
+
+
+def test_the_way_out_founds_a_cluster_that_needs_no_seed_again(deployed):
+    with deployed("compose") as cluster:
+        first = cluster.nodes[0]
+        shared, first.environment = first.environment, {"SOMA_SEEDS": address_of(first)}
+        first.start()
+        first.wait_ready()
+        name = first.status()["cluster"]
+        first.kill()
+        first.environment = shared
+        first.start()
+        first.wait_ready()
+        assert first.status()["cluster"] == name
+
+
+def test_restored_data_founds_a_cluster_without_the_other_seeds(deployed, tmp_path):
+    with deployed("compose") as cluster:
+        first, original = cluster.nodes[0], cluster.add()
+        original.start()
+        original.wait_ready()
+        sell(original)
+        backup = str(tmp_path / "backup")
+        assert run_command(["backup", address_of(original), "-o", backup]) == 0
+        original.kill()
+        assert run_command(["restore", backup, "--data", str(first.data)]) == 0
+        first.start()
+        until(lambda: has_the_sale(first), "the restored node serves")
+
+
+def test_two_nodes_that_each_list_themselves_first_found_one_cluster(deployed):
+    with deployed("compose") as cluster:
+        pair = cluster.nodes[:2]
+        for node, other in (pair, pair[::-1]):
+            node.environment = {"SOMA_SEEDS": f"{address_of(node)},{address_of(other)}"}
+            node.start()
+        for node in pair:
+            node.wait_ready()
+        assert pair[0].status()["cluster"] == pair[1].status()["cluster"]
