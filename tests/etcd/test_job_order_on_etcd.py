@@ -1,0 +1,42 @@
+"""Jobs with one concurrency key start in commit order on nodes that share an etcd."""
+
+from __future__ import annotations
+
+import pytest
+import trio
+from etcd_apps import nodes, program, run
+
+from somart.core.jobs.dispatcher import JobDispatcher
+
+pytestmark = pytest.mark.slow
+
+PROGRAM = """
+cell Hooks {
+    memory { commits: List<Int> [persistent]  received: List<Int> [persistent] }
+    scale { replicas: 3, consistency: strong }
+    on change(n: Int) { commits.append(n)  later deliver(n) [by "receiver"] }
+    on deliver(n: Int) { received.append(n) }
+    on logs() { [commits.list, received.list] }
+}
+"""
+CHANGES = 18
+
+
+def test_jobs_of_concurrent_calls_run_in_commit_order(member, tmp_path):
+    (tmp_path / "hooks.cell").write_text(PROGRAM)
+
+    async def test():
+        async with nodes(program(tmp_path / "hooks.cell"), member.endpoints, 2) as started:
+            apps = [node.app for node in started]
+            async with trio.open_nursery() as nursery:
+                for number, app in enumerate(apps):
+                    app.node = f"n{number}"
+                    nursery.start_soon(JobDispatcher(app, print).run)
+                for number in range(CHANGES):
+                    nursery.start_soon(apps[number % 2].invoke, "Hooks", "change", [number])
+                while len((logs := await apps[0].invoke("Hooks", "logs"))[1]) < CHANGES:
+                    await trio.sleep(0.05)
+                nursery.cancel_scope.cancel()
+        assert logs[1] == logs[0]
+
+    run(test)
