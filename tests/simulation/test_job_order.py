@@ -23,6 +23,7 @@ from somart import App
 from somart.core.base import limits
 from somart.core.base.editions import LATEST
 from somart.core.executor.operator_actions import QUEUE
+from somart.core.jobs import dispatcher
 from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.storage.interface import ALL
 from somart.core.storage.rows import TableEntry
@@ -197,8 +198,27 @@ def test_a_paused_job_holds_back_only_the_jobs_that_are_ordered_after_it(receive
         await trio.sleep(10)
         assert sorted(receiver.attempts) == ["j0", "k urgent", "k0"]
         await app.operator_actions.pause(app.cells["A"], QUEUE, "A.opened", "operator", on=True)
-        await nodes.drain()
+        await trio.sleep(5)
         assert receiver.attempts[3:] == ["k1o", "k2"]
+
+    on_stateless_nodes(script)
+
+
+def test_a_job_behind_a_paused_one_is_rarely_checked_and_runs_once_that_is_gone(
+    receiver, monkeypatch
+):
+    claims, claim_jobs = [], dispatcher.claim_jobs
+    monkeypatch.setattr(dispatcher, "claim_jobs", lambda *a: claims.append(a) or claim_jobs(*a))
+
+    async def script(nodes):
+        app = nodes.apps["a"]
+        await app.operator_actions.pause(app.cells["A"], QUEUE, "A.closed", "operator", on=False)
+        await nodes.call("a", "submit", "k", ["k0", "k1o"], 0)
+        await trio.sleep(25)
+        assert (receiver.attempts, len(claims)) == ([], len(nodes.apps))
+        await nodes.call("a", "stop", "k0")
+        await trio.sleep(limits.ORDER_RECHECK_MS / 1000)
+        assert receiver.attempts == ["k1o"]
 
     on_stateless_nodes(script)
 

@@ -550,6 +550,9 @@ ORDER_COUNTERS = 1_024
 ORDER_SCAN_ROWS = 1_000
 """Jobs that are searched for the one ahead of a job, in an outbox that has no index."""
 
+ORDER_RECHECK_MS = 30_000
+"""The longest wait behind a job that cannot start, after which it may turn out to be dropped."""
+
 SLOT_RECHECK_MS = 50
 """The wait after finding that another node has just taken a key's last concurrency slot."""
 

@@ -392,11 +392,11 @@ class JobDispatcher:
                 self._end(request.ref, verdict)
 
     def _wait_behind(self, ref: JobRef, verdict: Behind) -> None:
-        now, ahead = self._now(), verdict.ahead
+        now, (ahead, until) = self._now(), verdict
         self._feeds[ahead.table].admit(ahead.key)
-        self._end(ref, now if verdict.is_stalled else now + limits.SLOT_RECHECK_MS)
-        if verdict.is_stalled:
-            self._queue.postpone(ref, now + limits.KEY_TURN_MS)
+        self._end(ref, now + limits.SLOT_RECHECK_MS)
+        if until is not None:
+            self._queue.postpone(ref, until)
 
     async def _run_job(self, outbox: OutboxSelection, claim: Claim) -> None:
         import trio

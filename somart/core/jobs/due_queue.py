@@ -139,6 +139,8 @@ class JobQueue(Generic[Position]):
         """For each pool, a heap of the groups that may have a job to start."""
         self._later: list[tuple[int, int, Hashable]] = []
         """A heap of the times at which to recheck groups."""
+        self._postponed: dict[Hashable, dict[Position, None]] = {}
+        """For each group, the jobs that `postpone` has returned to `_future`."""
         self._count = 0
         self._pools: Counter[Hashable] = Counter()
         self._capacities: dict[Hashable, int] = {}
@@ -162,13 +164,15 @@ class JobQueue(Generic[Position]):
         self._waiting.pop(position, None)
         if known is not None and known.rank is not None:
             self._drop_ready(known)
+        elif known is not None:
+            self._forget_postponed(position, known)
         if wanted is None:
             return
         entry = self._waiting[position] = _Entry(wanted, self._next_number())
         due = max(wanted.due, now) + wanted.delay if wanted.delay else wanted.due
         heappush(self._future, (due, entry.number, position))
         if len(self._future) > 2 * len(self._waiting) + _VOID:  # left by cancelled jobs
-            self._future = [item for item in self._future if self._is_current(item)]
+            self._future = [item for item in self._future if self._is_future(item)]
             heapify(self._future)
 
     def _drop_ready(self, entry: _Entry) -> None:
@@ -193,13 +197,16 @@ class JobQueue(Generic[Position]):
     def next_wakeup(self) -> int | None:
         """Return the next time at which a job becomes due or a limit ends."""
         future, later = self._future, self._later
-        while future and not self._is_current(future[0]):
+        while future and not self._is_future(future[0]):
             heappop(future)
         return min((heap[0][0] for heap in (future, later) if heap), default=None)
 
     def _is_current(self, item: tuple[object, int, Position]) -> bool:
         entry = self._waiting.get(item[2])
         return entry is not None and entry.number == item[1]
+
+    def _is_future(self, item: tuple[int, int, Position]) -> bool:
+        return self._is_current(item) and self._waiting[item[2]].rank is None
 
     def _is_ready(self, item: tuple[_Rank, Position]) -> bool:
         entry = self._waiting.get(item[1])
@@ -262,12 +269,13 @@ class JobQueue(Generic[Position]):
         while self._future and self._future[0][0] <= now:
             if (most := most - 1) < 0:
                 return False
-            if self._is_current(item := heappop(self._future)):
+            if self._is_future(item := heappop(self._future)):
                 entry = self._waiting[item[2]]
                 wanted, name = entry.schedule, _group_of(entry.schedule)
                 group = self._groups.get(name) or self._groups.setdefault(name, _Group())
                 turn, number = group.turn_of(wanted.fair), self._next_number()
                 entry.rank = _Rank(-wanted.priority, wanted.delay > 0, turn, number)
+                self._forget_postponed(item[2], entry)
                 self._add_ready(item[2], entry)
         while self._later and self._later[0][0] <= now:
             if (most := most - 1) < 0:
@@ -343,12 +351,16 @@ class JobQueue(Generic[Position]):
 
     def unblock(self, concurrency_key: Hashable) -> None:
         """Recheck a key now, because one of its jobs has ended on another node."""
+        for position in self._postponed.pop(concurrency_key, ()):
+            heappush(self._future, (0, self._waiting[position].number, position))
         if (group := self._groups.get(concurrency_key)) is not None:
             group.blocked_until = 0
             self._offer(concurrency_key)
 
     def recheck_all(self) -> None:
         """Recheck all groups, because the clock was set back or the nodes have changed."""
+        for name in list(self._postponed):
+            self.unblock(name)
         for name, group in self._groups.items():
             group.blocked_until = 0
             self._recheck_at(name, group, 0)
@@ -388,14 +400,22 @@ class JobQueue(Generic[Position]):
         self._add_ready(position, entry)
 
     def postpone(self, position: Position, until: int) -> None:
-        """Let a ready job and those that are ordered with it wait, but no others of its key."""
+        """Let a ready job and those that are ordered with it wait for a time or `unblock`."""
         wanted = self._waiting[position].schedule
         name = _group_of(wanted)
         for item in self._groups[name].fifos.pop(wanted.fifo, ()):
             if self._is_current(item):
                 self._waiting[item[2]].rank = None
                 heappush(self._future, (until, *item[1:]))
+                self._postponed.setdefault(name, {})[item[2]] = None
         self._offer(name)
+
+    def _forget_postponed(self, position: Position, entry: _Entry) -> None:
+        name = entry.schedule.concurrency_key
+        if (postponed := self._postponed.get(name)) is not None:
+            postponed.pop(position, None)
+            if not postponed:
+                del self._postponed[name]
 
     def _stop(self, position: Position) -> Hashable:
         self.set_idle(position, False)

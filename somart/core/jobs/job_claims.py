@@ -45,10 +45,10 @@ class Claim(NamedTuple):
 
 
 class Behind(NamedTuple):
-    """The job must wait for `ahead`. If that `is_stalled`, this node cannot start it now."""
+    """The job must wait for `ahead`. If this node cannot start that, it looks again at `until`."""
 
     ahead: JobRef
-    is_stalled: bool = False
+    until: int | None = None
 
 
 Verdict = Claim | Behind | int | None
@@ -106,7 +106,9 @@ def _behind(outbox: OutboxSelection, ahead: JobRef, is_serial: bool, now: int) -
     job = stored[1]
     if not job.is_ordered or outbox.rows.ledger.attempt(ahead) is not None:
         return None
-    return Behind(ahead, job.due > now or not outbox.may_claim(job, CURRENT.get()))
+    if not outbox.may_claim(job, CURRENT.get()):
+        return Behind(ahead, now + limits.ORDER_RECHECK_MS)
+    return Behind(ahead, min(job.due, now + limits.ORDER_RECHECK_MS) if job.due > now else None)
 
 
 def _claim(
