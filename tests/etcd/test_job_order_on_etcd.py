@@ -34,9 +34,11 @@ def test_jobs_of_concurrent_calls_run_in_commit_order(member, tmp_path):
                     nursery.start_soon(JobDispatcher(app, print).run)
                 for number in range(CHANGES):
                     nursery.start_soon(apps[number % 2].invoke, "Hooks", "change", [number])
-                while len((logs := await apps[0].invoke("Hooks", "logs"))[1]) < CHANGES:
+                commits, received = [], []
+                while len(received) < CHANGES:
                     await trio.sleep(0.05)
+                    commits, received = await apps[0].invoke("Hooks", "logs")
                 nursery.cancel_scope.cancel()
-        assert logs[1] == logs[0]
+        assert received == commits
 
     run(test)
