@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from .effect_analysis import may_change
-from .generate import GeneratedModule, GeneratedProgram, generate
+from .cell_modules import GeneratedModule
+from .generate import GeneratedProgram, generate
 from .in_memory import load_in_memory, modules_of
 
 __all__ = [

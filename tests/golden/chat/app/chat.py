@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from ._chat_base import _ChatBase
 from ._somart import (
     Arrow,
-    Cell,
     Lambda,
     MachineDecl,
     Prop,
-    ScaleSpec,
     SlotDecl,
     Value,
     every,
@@ -22,68 +19,11 @@ from ._somart import (
 )
 from .types import Draft, MessageView, Room
 
-if TYPE_CHECKING:
-    from .program import App
 
-
-class Chat(Cell):
+class Chat(_ChatBase):
     """cell Chat — app.cell:16"""
 
-    soma_name = "Chat"
-    soma_loops = ("history", "_every_1")
-    soma_scale = ScaleSpec(
-        replicas=5, shard="messages", consistency="eventual", tolerance=1, memory="256Mi"
-    )
-    if TYPE_CHECKING:
-        app: App
-
-    messages = SlotDecl(
-        "messages",
-        "Map<String, Message>",
-        (Prop("persistent"),),
-        shared=True,
-        any_key=True,
-        indexes=(".room:String", ".sent_ms:Int"),
-        plans={
-            '[[["filter"]],[[[".sent_ms:Int","<"]]]]': "[[[[[1,[],[0],[],true]],null,false,false,true],[null,[]]]]",
-            '[[["filter"]],[[[".room:String","=="],["",""]]]]': "[[[[[0,[0]]],[]],[[[0,[0]]],null],[null,[]]]]",
-        },
-    )
-    rooms = SlotDecl(
-        "rooms",
-        "Map<String, Room>",
-        (Prop("persistent"),),
-        shared=True,
-        any_key=True,
-        plans={
-            "[[],[[]]]": "[[[[[null,[],[],[],true]],[],false,false,true],[null,[],false,false,true]]]"
-        },
-    )
-    online = SlotDecl(
-        "online",
-        "Map<String, Int>",
-        (Prop("ephemeral"), Prop("local")),
-        any_key=True,
-        plans={
-            "[[],[[]]]": "[[[[[null,[],[],[],true]],[],false,false,true],[null,[],false,false,true]]]"
-        },
-    )
-    message_lifecycle = MachineDecl(
-        "message_lifecycle",
-        "sent",
-        (Arrow("sent", "delivered"), Arrow("delivered", "read"), Arrow("*", "expired")),
-        any_id=True,
-        shared=True,
-    )
-
-    @handler(
-        "post",
-        "draft: Draft",
-        http_route="POST /post",
-        returns="MessageView",
-        answers=("404",),
-        memory_only=True,
-    )
+    @handler("post", "draft: Draft", http_route="POST /post", returns="MessageView")
     async def post(self, draft: Draft) -> MessageView:
         """on post(draft: Draft) — app.cell:29"""
         id_ = "".join([str(draft["room"]), "-", str(await self.next_id_async())])
@@ -103,30 +43,14 @@ class Chat(Cell):
         self.emit("message", await self.view(id_))
         return await self.view(id_)
 
-    @handler(
-        "deliver",
-        "id: String",
-        http_route="POST /deliver/{id}",
-        returns="MessageView",
-        answers=("404", "409"),
-        memory_only=True,
-        affinity={"#states": "id", "messages": "id"},
-    )
+    @handler("deliver", "id: String", http_route="POST /deliver/{id}", returns="MessageView")
     async def deliver(self, id_: str) -> MessageView:
         """on deliver(id: String) — app.cell:37"""
         read_ahead.expect(self.soma_keys_deliver, id_)
         self.emit("receipt", await self.transition_async(id_, "delivered"))
         return await self.view(id_)
 
-    @handler(
-        "seen",
-        "id: String",
-        http_route="POST /seen/{id}",
-        returns="MessageView",
-        answers=("404", "409"),
-        memory_only=True,
-        affinity={"#states": "id", "messages": "id"},
-    )
+    @handler("seen", "id: String", http_route="POST /seen/{id}", returns="MessageView")
     async def seen(self, id_: str) -> MessageView:
         """on seen(id: String) — app.cell:41"""
         read_ahead.expect(self.soma_keys_seen, id_)
@@ -134,14 +58,7 @@ class Chat(Cell):
         return await self.view(id_)
 
     @handler(
-        "history",
-        "room: String",
-        http_route="GET /history/{room}",
-        returns="List<MessageView>",
-        answers=("404",),
-        memory_only=True,
-        affinity={"messages": "room", "#states": ""},
-        changes=False,
+        "history", "room: String", http_route="GET /history/{room}", returns="List<MessageView>"
     )
     async def history(self, room: str) -> list[MessageView]:
         """on history(room: String) — app.cell:47"""
@@ -164,45 +81,22 @@ class Chat(Cell):
 
         return ops.typed(await std.map_async(_value_2, Lambda("m", _step_2, batched=True)))
 
-    @handler(
-        "room_list",
-        http_route="GET /room_list",
-        returns="List<Room>",
-        memory_only=True,
-        affinity={"rooms": ""},
-        changes=False,
-    )
+    @handler("room_list", http_route="GET /room_list", returns="List<Room>")
     async def room_list(self) -> list[Room]:
         """on room_list() — app.cell:53"""
         return ops.typed(await self.rooms.values())
 
-    @handler("people", http_route="GET /people", returns="List<String>", changes=False)
+    @handler("people", http_route="GET /people", returns="List<String>")
     def people(self) -> list[str]:
         """on people() — app.cell:54"""
         return ops.typed(self.online.keys())
 
-    @handler(
-        "events",
-        http_route="GET /events",
-        returns="Map",
-        inferred=True,
-        answers=("200 text/event-stream",),
-        changes=False,
-    )
+    @handler("events", http_route="GET /events")
     def events(self) -> Value:
         """on events() — app.cell:55"""
         return std.sse("message", "receipt")
 
-    @handler(
-        "view",
-        "id: String",
-        returns="MessageView",
-        answers=("404",),
-        memory_only=True,
-        affinity={"messages": "id", "#states": "id"},
-        changes=False,
-        inner=True,
-    )
+    @handler("view", "id: String", returns="MessageView")
     async def view(self, id_: str) -> MessageView:
         """on view(id: String) — app.cell:57"""
         read_ahead.expect(self.soma_keys_view, id_)
@@ -247,18 +141,30 @@ class Chat(Cell):
                 _last = None
         return _last
 
-    def soma_keys_deliver(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
-        soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys_view, id_)
-
-    def soma_keys_seen(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
-        soma_keys.state(self, id_, changes=True)
-        soma_keys.call(self.soma_keys_view, id_)
-
-    def soma_keys_view(self, soma_keys: read_ahead.KeyCollector, id_: Value = None) -> None:
-        soma_keys.row(self.messages, id_)
-        soma_keys.state(self, id_)
-
-    def soma_keys_1_8(self, soma_keys: read_ahead.KeyCollector, m: Value) -> None:
-        soma_keys.state(self, m["id"])
-        soma_keys.state(self, m["id"], changes=True)
+    messages = SlotDecl(
+        "messages",
+        "Map<String, Message>",
+        (Prop("persistent"),),
+        shared=True,
+        **_ChatBase.soma_slot_layouts["messages"],
+    )
+    rooms = SlotDecl(
+        "rooms",
+        "Map<String, Room>",
+        (Prop("persistent"),),
+        shared=True,
+        **_ChatBase.soma_slot_layouts["rooms"],
+    )
+    online = SlotDecl(
+        "online",
+        "Map<String, Int>",
+        (Prop("ephemeral"), Prop("local")),
+        **_ChatBase.soma_slot_layouts["online"],
+    )
+    message_lifecycle = MachineDecl(
+        "message_lifecycle",
+        "sent",
+        (Arrow("sent", "delivered"), Arrow("delivered", "read"), Arrow("*", "expired")),
+        any_id=True,
+        shared=True,
+    )

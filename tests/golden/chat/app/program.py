@@ -4,11 +4,23 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from ._somart import App as BaseApp
-from ._somart import Exposure, ManifestSpec, ProgramSpec, SettingSpec, SourceMap, StorageFacts
+from ._somart import (
+    Cell,
+    DeferredCells,
+    Exposure,
+    ManifestSpec,
+    ProgramSpec,
+    SettingSpec,
+    SourceMap,
+    StorageFacts,
+)
 from .chat import Chat
-from .tests import Tests
+
+if TYPE_CHECKING:
+    from .tests import Tests
 
 
 class App(BaseApp):
@@ -19,7 +31,7 @@ class App(BaseApp):
 
 
 def _source_map() -> SourceMap:
-    """From lines of these modules to lines of the Soma source, which lies beside them."""
+    """Load the map from lines of these modules to lines of the Soma source beside them."""
     root = Path(__file__).parent
     table = root / "source_map.json"
     if not table.exists():
@@ -32,10 +44,17 @@ def _source_map() -> SourceMap:
     )
 
 
+def _tests() -> tuple[type[Cell], ...]:
+    """Import the test cells, which a node does not need."""
+    from .tests import Tests
+
+    return (Tests,)
+
+
 PROGRAM = ProgramSpec(
     name="chat",
     cells=(Chat,),
-    tests=(Tests,),
+    tests=DeferredCells(_tests),
     manifest=ManifestSpec(name="chat", version="0.1.0", description="A chat with live events"),
     source_map=_source_map(),
     variants={},

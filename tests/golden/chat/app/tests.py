@@ -2,21 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-from ._somart import FAILURES, Cell, Value, ops, std, test_block
-
-if TYPE_CHECKING:
-    from .program import App
+from ._somart import FAILURES, Value, ops, std, test_block
+from ._tests_base import _TestsBase
 
 
-class Tests(Cell):
+class Tests(_TestsBase):
     """cell Tests — app.cell:70"""
-
-    soma_name = "Tests"
-    soma_kind = "test"
-    if TYPE_CHECKING:
-        app: App
 
     @test_block("a message is delivered and read once")
     def _test_1(self, _test: Value) -> Value:

@@ -2,17 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from ._inventory_base import _InventoryBase
 from ._somart import (
     Arrow,
-    Cell,
     Lambda,
     MachineDecl,
     Prop,
-    RulePart,
-    RuleRead,
-    RuleSpec,
     SlotDecl,
     Value,
     handler,
@@ -22,75 +17,11 @@ from ._somart import (
     std,
 )
 
-if TYPE_CHECKING:
-    from .program import App
 
-
-class Inventory(Cell):
+class Inventory(_InventoryBase):
     """cell Inventory — app.cell:4"""
 
-    soma_name = "Inventory"
-    soma_loops = ("report",)
-    soma_rules = (
-        RuleSpec(
-            "invariant",
-            "(stock.get(_key) ?? 0) >= 0",
-            "f93ee5482ed8",
-            (
-                RulePart(
-                    "_invariant_1",
-                    reads=(RuleRead("Inventory.stock", uses=()), RuleRead("Inventory.stock")),
-                    slot="Inventory.stock",
-                ),
-            ),
-            lenient=True,
-            slots=("Inventory.stock",),
-        ),
-        RuleSpec(
-            "rule",
-            "an order that was reserved has a positive quantity",
-            "e466ac3ce4f0",
-            (
-                RulePart(
-                    "_rule_1",
-                    reads=(
-                        RuleRead("Inventory.#machine.order"),
-                        RuleRead("Inventory.orders", uses=("quantity",)),
-                    ),
-                ),
-            ),
-            enforced=False,
-        ),
-    )
-    if TYPE_CHECKING:
-        app: App
-
-    stock = SlotDecl(
-        "stock",
-        "Map<String, Int>",
-        (Prop("persistent"), Prop("consistent")),
-        fully_listed=True,
-        plans={
-            '[[["map"]],[[]]]': "[[[[[null,[],[],[],true]],[],false,false,true],[null,[],false,false,true]]]"
-        },
-    )
-    orders = SlotDecl("orders", "Map<String, Map>", (Prop("persistent"), Prop("consistent")))
-    order = MachineDecl(
-        "order",
-        "new",
-        (Arrow("new", "reserved"), Arrow("reserved", "shipped"), Arrow("reserved", "released")),
-    )
-
-    @invariant("stock", source="(stock.get(_key) ?? 0) >= 0")
-    def _invariant_1(self, _slot_len: int, _slot_name: str, _key: str) -> Value:
-        return ops.ge(_value if (_value := self.stock.get(_key)) is not None else 0, 0)
-
-    def _rule_1(self, _id: str) -> Value:
-        return self.get_status(_id) == "new" or ops.gt(
-            ops.entry(self.orders.get(_id), "quantity"), 0
-        )
-
-    @handler("receive", "item: String", "quantity: Int", returns="Map", answers=("409",))
+    @handler("receive", "item: String", "quantity: Int", returns="Map")
     def receive(self, item: str, quantity: int) -> Value:
         """on receive(item: String, quantity: Int) — app.cell:32"""
         if not ops.gt(quantity, 0):
@@ -100,14 +31,7 @@ class Inventory(Cell):
         )
         return self.stock_of(item)
 
-    @handler(
-        "reserve",
-        "order: String",
-        "item: String",
-        "quantity: Int",
-        returns="Map",
-        answers=("404", "409"),
-    )
+    @handler("reserve", "order: String", "item: String", "quantity: Int", returns="Map")
     def reserve(self, order: str, item: str, quantity: int) -> Value:
         """on reserve(order: String, item: String, quantity: Int) — app.cell:39"""
         if not ops.gt(quantity, 0):
@@ -119,13 +43,13 @@ class Inventory(Cell):
         )
         return self.order_of(order)
 
-    @handler("ship", "order: String", returns="Map", answers=("404", "409"))
+    @handler("ship", "order: String", returns="Map")
     def ship(self, order: str) -> Value:
         """on ship(order: String) — app.cell:47"""
         self.transition(order, "shipped")
         return self.order_of(order)
 
-    @handler("release", "order: String", returns="Map", answers=("404", "409"))
+    @handler("release", "order: String", returns="Map")
     def release(self, order: str) -> Value:
         """on release(order: String) — app.cell:52"""
         self.transition(order, "released")
@@ -143,9 +67,7 @@ class Inventory(Cell):
         )
         return self.order_of(order)
 
-    @handler(
-        "order_of", "order: String", returns="Map", inferred=True, answers=("404",), changes=False
-    )
+    @handler("order_of", "order: String")
     def order_of(self, order: str) -> Value:
         """on order_of(order: String) — app.cell:59"""
         found = self.orders.get(order)
@@ -153,7 +75,7 @@ class Inventory(Cell):
             return std.response(404, {"error": f"unknown order {ops.text(order)}"})
         return std.with_(found, "status", self.get_status(order))
 
-    @handler("stock_of", "item: String", returns="Map", changes=False)
+    @handler("stock_of", "item: String", returns="Map")
     def stock_of(self, item: str) -> Value:
         """on stock_of(item: String) — app.cell:65"""
         return {
@@ -161,7 +83,7 @@ class Inventory(Cell):
             "stock": _value if (_value := self.stock.get(item)) is not None else 0,
         }
 
-    @handler("report", returns="List", inferred=True, changes=False)
+    @handler("report")
     def report(self) -> Value:
         """on report() — app.cell:67"""
         return (
@@ -169,3 +91,20 @@ class Inventory(Cell):
             .map(Lambda("item", lambda item: self.stock_of(item)))
             .run()
         )
+
+    stock = SlotDecl(
+        "stock",
+        "Map<String, Int>",
+        (Prop("persistent"), Prop("consistent")),
+        **_InventoryBase.soma_slot_layouts["stock"],
+    )
+    orders = SlotDecl("orders", "Map<String, Map>", (Prop("persistent"), Prop("consistent")))
+    order = MachineDecl(
+        "order",
+        "new",
+        (Arrow("new", "reserved"), Arrow("reserved", "shipped"), Arrow("reserved", "released")),
+    )
+
+    @invariant("stock", source="(stock.get(_key) ?? 0) >= 0")
+    def _invariant_1(self, _slot_len: int, _slot_name: str, _key: str) -> Value:
+        return ops.ge(_value if (_value := self.stock.get(_key)) is not None else 0, 0)

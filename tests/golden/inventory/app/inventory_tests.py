@@ -2,21 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-from ._somart import FAILURES, Cell, Value, ops, test_assert
-
-if TYPE_CHECKING:
-    from .program import App
+from ._inventory_tests_base import _InventoryTestsBase
+from ._somart import FAILURES, Value, ops, test_assert
 
 
-class InventoryTests(Cell):
+class InventoryTests(_InventoryTestsBase):
     """cell InventoryTests — app.cell:70"""
-
-    soma_name = "InventoryTests"
-    soma_kind = "test"
-    if TYPE_CHECKING:
-        app: App
 
     @test_assert("... == 10", op="==")
     def _assert_1(self) -> tuple[Value, Value]:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import sys
 
-from . import PROGRAM
 from ._somart.core.node import main as run_node
+from .program import PROGRAM
 
 
 def main() -> None:

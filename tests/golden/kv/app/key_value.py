@@ -2,39 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-from ._somart import Cell, Prop, SlotDecl, Value, handler, ops, std
-
-if TYPE_CHECKING:
-    from .program import App
+from ._key_value_base import _KeyValueBase
+from ._somart import Prop, SlotDecl, Value, handler, ops, std
 
 
-class KeyValue(Cell):
+class KeyValue(_KeyValueBase):
     """cell KeyValue — app.cell:3"""
 
-    soma_name = "KeyValue"
-    if TYPE_CHECKING:
-        app: App
-
-    entries = SlotDecl(
-        "entries",
-        "Map<String, Map>",
-        (Prop("persistent"), Prop("consistent")),
-        plans={
-            "[[],[[]]]": "[[[[[null,[],[],[],true]],[],false,false,true],[null,[],false,false,true]]]"
-        },
-    )
-    reads = SlotDecl("reads", "Map<String, Int>", (Prop("ephemeral"), Prop("local")))
-
-    @handler(
-        "request",
-        "method: String",
-        "path: String",
-        "body: Map",
-        "query: Map",
-        answers=("404", "405", "409"),
-    )
+    @handler("request", "method: String", "path: String", "body: Map", "query: Map")
     def request(self, method: str, path: str, body: Value, query: dict[str, Value]) -> Value:
         """on request(method: String, path: String, body: Map, query: Map) — app.cell:9"""
         if isinstance(path, str) and path.startswith("/kv/"):
@@ -47,14 +22,7 @@ class KeyValue(Cell):
         else:
             return std.response(404, {"error": f"no such path: {ops.text(path)}"})
 
-    @handler(
-        "entry_request",
-        "method: String",
-        "key: String",
-        "body: Map",
-        "query: Map",
-        answers=("404", "405", "409"),
-    )
+    @handler("entry_request", "method: String", "key: String", "body: Map", "query: Map")
     def entry_request(
         self, method: str, key: str, body: dict[str, Value], query: dict[str, Value]
     ) -> Value:
@@ -68,7 +36,7 @@ class KeyValue(Cell):
         else:
             return std.response(405, {"error": "use GET, PUT or DELETE"})
 
-    @handler("read", "key: String", answers=("404",))
+    @handler("read", "key: String")
     def read(self, key: str) -> Value:
         """on read(key: String) — app.cell:27"""
         self.reads.set(
@@ -80,15 +48,7 @@ class KeyValue(Cell):
             else std.response(404, {"error": f"no entry {ops.text(key)}"})
         )
 
-    @handler(
-        "write",
-        "key: String",
-        "value: Map",
-        "expected: String",
-        returns="Map",
-        inferred=True,
-        answers=("409",),
-    )
+    @handler("write", "key: String", "value: Map", "expected: String")
     def write(self, key: str, value: dict[str, Value], expected: str) -> Value:
         """on write(key: String, value: Map, expected: String) — app.cell:33"""
         current = _value if (_value := self.entries.get(key)) is not None else {"version": 0}
@@ -108,7 +68,15 @@ class KeyValue(Cell):
         self.entries.set(key, entry)
         return entry
 
-    @handler("erase", "key: String", returns="Map", inferred=True)
+    @handler("erase", "key: String")
     def erase(self, key: str) -> Value:
         """on erase(key: String) — app.cell:43"""
         return {"key": key, "deleted": self.entries.delete(key)}
+
+    entries = SlotDecl(
+        "entries",
+        "Map<String, Map>",
+        (Prop("persistent"), Prop("consistent")),
+        **_KeyValueBase.soma_slot_layouts["entries"],
+    )
+    reads = SlotDecl("reads", "Map<String, Int>", (Prop("ephemeral"), Prop("local")))

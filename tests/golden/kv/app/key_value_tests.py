@@ -2,21 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-from ._somart import Cell, Value, ops, test_assert
-
-if TYPE_CHECKING:
-    from .program import App
+from ._key_value_tests_base import _KeyValueTestsBase
+from ._somart import Value, ops, test_assert
 
 
-class KeyValueTests(Cell):
+class KeyValueTests(_KeyValueTestsBase):
     """cell KeyValueTests — app.cell:46"""
-
-    soma_name = "KeyValueTests"
-    soma_kind = "test"
-    if TYPE_CHECKING:
-        app: App
 
     @test_assert("... == 1", op="==")
     def _assert_1(self) -> tuple[Value, Value]:

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from ._somart import App as BaseApp
-from ._somart import ManifestSpec, ProgramSpec, SourceMap
+from ._somart import Cell, DeferredCells, ManifestSpec, ProgramSpec, SourceMap
 from .key_value import KeyValue
-from .key_value_tests import KeyValueTests
+
+if TYPE_CHECKING:
+    from .key_value_tests import KeyValueTests
 
 
 class App(BaseApp):
@@ -19,7 +22,7 @@ class App(BaseApp):
 
 
 def _source_map() -> SourceMap:
-    """From lines of these modules to lines of the Soma source, which lies beside them."""
+    """Load the map from lines of these modules to lines of the Soma source beside them."""
     root = Path(__file__).parent
     table = root / "source_map.json"
     if not table.exists():
@@ -32,10 +35,17 @@ def _source_map() -> SourceMap:
     )
 
 
+def _tests() -> tuple[type[Cell], ...]:
+    """Import the test cells, which a node does not need."""
+    from .key_value_tests import KeyValueTests
+
+    return (KeyValueTests,)
+
+
 PROGRAM = ProgramSpec(
     name="kv",
     cells=(KeyValue,),
-    tests=(KeyValueTests,),
+    tests=DeferredCells(_tests),
     manifest=ManifestSpec(
         name="kv", version="0.1.0", description="A durable key-value store over HTTP"
     ),

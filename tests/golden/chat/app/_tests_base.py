@@ -1,0 +1,19 @@
+"""The specifications, plans and helper methods of `tests.py`."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ._somart import Cell
+
+if TYPE_CHECKING:
+    from .program import App
+
+
+class _TestsBase(Cell):
+    """What the compiler derived from cell Tests."""
+
+    soma_name = "Tests"
+    soma_kind = "test"
+    if TYPE_CHECKING:
+        app: App

@@ -1,0 +1,76 @@
+"""The specifications, plans and helper methods of `inventory.py`."""
+
+# Helper methods call handlers, so their `self` is the subclass.
+# mypy: disable-error-code="misc"
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ._somart import Cell, RulePart, RuleRead, RuleSpec, Value, ops
+
+if TYPE_CHECKING:
+    from .inventory import Inventory
+    from .program import App
+
+
+class _InventoryBase(Cell):
+    """What the compiler derived from cell Inventory."""
+
+    soma_name = "Inventory"
+    soma_loops = ("report",)
+    soma_rules = (
+        RuleSpec(
+            "invariant",
+            "(stock.get(_key) ?? 0) >= 0",
+            "f93ee5482ed8",
+            (
+                RulePart(
+                    "_invariant_1",
+                    reads=(RuleRead("Inventory.stock", uses=()), RuleRead("Inventory.stock")),
+                    slot="Inventory.stock",
+                ),
+            ),
+            lenient=True,
+            slots=("Inventory.stock",),
+        ),
+        RuleSpec(
+            "rule",
+            "an order that was reserved has a positive quantity",
+            "e466ac3ce4f0",
+            (
+                RulePart(
+                    "_rule_1",
+                    reads=(
+                        RuleRead("Inventory.#machine.order"),
+                        RuleRead("Inventory.orders", uses=("quantity",)),
+                    ),
+                ),
+            ),
+            enforced=False,
+        ),
+    )
+    soma_slot_layouts = {
+        "stock": {
+            "fully_listed": True,
+            "plans": {
+                '[[["map"]],[[]]]': "[[[[[null,[],[],[],true]],[],false,false,true],[null,[],false,false,true]]]"
+            },
+        },
+    }
+    soma_handler_facts = {
+        "receive": {"answers": ("409",)},
+        "reserve": {"answers": ("404", "409")},
+        "ship": {"answers": ("404", "409")},
+        "release": {"answers": ("404", "409")},
+        "order_of": {"returns": "Map", "inferred": True, "answers": ("404",), "changes": False},
+        "stock_of": {"changes": False},
+        "report": {"returns": "List", "inferred": True, "changes": False},
+    }
+    if TYPE_CHECKING:
+        app: App
+
+    def _rule_1(self: Inventory, _id: str) -> Value:
+        return self.get_status(_id) == "new" or ops.gt(
+            ops.entry(self.orders.get(_id), "quantity"), 0
+        )

@@ -1,0 +1,32 @@
+"""The specifications, plans and helper methods of `key_value.py`."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ._somart import Cell
+
+if TYPE_CHECKING:
+    from .program import App
+
+
+class _KeyValueBase(Cell):
+    """What the compiler derived from cell KeyValue."""
+
+    soma_name = "KeyValue"
+    soma_slot_layouts = {
+        "entries": {
+            "plans": {
+                "[[],[[]]]": "[[[[[null,[],[],[],true]],[],false,false,true],[null,[],false,false,true]]]"
+            }
+        },
+    }
+    soma_handler_facts = {
+        "request": {"answers": ("404", "405", "409")},
+        "entry_request": {"answers": ("404", "405", "409")},
+        "read": {"answers": ("404",)},
+        "write": {"returns": "Map", "inferred": True, "answers": ("409",)},
+        "erase": {"returns": "Map", "inferred": True},
+    }
+    if TYPE_CHECKING:
+        app: App
