@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from .effect_analysis import may_change
 from .cell_modules import GeneratedModule
+from .effect_analysis import may_change
 from .generate import GeneratedProgram, generate
 from .in_memory import load_in_memory, modules_of
 
