@@ -81,6 +81,17 @@ def test_an_embedded_node_imports_no_tests_and_no_other_backend(build, tmp_path,
     assert not [name for name in loaded if re.match(r"app\._?tests", name)]
 
 
+def test_a_broken_installation_stops_an_asgi_server(build, tmp_path):
+    build()
+    (tmp_path / "dist" / "app" / "notes.py").unlink()
+    command = [sys.executable, "-m", "uvicorn", "app:asgi", "--port", "0"]
+    done = subprocess.run(
+        command, cwd=tmp_path / "dist", capture_output=True, text=True, timeout=60
+    )
+    assert done.returncode != 0
+    assert "app.notes" in done.stderr
+
+
 def test_a_package_still_offers_its_tests(build, tmp_path):
     build()
     code = "import app, json; print(json.dumps([cell.soma_name for cell in app.PROGRAM.tests]))"

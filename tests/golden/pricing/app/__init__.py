@@ -21,5 +21,22 @@ else:
             return import_module(".program", __name__)
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
+    class _DeferredAsgi:
+        """Stands for `_service.asgi`, because Hypercorn finds only names that exist already."""
+
+        def __getattr__(self, name):
+            return getattr(__getattr__("asgi"), name)
+
+        async def __call__(self, scope, receive, send):
+            try:
+                application = __getattr__("asgi")
+            except ImportError as error:
+                if scope["type"] == "lifespan":  # or the server would start without the program
+                    await send({"type": "lifespan.startup.failed", "message": repr(error)})
+                raise
+            await application(scope, receive, send)
+
+    asgi = _DeferredAsgi()
+
 
 __all__ = ["PROGRAM", "EmbeddedApp", "SomaError", "asgi", "open_app"]
