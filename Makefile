@@ -103,6 +103,7 @@ soak: $(READY) ## run the long campaigns of fuzzers, simulations and faults
 	$(BIN)/python tests/soak/model_campaign.py postgres-sharded-timed $(call part,6,$(MODELS))
 	$(BIN)/python tests/soak/model_campaign.py reverted 300
 	$(BIN)/python tests/soak/law_campaign.py $(LAWS) $(SEED)
+	$(BIN)/python tests/soak/cluster_law_campaign.py $(call part,5,$(LAWS)) $(SEED)
 	$(BIN)/python tests/soak/law_campaign.py $(call part,20,$(LAWS)) $(SEED) --each
 	$(BIN)/python tests/soak/raft_campaign.py $(RUNS)
 	$(BIN)/python tests/simulation/simulated_shards.py $(SEEDS)

@@ -12,6 +12,7 @@ from ..core.backends.sqlite.file_rewrite import rewrite_if_small
 from ..core.errors import SomaError
 from ..core.http.application import JOIN_SECONDS, NodeStatusSource, Site
 from ..core.http.auth.credentials import Credentials, credentials_of
+from ..core.http.auth.session_keys import SessionKeyRing
 from ..core.http.idempotency import IdempotencyStore
 from ..core.http.log_format import split_level
 from ..core.node.backend_interface import StartupError
@@ -24,6 +25,7 @@ from .bootstrap import ClusterNode
 from .join_checks import BootError, validate_program, with_seeds_to_ask
 from .log_purge import await_replication, purge_before_stop, purge_logs
 from .member_deploy import MemberDeploy
+from .member_links import MemberLinks
 from .online_backup import member_backup, recovery_backup
 from .peer_errors import fetch_peer_errors
 from .quorum_loss_recovery import (
@@ -32,6 +34,7 @@ from .quorum_loss_recovery import (
     restore_recovery_backup,
     write_recovery_backup,
 )
+from .sharing.own_data import OwnData
 
 if TYPE_CHECKING:
     from ..core.executor.app import App
@@ -55,6 +58,12 @@ class ClusterBackend:
         self._running = trio.CancelScope()
         self._app: App | None = None
         member = self._member = self._create_member()
+        try:
+            self._own_data = OwnData(self._spec, self._options, member.engine)
+        except OSError as error:
+            raise StartupError(f"cannot use '{self._options.data}': {error}") from error
+        member.warnings = self._own_data.warnings
+        self._links: MemberLinks
         self.store, self._local = member.engine, member.engine.local
         self.name = self._log.node = member.id
         self._local.notify = self._log.line
@@ -90,18 +99,25 @@ class ClusterBackend:
         member.attach(host.addresses, app.events)
         backup = partial(member_backup, self._spec, member)
         hello = member.hello(host.addresses)
+        assert member.driver is not None
+        guard = self._own_data.guard(hello)
+        self._links = MemberLinks(member.driver, guard.objection, self._log.line)
         host.open(
             app,
             OperatorServices(member.status, partial(self._run_command, app), backup),
-            BusMember(hello, member.driver, member.cluster_identity, member.is_redacted),
+            BusMember(hello, self._links, member.cluster_identity, member.is_redacted),
         )
         app.node = member.id
         member.run_with(host.bus)
         return line
 
     async def credentials(self) -> Credentials:
-        options = self._options
-        return credentials_of(self._spec, options.data, options.cluster.secret, log=self._log.line)
+        data, secret = self._options.data, self._options.cluster.secret
+        credentials = credentials_of(self._spec, data, secret, log=self._log.line)
+        if own := credentials.own_secret:
+            ring = SessionKeyRing(own, data, credentials.sessions, self._member.clock.wall)
+            self._links.session_keys = ring
+        return credentials
 
     def status_source(self) -> NodeStatusSource:
         return self._member
@@ -118,7 +134,9 @@ class ClusterBackend:
         self._host.start(site, nursery)
         nursery.start_soon(member.run)
         await member.wait_ready(JOIN_SECONDS, lambda: stopper.requests > 0)
-        return not (stopper.requests and member.outside())
+        if stopper.requests and member.outside():
+            return False
+        return await self._own_data.merge(site.app, self._log.line, stopper)
 
     def gate(self) -> TimerGate | None:
         return self._member.gate()

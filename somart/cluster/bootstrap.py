@@ -19,7 +19,7 @@ from ..core.errors import SomaError
 from ..core.node.single_node import ID_FILE, NodeAddresses
 from ..core.parts import load as load_part
 from ..core.protocols.wire.clocks import Clock, SystemClock
-from ..core.protocols.wire.handshake import Hello
+from ..core.protocols.wire.handshake import FEATURES, Hello
 from ..core.protocols.wire.io_actions import Send
 from ..core.protocols.wire.messages import Command, Done
 from .decommission import Decommission
@@ -140,6 +140,8 @@ class ClusterNode:
         self.stop = stop
         self.stops_to_found = False
         """Whether the node is stopping in order to found a cluster, since its seeds have none."""
+        self.warnings: Callable[[], list[str]] = list
+        """Returns the warnings for the status."""
         self._bus: Bus | None = None
         self._writable_at = -math.inf
         self._leaving: Decommission | None = None
@@ -337,6 +339,7 @@ class ClusterNode:
             addresses.bus,
             addresses.http,
             digests=digests_of(self._spec),
+            features=FEATURES,
         )
 
     def gate(self) -> TimerLeadership:
@@ -539,6 +542,8 @@ class ClusterNode:
         found: dict[str, object] = status_of(core)
         if self.engine.halted:
             found["ready"], found["halted"] = False, self.engine.halted
+        if warnings := self.warnings():
+            found["warnings"] = warnings
         found["cluster"] = core.membership.cluster_identity.name or None
         members = found["members"]
         assert isinstance(members, list)

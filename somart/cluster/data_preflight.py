@@ -15,6 +15,7 @@ from ..core.backends.placement import ADDED_FIELDS, SCHEMA, placements_of, stron
 from ..core.backends.sqlite.closed_directory import closed_directory, open_exclusively
 from ..core.backends.sqlite.member_directory import MEMBERS, RAFT_META, catalogue, other_members
 from ..core.base.timer_ticks import DUE, TICKS
+from ..core.model.migration_spec import MIGRATIONS
 from ..core.protocols.wire.messages import MemberState
 from ..core.schema.model import KEY, decode_record, schema_of
 from ..core.schema.scale_changes import scale_changes
@@ -71,7 +72,7 @@ class DataPreflight:
             if self.member or not counted:
                 return
             replicated = {*placements_of(spec), *strong} - {SCHEMA, ADDED_FIELDS}
-            data = {name for name in replicated if not name.endswith((DUE, TICKS))}
+            data = {name for name in replicated if not name.endswith((DUE, TICKS, MIGRATIONS))}
             for name in sorted(data & tables.keys()):
                 count = _count(connection, tables[name])
                 if count:

@@ -1,8 +1,13 @@
-"""A session that is revoked through one node is revoked on all, also after a restart."""
+"""A session is valid on every node without a setting, until one of them revokes it."""
+
+import base64
+from functools import cache
 
 import pytest
 from processes import MANIFEST, Cluster, build, until
 from soak_cases import ci_keeps
+
+from somac.cli import run_command
 
 pytestmark = pytest.mark.slow
 
@@ -47,3 +52,72 @@ def test_revocation_reaches_every_node(consistency, tmp_path, monkeypatch):
         nodes[2].start()
         nodes[2].wait_ready()
         expect_everywhere([401, 200, 401])
+
+
+@pytest.fixture(scope="module")
+def without_secret(tmp_path_factory):
+    """Builds the program for a consistency, once."""
+
+    @cache
+    def of(consistency):
+        source = PROGRAM.replace("CONSISTENCY", consistency)
+        return build(source, tmp_path_factory.mktemp(consistency))
+
+    return of
+
+
+def sign_in(node):
+    return node.request("POST", f"/login/{node.name}").headers["Set-Cookie"].partition(";")[0]
+
+
+def statuses_of(cookie, nodes):
+    return [node.request("GET", "/who", Cookie=cookie).status for node in nodes]
+
+
+@pytest.mark.parametrize(
+    "consistency", ci_keeps(["strong", "eventual", "causal"], "strong", "eventual")
+)
+def test_a_session_is_valid_on_every_node_without_a_setting(consistency, without_secret, tmp_path):
+    with Cluster(without_secret(consistency), tmp_path) as cluster:
+        cookies = [sign_in(cluster.grow()) for _ in range(3)]
+        nodes = cluster.nodes
+        assert [statuses_of(cookie, nodes) for cookie in cookies] == [[200] * 3] * 3
+        for node in nodes:
+            node.stop()
+        for node in nodes[1:]:  # without the node whose secret has signed them
+            node.start()
+        until(lambda: nodes[1].ready() and nodes[2].ready(), "two nodes are ready")
+        assert [statuses_of(cookie, nodes[1:]) for cookie in cookies] == [[200] * 2] * 3
+
+
+@pytest.mark.parametrize(("options", "status"), [([], 200), (["--discard-local"], 401)])
+def test_the_sessions_from_before_a_join_go_with_their_data(
+    options, status, without_secret, tmp_path
+):
+    with Cluster(without_secret("strong"), tmp_path) as cluster:
+        first, second = nodes = cluster.add(), cluster.add()
+        for node in nodes:
+            node.start()
+        until(lambda: first.ready() and second.ready(), "each has founded a cluster")
+        ours, theirs = map(sign_in, nodes)
+        assert statuses_of(theirs, nodes) == [401, 200]
+        second.stop()
+        second.start("--join", first.bus, *options)
+        second.wait_ready()
+        assert statuses_of(ours, nodes) == [200, 200]
+        assert statuses_of(theirs, nodes) == [status, status]
+
+
+def test_no_page_log_or_backup_has_the_secret(without_secret, tmp_path):
+    with Cluster(without_secret("strong"), tmp_path) as cluster:
+        nodes, backup = cluster.of(2), tmp_path / "backup.json"
+        assert run_command(["backup", nodes[1].bus, "-o", str(backup)]) == 0
+        pages = [str(node.get(f"/__soma/{page}")) for node in nodes for page in ("", "cluster")]
+        shown = "".join([backup.read_text(), *pages, *(node.log for node in nodes)])
+        for node in nodes:
+            secret = (node.data / "session.key").read_bytes()
+            encoded = base64.b64encode(secret).decode()
+            assert encoded in (nodes[1].data / "session.keys").read_text()
+            assert (node.data / "session.keys").stat().st_mode & 0o077 == 0
+            assert encoded not in shown
+            assert secret.hex() not in shown

@@ -1,0 +1,221 @@
+"""A cell that stays on its node is reported, and sharing it later loses no row, state or job."""
+
+import shutil
+
+import pytest
+from processes import Cluster, build, until
+
+from somac.cli import run_command
+
+pytestmark = pytest.mark.slow
+
+PROGRAM = """
+TOP
+cell type Account { email: String }
+cell Shop {
+    memory {
+        orders: Map<Int, Int> [persistent]
+        notes: Map<String, Int> [persistent, NOTES]
+    }
+    scale { replicas: 3, consistency: LEVEL }
+    on note(key: String) [POST "/note", public] { notes.set(key, 1) }
+    on noted() [GET "/noted", public] { notes.keys }
+}
+cell Accounts {
+    memory {
+        accounts: Map<String, Account> [persistent, UNIQUE]
+        secrets: Map<String, String> [persistent, ttl(1d), encrypted]
+        journal: List<String> [persistent]
+        greeted: List<String> [persistent]
+        gate: Map<Int, Bool> [persistent]
+    }
+    state life { initial: new  new -> active }
+    on register(name: String, email: String) [POST "/register", public] {
+        accounts.set(name, { email })
+        secrets.set(name, "of {name}")
+        journal.append(name)
+        transition(name, "active")
+        later greet(name) [tries 9999, pause 200ms..200ms]
+    }
+    on greet(name: String) {
+        if !gate.has(1) { fail(503, "not yet") }
+        greeted.append(name)
+    }
+    on open_gate() [POST "/open_gate", public] { gate.set(1, true) }
+    on fill(prefix: String) [POST "/fill", public] {
+        for n in range(0, 100) { secrets.set("{prefix}{n}", "") }
+    }
+    on number() [POST "/number", public] { next_id() }
+    on known() [GET "/known", public] {
+        return {
+            emails: accounts.values |> map(account => account.email),
+            active: ["n1", "n2", "n3"] |> filter(name => get_status(name) == "active"),
+            secrets: secrets.len,
+            journal: sort(journal.list),
+            greeted: sort(greeted.list)
+        }
+    }
+}
+"""
+
+
+@pytest.fixture(scope="module")
+def versions(tmp_path_factory):
+    """Builds the versions before and after `Accounts` and `notes` are shared."""
+    built = {}
+
+    def of(level):
+        if level not in built:
+            source = PROGRAM.replace("LEVEL", level)
+            source = source.replace(", UNIQUE", ", unique(email)" if level == "strong" else "")
+            own = source.replace("TOP", "").replace("NOTES", "local")
+            top = f"scale {{ replicas: 3, consistency: {level} }}"
+            shared = source.replace("TOP", top).replace(", NOTES", "")
+            built[level] = [build(text, tmp_path_factory.mktemp(level)) for text in (own, shared)]
+        return built[level]
+
+    return of
+
+
+def post(node, handler, **arguments):
+    answer = node.request("POST", f"/{handler}", arguments)
+    assert answer.status == 200, answer
+    return answer.body
+
+
+def register(node, name=None, email=None):
+    post(node, "register", name=name or node.name, email=email or f"{node.name}@example.org")
+
+
+def restart(nodes, package):
+    for node in nodes:
+        assert node.stop() == 0
+    for node in nodes:
+        node.package = package
+        node.start()
+    for node in nodes:
+        node.wait_ready()
+
+
+def warnings_of(node, capsys):
+    capsys.readouterr()
+    assert run_command(["cluster", "status", node.bus]) == 0
+    return "\n".join(line for line in capsys.readouterr().out.split("\n") if "warning" in line)
+
+
+def of_nodes(names, **more):
+    emails = [f"{name}@example.org" for name in names]
+    return {"emails": emails, "active": names, "secrets": len(names), "journal": names} | more
+
+
+@pytest.mark.parametrize("level", ["strong", "eventual"])
+def test_rows_states_and_jobs_of_all_nodes_are_merged(level, versions, tmp_path, capsys):
+    own, shared = versions(level)
+    with Cluster(own, tmp_path) as cluster:
+        nodes, names = cluster.of(3), ["n1", "n2", "n3"]
+        for node in nodes:
+            register(node)
+            post(node, "note", key=node.name)
+            post(node, "fill", prefix=f"{node.name}/")
+            for said in (node.log, warnings_of(node, capsys)):
+                assert "warning: each node has its own slot 'accounts'" in said
+                assert "state machine 'life', job queue, next_id() counter of cell 'Acc" in said
+                assert "notes" not in said
+        used = max(post(nodes[2], "number")["result"] for _ in range(200))
+        restart(nodes, shared)
+        post(nodes[0], "open_gate")
+        expected = of_nodes(names, greeted=names, secrets=303)
+        for node in nodes:
+            until(lambda node=node: node.get("/known") == expected, f"{node.name} has all rows")
+            until(lambda node=node: node.get("/noted") == names, f"{node.name} has all notes")
+            assert post(node, "number")["result"] > used
+            assert ("may replace one" in warnings_of(node, capsys)) == (level == "eventual")
+            assert (node.data / "set-aside-1").exists() == (level == "eventual")
+        ledger = nodes[1].data / "set-aside.json"  # as if it had crashed after its last batch
+        ledger.write_text(ledger.read_text().replace('"merged"', '"merging"'))
+        restart(nodes, shared)
+        assert nodes[1].get("/known") == expected
+
+
+@pytest.mark.parametrize("conflict", ["key", "unique"])
+def test_conflicting_rows_wait_for_the_operator(conflict, versions, tmp_path, capsys):
+    own, shared = versions("strong")
+    with Cluster(own, tmp_path) as cluster:
+        first, second = nodes = [*cluster.of(2)]
+        register(first)
+        register(second)
+        register(second, *{"key": ("n1", "other@"), "unique": ("n3", "n1@example.org")}[conflict])
+        restart(nodes, shared)
+        (held,) = [node for node in nodes if "conflict" in warnings_of(node, capsys)]
+        assert "conflict with the cluster's in Accounts.accounts" in held.log
+        merged = 1 if held is second else 2
+        assert [len(node.get("/known")["journal"]) for node in nodes] == [merged, merged]
+
+        reader = cluster.add(name="reader")
+        shutil.copytree(held.data / "set-aside-1", reader.data)
+        reader.package = shared
+        reader.start()
+        reader.wait_ready()
+        assert len(reader.get("/known")["emails"]) == 3 - merged
+
+        held.stop()
+        held.start("--join", (first if held is second else second).bus, "--merge")
+        held.wait_ready()
+        assert "except for 1 that conflict" in warnings_of(held, capsys)
+        assert [len(node.get("/known")["emails"]) for node in nodes] == [2, 2]
+
+
+def test_the_two_versions_do_not_connect(versions, tmp_path):
+    own, shared = versions("strong")
+    with Cluster(own, tmp_path) as cluster:
+        nodes = cluster.of(3)
+        cluster.all_vote()
+        for node in nodes:
+            register(node)
+        for node in nodes:
+            node.stop()
+            node.package = shared
+            node.start()
+            if node is nodes[0]:
+                until(lambda: "stop all nodes, then start" in nodes[0].log, "it is rejected")
+                assert nodes[1].get("/known") == of_nodes(["n2"], greeted=[])
+                assert node.stop() == 0  # although it waits for a quorum
+                node.package = own
+                node.start()
+                assert node.process.wait(60) == 1
+                assert "wait in" in node.log
+                node.package = shared
+                node.start()
+        for node in nodes:
+            node.wait_ready()
+        assert nodes[2].get("/known") == of_nodes(["n1", "n2", "n3"], greeted=[])
+
+
+@pytest.mark.parametrize("level", ["strong", "eventual"])
+def test_the_rows_of_a_single_node_reach_a_later_member(level, versions, tmp_path):
+    own, shared = versions(level)
+    with Cluster(own, tmp_path) as cluster:
+        register(cluster.grow())
+        restart(cluster.nodes, shared)
+        cluster.package = shared
+        second = cluster.grow()
+        until(lambda: second.get("/known") == of_nodes(["n1"], greeted=[]), "it has the rows")
+
+
+def test_a_change_of_the_rows_needs_its_own_deploy(versions, tmp_path):
+    own, shared = versions("strong")
+    source = (shared.parent / "nodes.cell").read_text()
+    source = source.replace("email: String }", "email: String, age: Int }")
+    changed = build(source.replace("{ email })", "{ email, age: 1 })"), tmp_path / "changed")
+    with Cluster(own, tmp_path) as cluster:
+        node = cluster.grow()
+        register(node)
+        node.stop()
+        node.package = changed
+        node.start()
+        assert node.process.wait(60) == 1
+        assert "deploy the two changes one after the other" in node.log
+        node.package = own
+        node.start()
+        node.wait_ready()
+        assert node.get("/known") == of_nodes(["n1"], greeted=[])

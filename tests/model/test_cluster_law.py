@@ -1,0 +1,26 @@
+"""Generated services respond alike on one node and on three, and the law notices when not."""
+
+import pytest
+from laws.cluster_trial import FORMS, TIMER_CELL, ClusterTrial
+
+from somac.check.storage import unshared_cells
+from somart.cluster.member_links import MemberLinks
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.mark.parametrize("seed", range(len(FORMS)))
+def test_any_node_of_three_responds_like_a_single_node(seed):
+    trial = ClusterTrial(seed)
+    if mismatch := trial.mismatch():
+        pytest.fail(trial.report(mismatch), pytrace=False)
+
+
+def test_the_law_needs_shared_session_secrets(monkeypatch):
+    monkeypatch.setattr(MemberLinks, "_send_keys", lambda *_: None)
+    assert "authentication required" in ClusterTrial(0).mismatch()
+
+
+def test_the_law_needs_the_warning(monkeypatch):
+    monkeypatch.setattr(unshared_cells, "cluster_scale", lambda *_: None)
+    assert "beats_were_apart" in ClusterTrial(0, forgotten=TIMER_CELL).mismatch()
