@@ -74,6 +74,11 @@ class QueryLowering:
             return not isinstance(node, n.Name | n.If | n.Match)
         return id(node) in instance.calls
 
+    def has_fixed_plan(self, node: n.Node) -> bool:
+        """Return whether `node` runs a query whose plan is known at compile time."""
+        run = self._instance.runs.get(id(node))
+        return run is not None and fixed_plan(self._code.program, self._instance, run) is not None
+
     def stream(self, loop: n.For) -> Run | None:
         """Return the query from which a loop takes its items page by page, if there is one."""
         run = self._instance.runs.get(id(loop.iterable))

@@ -19,7 +19,7 @@ from ..py_expr import (
     into,
 )
 from .state import Lowering
-from .syntax import error_span, needs_statements
+from .syntax import needs_statements
 
 
 def deliver_if(lowering: Lowering, node: n.If, dest: Dest, word: str = "if") -> bool:
@@ -43,7 +43,7 @@ def _branches(
         with lowering.out.capture() as lines:
             lowering.expr(other.condition)
         if not lines:
-            lowering.out.span = error_span(other)
+            lowering.out.span = other.condition.span
             return deliver_if(lowering, other, dest, "elif") and ends
     inner: Sequence[n.Stmt] = other.statements if isinstance(other, n.Block) else (other,)
     if not inner and dest.kind != "into":

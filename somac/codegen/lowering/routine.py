@@ -32,12 +32,13 @@ from . import (
     matches,
     members,
     operators,
+    pipelines,
     signals,
     strings,
     variables,
 )
 from .state import Lowering
-from .syntax import error_span
+from .syntax import located_part
 
 
 class RoutineLowering(Lowering):
@@ -50,6 +51,8 @@ class RoutineLowering(Lowering):
         return inner
 
     def expr(self, node: n.Node) -> PyExpr:
+        if id(node) in self.stages and id(node) not in self.substitutes:
+            return pipelines.lower_stage(self, node, self.expr)
         out = self.out
         before = awaits, assignments, lookups = out.awaits, out.assignments, out.lookups
         ex = self._converted(node, self._unconverted(node))
@@ -151,7 +154,9 @@ class RoutineLowering(Lowering):
 
     def statement(self, node: n.Stmt, dest: Dest) -> bool:
         """Lower a statement. Return True if it diverges."""
-        self.out.span = error_span(node)
+        value = located_part(node)
+        self.out.span = value.span
+        pipelines.separate_stages(self, value)
         if node is self.first_recursion:
             self.poll()
         ends = self._statement(node, dest)

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from functools import cached_property
 
 from ...frontend import nodes as n
+from ...frontend.source import Span
 from ...plan.pipelines import Instance, pipelines_of
 from ...resolve.bodies import Body
 from ...resolve.each_sources import EachSources
@@ -65,6 +66,8 @@ class Lowering(ABC):
         self.annotated: set[Var] = set()
         # comprehensions that only filter, for loop fusion
         self.filtered: dict[str, tuple[str, str]] = {}
+        # By id, the parts of pipelines: where each is written, and the stage that takes its value
+        self.stages: dict[int, tuple[Span, Span | None]] = {}
         self.loops = 0
         self.first_recursion = self.routines.first_recursion(routine)
         self.in_async = routine.is_async

@@ -4,19 +4,15 @@ from __future__ import annotations
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.source import Span
 
 
-def error_span(node: n.Stmt) -> Span:
-    """Return the span at which a statement's errors are reported: its value or condition."""
-    value: n.Node = node
+def located_part(node: n.Stmt) -> n.Node:
+    """Return the part of a statement at which its errors are reported: its value or condition."""
     if isinstance(node, n.Let | n.Assign | n.Return | n.ExprStmt):
-        value = node.value
-    elif isinstance(node, n.If | n.While | n.Ensure):
-        value = node.condition
-    elif isinstance(node, n.For | n.Each):
-        value = node.iterable
-    return value.span
+        return node.value
+    if isinstance(node, n.If | n.While | n.Ensure):
+        return node.condition
+    return node.iterable if isinstance(node, n.For | n.Each) else node
 
 
 def needs_statements(node: n.Node) -> bool:

@@ -1,0 +1,55 @@
+"""Pairs the parts of a List, Map or record literal with the parts of its declared type."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from . import nodes as n
+from .program import Program
+
+ANY = n.TypeRef("Any")
+
+
+def inner_type(declared: n.TypeRef) -> n.TypeRef:
+    """Return the type of the items of a List, or of the values of a Map."""
+    return declared.args[-1] if declared.args else ANY
+
+
+def field_types(declared: n.TypeRef, program: Program) -> dict[str, n.TypeRef]:
+    """Return the types of a record's fields, or none for another type."""
+    record = program.records.get(declared.name)
+    return {field.name: field.type for field in record.fields} if record else {}
+
+
+def is_inline_list(node: n.Node) -> bool:
+    """Return whether `node` is written as `[…]` or `list(…)`, which `list(node, x)` nests."""
+    is_call = isinstance(node, n.Call) and node.name == "list" and not node.piped
+    return is_call or isinstance(node, n.ListLit)
+
+
+def with_typed_literals(
+    node: n.Expr,
+    declared: n.TypeRef,
+    program: Program,
+    change: Callable[[n.Expr, n.TypeRef], n.Expr],
+) -> n.Expr:
+    """Return `node` after `change` has replaced each part that is no List, Map or record."""
+
+    def entry(key: str, value: n.Expr, owner: n.TypeRef) -> n.Expr:
+        wanted = field_types(owner, program).get(key, inner_type(owner))
+        return with_typed_literals(value, wanted, program, change)
+
+    match node:
+        case n.ListLit(items):
+            return replace(node, items=tuple(entry("", item, declared) for item in items))
+        case n.Record(name, fields) if name in program.records:
+            owner = n.TypeRef(name)
+            return replace(node, fields=tuple((key, entry(key, x, owner)) for key, x in fields))
+        case n.Call("map", args) if len(args) % 2 == 0:
+            pairs = (
+                (key, entry(key.value if isinstance(key, n.Str) else "", value, declared))
+                for key, value in zip(args[::2], args[1::2], strict=True)
+            )
+            return replace(node, args=tuple(part for pair in pairs for part in pair))
+    return change(node, declared)
