@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 
 from ..frontend import nodes as n
 from ..frontend.slot_operations import HIDDEN_FIELDS
-from ..resolve.call_syntax import is_inline_list
+from ..frontend.typed_literals import is_inline_list
 
 NONE = ""  # the bottom type, from which fixpoint iteration starts
 ANY = "Any"

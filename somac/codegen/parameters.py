@@ -9,13 +9,13 @@ from somart.core.values import Variant
 
 from ..frontend import nodes as n
 from ..resolve.call_syntax import calls
+from ..resolve.constant_values import param_default
 from ..resolve.name_resolution import HandlerCall
 from ..resolve.scopes import Var
 from .collection_types import ANY, DECLARED, FLOAT, INT, INTS, MAP, NONE, UNIT
 from .literals import dict_of, literal, tuple_of
 from .python_types import PythonTypes
 from .routines import Routine
-from .type_facts import param_default
 from .type_inference import TypeInference
 
 _BRANCHING = (n.If, n.Match, n.Try)
@@ -63,6 +63,8 @@ def _value_text(value: object, use: Callable[[str], str]) -> str:
     """Return a Python expression for a constant."""
     if isinstance(value, Decimal):
         return f"{use('std')}.decimal({literal(str(value))})"
+    if isinstance(value, bytes):
+        return repr(value)
     if isinstance(value, Variant):
         payload = (value.items, value.fields) if value.items or value.fields else ()
         return f"{use('Variant')}{_value_text((value.type_name, value.name, *payload), use)}"

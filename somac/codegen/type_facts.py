@@ -3,36 +3,16 @@
 from __future__ import annotations
 
 import json
-from decimal import Decimal
 
 from somart.core.storage.value_codec import encode
-from somart.core.values import Value
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
 from ..frontend.builtin_types import formatted_types
-from ..frontend.decimals import has_decimals
 from ..frontend.program import Program
-from ..resolve.constant_values import NotConstant, canonical, default_of
+from ..resolve.constant_values import param_default
 from ..resolve.runtime_types import runtime_type
 from ..resolve.wire_options import wire_options
-
-
-def param_default(param: n.Param, program: Program) -> Value:
-    """Return the value of a parameter that a call omits."""
-    default, name = param.default, param.type.name
-    if default is None:
-        return None
-    if name == "Decimal" and isinstance(default, n.Int | n.Float) and has_decimals(program):
-        return Decimal(getattr(default, "digits", "") or str(default.value))
-    if isinstance(default, n.Str) or (
-        isinstance(default, n.Int) and not program.has.enforced_types
-    ):
-        return canonical(default.value, param.type, program)
-    try:
-        return default_of(param, program)
-    except NotConstant:  # it is `()`, or `check` has reported it
-        return None
 
 
 def declared_param(param: n.Param, program: Program) -> str:

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import HIGHER_ORDER
+from ..frontend.builtins import BUILTINS, HIGHER_ORDER, Items, items_of
 from ..frontend.operators import BOOLEAN_OPERATORS
 from ..frontend.slot_operations import OPERATIONS
 from ..resolve.call_syntax import calls
@@ -77,19 +77,7 @@ _NATURAL = frozenset(
     ]
 )
 # Builtins that preserve the item type of a List argument, with their result type otherwise.
-_LIST_PRESERVING = {
-    "filter": LIST,
-    "reverse": LIST,
-    "sort": LIST,
-    "sort_by": LIST,
-    "filter_by": LIST,
-    "top": ANY,
-    "take": ANY,
-    "bottom": ANY,
-    "drop": LIST,
-    "slice": ANY,
-}
-_SHAPED = frozenset({"map", "with", "range", "list", "push", "reduce", *_LIST_PRESERVING})
+_SHAPED = frozenset({"map", "with", "range", "list", "push", "reduce"})
 _MEMBERS = {"length": NAT, "len": NAT, "size": NAT, "keys": LIST, "values": LIST}
 
 
@@ -425,7 +413,7 @@ class TypeInference:
         kinds = [self.expr(routine, a) for a in args]
         if name in _NATURAL:
             return NAT
-        if name in _SHAPED:
+        if name in _SHAPED or items_of(name, len(args)) is Items.SOME:
             return self._collection_type(routine, name, args, kinds)
         if name in ("min", "max") and len(kinds) >= 2 and kinds[0] in INTS and kinds[1] in INTS:
             return join(kinds[0], kinds[1])
@@ -457,7 +445,7 @@ class TypeInference:
             return list_of(NAT if first == NAT else INT)
         if name in ("list", "push"):
             return list_shape(name, args, kinds)
-        return first if first == LIST else _LIST_PRESERVING[name]
+        return first if first == LIST else BUILTINS[name].result or ANY
 
     def _member(self, routine: Routine, node: n.Field | n.Method) -> str:
         if self.routines.slot(routine, node.target) is not None:

@@ -20,6 +20,7 @@ from ..frontend.decimals import has_decimals
 from ..frontend.printer import params_text, type_text
 from ..frontend.program import Program, handlers_of
 from ..resolve.access_control import SIGNED, key_header, names_of
+from ..resolve.constant_values import param_default
 from ..resolve.routes import EMBED, START_HOOKS, route_of, routed_handlers, status_of
 from ..resolve.wire_options import (
     declared_source,
@@ -33,7 +34,6 @@ from .name_mangling import NameAllocator, attribute_name, class_name, python_nam
 from .response_types import ResponseAnalysis
 from .routines import Routines
 from .templates import render
-from .type_facts import param_default
 
 _CLASSES = {name: scalar.python_type for name, scalar in SPELLINGS.items()}
 _PLAIN = {name: cls.__name__ for name, cls in _CLASSES.items() if cls.__module__ == "builtins"}
@@ -256,11 +256,28 @@ class _ClientTypes:
     def default(self, param: n.Param) -> str:
         """Return a parameter's default as an expression of the type that `of` gives."""
         value, name = param_default(param, self._program), param.type.name
+        if isinstance(value, bytes):
+            return repr(value)
         sent = json.loads(to_json(self._sent(value, param.type)))
         if value is None or name not in self.objects or name not in _OBJECTS:
             return repr(sent) if isinstance(sent, list | dict) else literal(sent)
         module, maker = _OBJECTS[name]
         return f"_{module}.{maker}{'.fromisoformat' * (module == 'datetime')}({literal(sent)})"
+
+    def _sent_variant(self, value: Variant, wire: Value, tag: str) -> Value:
+        decl = self._program.sums[value.type_name][value.name]
+        owner, types = f"{value.type_name}.{value.name}", dict(decl.fields)
+        names = wire_options(self._program).get(owner, NO_OPTIONS).names
+        fields = {
+            names.get(name, name): self._sent(inner, types[name])
+            for name, inner in (value.fields or {}).items()
+        }
+        items = list(map(self._sent, value.items or (), decl.types))
+        if tag:  # the only item of a tagged variant is a record
+            return {tag: wire, **(items[0] if items else fields)}
+        if items:
+            return {wire: items if items[1:] else items[0]}
+        return {wire: fields} if fields else wire
 
     def _sent(self, value: Value, declared: n.TypeRef) -> Value:
         """Return a default with the wire names of its fields and variants."""
@@ -268,7 +285,7 @@ class _ClientTypes:
         if isinstance(value, Variant):
             wire = _wire(self._program.sums[value.type_name][value.name])
             tag = wire_options(self._program).get(value.type_name, NO_OPTIONS).tag
-            return {tag: wire} if tag else wire
+            return self._sent_variant(value, wire, tag)
         if isinstance(value, dict) and (record := self._records.get(declared.name)):
             return {
                 self.wire_name(declared.name, field): self._sent(value[field.name], field.type)

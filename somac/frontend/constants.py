@@ -158,35 +158,38 @@ class ConstantScope:
         return self.qualified(node) if isinstance(node, n.Field) else self.substitute(node)
 
     def _is_text(self, part: str | n.Hole) -> bool:
-        return isinstance(part, n.Hole) and any(map(self._problem, walk(part)))
+        return isinstance(part, n.Hole) and any(
+            constant_problem(node, self.program) for node in walk(part)
+        )
 
     def _validated(self, const: n.Const, value: n.Expr) -> n.Expr:
         if sum(1 for _ in walk(value)) > limits.CONSTANT_NODES:
             return self._invalid(const, const, f"has more than {limits.CONSTANT_NODES} parts")
         for node in walk(rewrite(value, pipe_as_call)):
-            if (reason := self._problem(node)) is not None:
+            if (reason := constant_problem(node, self.program)) is not None:
                 return self._invalid(const, node, reason)
         return value
-
-    def _problem(self, node: n.Node) -> str | None:
-        """Return why `node` cannot be part of a constant, or None."""
-        if isinstance(node, _NOT_CONSTANT):
-            return "must consist of literals, operators, constants and pure builtins"
-        if not isinstance(node, n.Name | n.Call) or node.name in self.program.variants:
-            return None
-        if isinstance(node, n.Name):
-            return f"uses '{node.name}', which is not a constant"
-        builtin = BUILTINS.get(node.name)
-        if builtin is None or builtin.effects:
-            return f"calls '{node.name}', which is not a pure builtin"
-        if builtin.yields_to_handlers and node.name in self.program.handlers:
-            return f"calls '{node.name}', which is a handler"
-        return None
 
     def _invalid(self, const: n.Const, node: n.Node, reason: str) -> n.Expr:
         fix = "compute the value in a handler, and call the handler"
         self.constants.report("E026", f"constant '{const.name}' {reason}", node, fix)
         return n.Unit(span=const.span)
+
+
+def constant_problem(node: n.Node, program: Program) -> str | None:
+    """Return why `node` cannot be part of a constant, or None."""
+    if isinstance(node, _NOT_CONSTANT):
+        return "must consist of literals, operators, constants and pure builtins"
+    if not isinstance(node, n.Name | n.Call) or node.name in program.variants:
+        return None
+    if isinstance(node, n.Name):
+        return f"uses '{node.name}', which is not a constant"
+    builtin = BUILTINS.get(node.name)
+    if builtin is None or builtin.effects:
+        return f"calls '{node.name}', which is not a pure builtin"
+    if builtin.yields_to_handlers and node.name in program.handlers:
+        return f"calls '{node.name}', which is a handler"
+    return None
 
 
 def constant_in_property(argument: n.Literal) -> str | None:

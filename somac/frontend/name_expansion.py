@@ -20,7 +20,7 @@ from . import nodes as n
 from . import shorthands
 from .ast_walk import bound_names, rewrite, walk
 from .builtins import BUILTINS, HIGHER_ORDER, TEST_REQUEST, Effect, builtins_with
-from .constant_defaults import with_folded_default
+from .constant_defaults import as_argument, with_folded_default
 from .constants import Constants, ConstantScope
 from .diagnostics import Diagnostic
 from .editions import bind_tightly
@@ -125,6 +125,7 @@ class _CellRewriter:
         """Return the argument for a skipped parameter, with the constants of the handler's cell."""
         cell = next(c for c in self.program.all_cells if any(s is handler for s in c.sections))
         value = rewrite(param.default or n.Unit(), self.constants.constants.scope(cell).expand)
+        value = as_argument(value, param.type, self.program)
         return rewrite(value, lambda node: replace(node, span=call))
 
     def _with_requests(self, test: n.Test) -> n.Test:
@@ -158,7 +159,7 @@ class _CellRewriter:
 
     def _node(self, node: n.Node) -> n.Node:
         if isinstance(node, n.Param):
-            return with_folded_default(node)
+            return with_folded_default(node, self.program)
         if isinstance(node, n.Field | n.Method) and self._lists_items(node):
             return replace(node, name="list")
         if isinstance(node, n.Method):

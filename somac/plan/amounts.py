@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.builtins import Items, items_of
 from ..frontend.limits import BOUND_TERMS
 from ..frontend.settings import setting_read
 from ..frontend.slot_operations import OPERATIONS
@@ -18,11 +19,6 @@ from ..resolve.name_resolution import FoundSlot
 from ..resolve.scopes import Var
 from .code import Args, Code, text_of
 from .pipelines import Instance
-
-_NO_LONGER = frozenset(
-    {"filter", "filter_by", "map", "pluck", "select", "sort", "sort_by", "reverse", "distinct"}
-    | {"drop", "slice", "enumerate", "zip", "agg", "group_by"}
-)
 
 
 class Symbol(NamedTuple):
@@ -214,7 +210,7 @@ class Amounts:
             return None
         if name in ("take", "top", "bottom", "slice") and len(args) == 2 + (name == "slice"):
             return _list(_smallest([self.of(args[0]).size, self.of(args[-1]).most]))
-        if name in _NO_LONGER:
+        if items_of(name, len(args)) in (Items.SOME, Items.EACH):
             return _list(self.of(args[0]).size)
         if name in ("len", "count"):
             return _number(0, self.of(args[0]).size)

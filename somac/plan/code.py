@@ -64,6 +64,12 @@ class Code:
         """Return whether policies may hide rows of a slot from a body."""
         return bool(restricting(self.program, slot)) and rights_of(self.program).is_restricted(body)
 
+    def default(self, param: n.Param) -> n.Expr | None:
+        """Return a literal for the value of an omitted argument, or None if it has none."""
+        from ..resolve.constant_values import default_literal  # loads the runtime's values
+
+        return default_literal(param, self.program)
+
     def call(self, body: Body, node: n.Node) -> tuple[Target | None, Args]:
         """Return what a node calls, or None, and the arguments."""
         if isinstance(node, n.Call):

@@ -170,9 +170,9 @@ class ColumnFinder:
         if callee is None or callee.handler is None:
             return None
         params = self.code.resolution.scopes(callee).function.variables[: len(callee.params)]
-        defaults = (Term(callee, one.default or n.Unit()) for one in callee.handler.params)
-        values = [*map(term.at, args), *list(defaults)[len(args) :]]
-        if any(one.writes > 1 for one in params):
+        defaults = [self.code.default(param) for param in callee.handler.params[len(args) :]]
+        values = [*map(term.at, args), *(Term(callee, node) for node in defaults if node)]
+        if None in defaults or any(var.writes > 1 for var in params):
             return None
         return Term(callee, callee.root, dict(zip(params, values, strict=True)))
 

@@ -7,7 +7,7 @@ from functools import reduce
 
 from somart.core.model.index_spec import ITEMS, STATE
 from somart.core.model.query import Columns, opposite
-from somart.core.model.row_expression import BUILTINS, Tree, path_tree, step_of, subtrees
+from somart.core.model.row_expression import Tree, path_tree, step_of, subtrees
 
 from ..frontend import builtins
 from ..frontend import nodes as n
@@ -256,7 +256,7 @@ class _ExpressionReader:
             return self._length(term.at(args[0]))
         if name in ("map", "pluck", "sum_by", "filter", "any", "all", "count") and len(args) == 2:
             return self._each(term, name, args)
-        if name not in BUILTINS or (
+        if not target.builtin.runs_in_index or (
             name == "sort" and self._types.of(args[0]).element.kind == "List"
         ):
             raise _Unindexable

@@ -11,14 +11,13 @@ from functools import reduce
 
 from somart.core.model import read_plan as r
 
+from ..frontend import builtins
 from ..frontend import nodes as n
 from .read_terms import Choice, Function, Items, Listed, Record, Symbol, TermBuilder
 
-_KEEPING = (
-    *("filter_by", "sort", "sort_by", "reverse", "take", "top", "bottom", "drop", "slice"),
-    *("distinct", "select", "candidates", "presorted", "loop", "matching", "filter", "without"),
-)
-_PICKING = ("find", "first", "last", "nth", "item", "min_by", "max_by", "extreme_by")
+_KEEPING = ("candidates", "presorted", "loop", "matching", "select", "without")
+"""The planner's own stages that keep rows, and the builtins that keep the fields that remain."""
+_PICKING = ("item", "extreme_by")
 
 
 class Collections:
@@ -79,9 +78,10 @@ class Collections:
             return items._replace(tests=(*items.tests, build.term(build.field(results[0], 0))))
         if name == "flatten":
             return self._flattened(node, self.mapped(items, lambda x: self.mapped(x, _same)))
-        if name in _PICKING:
+        kept = builtins.items_of(name, 1 + len(args))
+        if kept is builtins.Items.ONE or name in _PICKING:
             return self._any_item(node, self.mapped(items, _same))
-        return items if name in _KEEPING else build.unknown(node)
+        return items if kept is builtins.Items.SOME or name in _KEEPING else build.unknown(node)
 
     def _flattened(self, node: n.Node, lists: Symbol) -> Symbol:
         match lists:

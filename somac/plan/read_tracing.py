@@ -11,7 +11,7 @@ from somart.core.model import read_plan as r
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
-from ..frontend.builtins import SETTING, Effect
+from ..frontend.builtins import BUILTINS, SETTING, Effect
 from ..frontend.slot_operations import HIDDEN_FIELDS
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import literal_string
@@ -28,18 +28,9 @@ from .read_slots import SlotReads
 from .read_terms import Function, Listed, Query, Record, Symbol, TermBuilder, Unplannable, choice
 from .stages import Stage
 
-READING = Effect.READ_SLOT | Effect.READ_STATE
-EARLY_BUILTINS = frozenset("""
-    abs add_days add_months base64_decode base64_encode ceil clamp concat contains date datetime
-    distinct drop ends_with first floor idiv index_of last len lowercase max md5 min normalize nth
-    parse_time regex_find regex_find_all regex_split regex_test reverse sha1 sha256 sha512 slice
-    split starts_with substring take to_float to_int to_uuid trim uppercase url_decode url_encode
-    now today
-""".split())  # noqa: SIM905
-"""The builtins that may run before the handler has checked its arguments: their cost is linear.
+EARLY_BUILTINS = frozenset(name for name, builtin in BUILTINS.items() if builtin.runs_early)
 
-The two clocks are so coarse that the handler nearly always gets the same reading.
-"""
+READING = Effect.READ_SLOT | Effect.READ_STATE
 
 Variables = dict[Var | None, Symbol]
 
@@ -66,7 +57,10 @@ class Trace:
                 raise Unplannable(f"'{body.name}' reads recursively")
             return self.build.add(r.UNKNOWN, f"the result of '{body.name}'")
         frame = _Frame(self, instance or self.pipelines.of(body), {})
-        omitted = [frame.value(one.default or n.Unit()) for one in body.handler.params[len(args) :]]
+        omitted = [
+            frame.value(node) if (node := self.code.default(param)) else self.build.unknown(param)
+            for param in body.handler.params[len(args) :]
+        ]
         params = self.code.resolution.scopes(body).function.variables
         frame.variables.update(zip(params, (*args, *omitted), strict=False))
         return self.with_rights(as_system or bypasses(body), lambda: frame.result(body.root))

@@ -10,7 +10,7 @@ from fractions import Fraction
 from ..frontend import nodes as n
 from ..frontend.builtins import HIGHER_ORDER, ROUND_PLACES, Builtin, Effect
 from ..frontend.settings import setting_read
-from ..resolve.call_syntax import is_inline_list
+from ..frontend.typed_literals import is_inline_list
 from . import assumptions
 from . import terms as t
 from . import values as v
@@ -126,7 +126,7 @@ class Builtins:
     def _unmodelled(self, builtin: Builtin, args: list[Value], used: Term, node: n.Node) -> Value:
         if used is t.FALSE:
             return v.NOTHING
-        types = (builtin.result,) if builtin.result in v.ANY else _RESULTS.get(builtin.name, v.ANY)
+        types = builtin.result_types or v.ANY
         if builtin.name == "slice" and args and tuple(args[0].cases) in ((STRING,), (LIST,)):
             types = tuple(args[0].cases)
         if builtin.effects:
@@ -360,14 +360,6 @@ class Builtins:
         return self._run.unknown((MAP,)).size
 
 
-_RESULTS: dict[str, v.Types] = {
-    "decimal": (DECIMAL,),
-    "round": v.NUMBERS,
-    "to_int": (UNIT, INT),
-    "to_float": (UNIT, v.FLOAT),
-    "random": (INT, v.FLOAT),
-}
-"""The result types that the catalogue of builtins does not state."""
 _TO_INT = {"round": "half_up", "floor": "floor", "ceil": "ceil", "to_int": "down"}
 _PLAIN_NUMBER = r"-?[0-9]{1,30}(\.[0-9]{1,30})?"
 _STORING = frozenset({"list", "push", "with"})

@@ -8,11 +8,13 @@ from typing import cast
 
 from somart.core.model.wire_form import BODY_LAYOUT
 from somart.core.validation.patches import Plan
+from somart.core.values import Variant
 
 from ..frontend import nodes as n
 from ..frontend.builtin_types import formatted_types
 from ..frontend.decimals import has_decimals
 from ..frontend.program import Program
+from ..resolve.constant_values import NotConstant, default_of
 from ..typecheck import infer
 from ..typecheck.conversions import Action, Conversion
 from ..typecheck.model import Type
@@ -203,6 +205,16 @@ class _Codec:
             value = choice(value.is_(VARIANT), replace(value, field=other.field), value)
         return choice(t.and_(value.is_(STRING), other.truth), other.only(VARIANT), value)
 
+    def _default(self, field: n.Param) -> Value | None:
+        """Return the stored default of a field, or the Int that `convert` widens to it."""
+        match field.default:
+            case n.Int(amount) | n.Duration(amount):
+                return v.of_int(amount)
+        try:
+            return constant(default_of(field, self._program), self._program)
+        except NotConstant:  # without an edition, `verify` continues after that error
+            return None
+
     def _record(self, record: n.RecordFields, value: Value, other: Value) -> Value:
         fields = {one.name: one for one in record.fields}
 
@@ -212,7 +224,7 @@ class _Codec:
                 return choice(free.truth, NULL, found) if self._is_enforced else found
             declared = fields[name]
             if declared.default is not None:
-                default = _literal(declared.default) or free
+                default = self._default(declared) or free
                 is_certain = t.boolean(self._is_enforced and not declared.type.optional)
                 filled = choice(t.or_(is_certain, free.nan), default, NULL)
                 found = choice(found.is_(UNIT), filled, found.only(*v.PRESENT))
@@ -227,16 +239,17 @@ class _Codec:
         return choice(value.is_(MAP), found, value)
 
 
-def _literal(node: n.Expr) -> Value | None:
-    match node:
-        case n.Int(amount) | n.Duration(amount):
-            return v.of_int(amount)
-        case n.Bool(truth):
-            return v.of_bool(t.boolean(truth))
-        case n.Str(text):
-            return v.of_string(text)
-        case n.ListLit(()):
-            return v.of_elements(())
-        case n.Name(name):
-            return v.of_variant(name, {})
-    return None
+def constant(value: object, program: Program) -> Value | None:
+    """Return the model of a runtime value, or None if there is no exact one."""
+    if value is None:
+        return NULL
+    if type(value) is bool:
+        return v.of_bool(t.boolean(value))
+    if type(value) is int:
+        return v.of_int(value)
+    if type(value) is str:
+        return v.of_string(value)
+    if isinstance(value, Variant) and value.items is None and value.fields is None:
+        qualified = f"{value.type_name}.{value.name}"
+        return v.of_variant(qualified if qualified in program.variants else value.name, {})
+    return v.of_elements(()) if value == [] else None

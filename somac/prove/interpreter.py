@@ -13,6 +13,7 @@ from ..frontend import nodes as n
 from ..frontend.builtin_types import formatted_types
 from ..frontend.slot_operations import HIDDEN_FIELDS
 from ..resolve.bodies import Body
+from ..resolve.constant_values import param_default
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
 from ..resolve.rights import is_exempt
 from ..typecheck import infer
@@ -21,7 +22,7 @@ from . import terms as t
 from . import values as v
 from .builtin_calls import Builtins
 from .context import Context
-from .conversions import converted
+from .conversions import constant, converted
 from .declared_types import with_static_type
 from .evaluator import Frame
 from .execution import Execution, Gap, Unmodelled
@@ -91,14 +92,8 @@ class Interpreter:
 
     def default(self, param: n.Param) -> Value:
         """Return the value of an omitted argument."""
-        match param.default:
-            case None | n.Unit():
-                return NULL
-            case n.Str(text):
-                return v.of_string(text)
-            case n.Int() | n.Bool() | n.Duration() if param.type.name in ("Int", "Bool"):
-                return self.value(param.default)
-        return self.run.unknown()
+        program = self.context.program
+        return constant(param_default(param, program), program) or self.run.unknown()
 
     def unknown_call(self, what: str, node: n.Node, bodies: Sequence[Body] | None = None) -> Value:
         """Run code that is not translated, which is one of `bodies` or else any code."""

@@ -7,6 +7,8 @@ from collections.abc import Callable, Iterable, Mapping
 from enum import Enum, auto
 from typing import Any, NamedTuple
 
+from ..frontend.builtins import BUILTINS, Items
+
 
 class Vague(Enum):
     """An outcome that is no constant. A missing row can only help a `TRUER` condition to hold."""
@@ -21,10 +23,10 @@ EMPTY = ()
 Outcome = Vague | bool | int | str | tuple[()] | None
 
 _OF_EMPTY: dict[str, Outcome] = {
-    **dict.fromkeys(("filter", "filter_by", "map", "pluck", "sort", "sort_by", "reverse"), EMPTY),
-    **dict.fromkeys(("take", "drop", "distinct", "flatten"), EMPTY),
+    **{name: EMPTY for name, row in BUILTINS.items() if row.items is not Items.NONE},
+    **{name: None for name, row in BUILTINS.items() if row.items is Items.ONE},
+    "flatten": EMPTY,
     **dict.fromkeys(("len", "length", "count", "count_by", "sum", "sum_by"), 0),
-    **dict.fromkeys(("find", "first", "last", "min_by", "max_by"), None),
     **dict.fromkeys(("any", "contains"), False),
     "all": True,
 }

@@ -27,11 +27,6 @@ Names = frozenset[str]
 _BATCHABLE = Effect.REPEATABLE | Effect.READ_JOBS
 _LONG_WAITS = Effect.SLEEP | Effect.NETWORK | Effect.PYTHON
 """Rows that were fetched before such a wait would be more likely to conflict."""
-_KEY_BUILTINS = frozenset(
-    {"abs", "concat", "idiv", "len", "lowercase", "max", "min", "nth", "slice", "split"}
-    | {"to_int", "to_string", "trim", "uppercase"}
-)
-"""A slice runs before the handler's own checks, so it may only call what is cheap for any input."""
 _KEY_NODES = (
     *(n.Int, n.Float, n.Bool, n.Unit, n.Duration, n.Str, n.Hole, n.ListLit, n.Field, n.Method),
     *(n.Binary, n.Unary, n.If, n.Block, n.ExprStmt),
@@ -247,7 +242,8 @@ class _Slicer:
             return is_input or var in self._learned
         target, args = self._target(node)
         if isinstance(target, BuiltinCall):
-            return target.builtin.name in _KEY_BUILTINS and all(map(self._is_known, args))
+            is_early = target.builtin.runs_early and not target.builtin.effects
+            return is_early and all(map(self._is_known, args))
         if isinstance(target, HandlerCall):
             callee = target.body
             if callee.native or not all(map(self._is_known, args)) or self._is_recursive(callee):

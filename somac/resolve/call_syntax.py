@@ -17,12 +17,6 @@ def is_pipe(node: n.Node) -> bool:
     return isinstance(node, n.Pipe) or (isinstance(node, n.Call) and node.piped)
 
 
-def is_inline_list(node: n.Node) -> bool:
-    """Return whether `node` is written as `[…]` or `list(…)`, which `list(node, x)` nests."""
-    is_call = isinstance(node, n.Call) and node.name == "list" and not node.piped
-    return is_call or isinstance(node, n.ListLit)
-
-
 def literal_string(node: n.Node) -> str | None:
     """Return the value of a string literal without interpolations, or else None."""
     return node.value if isinstance(node, n.Str) and is_plain(node) else None

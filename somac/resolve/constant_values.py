@@ -1,106 +1,115 @@
-"""Evaluates the defaults of record fields, which are literals."""
+"""The values of the defaults of fields, parameters and settings, as the runtime has them."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from decimal import Decimal
+from dataclasses import replace
 
-from somart.core.values import Value, Variant
-from somart.core.values.decimals import parse_decimal
-from somart.core.values.scalars import FORMATS
+from somart.core.values import Value
 
 from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
 from ..frontend.builtin_types import formatted_types
+from ..frontend.constant_defaults import has_named_default, is_literal, scalar_literal
+from ..frontend.constant_evaluator import NotConstant, evaluate
 from ..frontend.decimals import has_decimals
-from ..frontend.limits import RECORD_DEPTH, RECORD_EXPANSIONS
-from ..frontend.program import Program
-from .call_syntax import literal_string
+from ..frontend.program import Program, per_program
+from .runtime_types import runtime_type
 
-_ANY = n.TypeRef("Any")
-
-
-class NotConstant(ValueError):
-    """An expression is not a literal."""
-
-
-def canonical(value: Value, declared: n.TypeRef, program: Program) -> Value:
-    """Return a default in the canonical form of its type, if that is `UUID` or a time."""
-    if type(value) is str and declared.name in formatted_types(program):
-        return FORMATS[declared.name].canonical(value) or value
-    return value
+__all__ = ["NotConstant", "default_literal", "default_of", "default_problem", "param_default"]
 
 
 def default_of(field: n.Param, program: Program) -> Value:
-    """Return the default of a field that has one, as its type has it. Raises NotConstant."""
+    """Return the default of a field that has one, in its stored form. Raises NotConstant.
+
+    A computed default must have the field's type. For a literal, `check` has its own messages.
+    """
     assert field.default is not None
-    return _Evaluator(program).value(field.default, field.type)
+    value = evaluate(field.default, program, field.type)
+    if not is_literal(field.default, program):
+        _validate(value, field.type, program)
+    return value
 
 
-class _Evaluator:
-    """Evaluates literals as their codecs would convert them. `check` reports any mismatch."""
+def default_problem(field: n.Param, program: Program) -> str:
+    """Return why a default has no value, or "" if it has one."""
+    try:
+        default_of(field, program)
+    except NotConstant as reason:
+        return str(reason)
+    return ""
 
-    def __init__(self, program: Program) -> None:
-        self._program = program
-        self._expanding: list[n.Param] = []
-        self._expansions = 0
 
-    def value(self, node: n.Node, declared: n.TypeRef) -> Value:
-        program = self._program
-        match node:
-            case n.Int(number) | n.Duration(number):
-                return {"Float": float, "Decimal": Decimal}.get(declared.name, int)(number)
-            case n.Float() if declared.name == "Decimal" and has_decimals(program):
-                return Decimal(node.digits or repr(node.value))
-            case n.Float() | n.Bool() | n.Percent():
-                return node.value
-            case n.Str() if literal_string(node) is not None:
-                return canonical(node.value, declared, program)
-            case n.ListLit():
-                return [self._part(item, (_ANY, *declared.args)[-1]) for item in node.items]
-            case n.Call("map", args) if len(args) % 2 == 0:
-                keys = [self.value(key, _ANY) for key in args[::2]]
-                if all(type(key) is str for key in keys):
-                    return self._map(dict(zip(keys, args[1::2], strict=True)), declared)
-            case n.Record(name, fields) if name in program.records and program.has.plain_records:
-                return self._map(dict(fields), n.TypeRef(name))
-            case n.Call("decimal", (n.Int(number),)):
-                return Decimal(number)
-            case n.Call("decimal", (n.Str() | n.Float() as digits,)):
-                exact = parse_decimal(digits.value if isinstance(digits, n.Str) else digits.digits)
-                if exact is not None:
-                    return exact
-            case n.Name(name) if name in program.variants:
-                info = program.variants[name]
-                if info.decl.shape == "unit":
-                    return Variant(info.type_name, info.decl.name, None, None)
-        raise NotConstant
+def param_default(param: n.Param, program: Program) -> Value:
+    """Return the value of a parameter that a call omits."""
+    default = param.default
+    if default is None:
+        return None
+    if isinstance(default, n.Str) and not has_named_default(param):  # it is not interpolated
+        param = replace(param, default=replace(default, parts=(default.value,)))
+    is_decimal = param.type.name == "Decimal" and has_decimals(program)
+    if isinstance(default, n.Int) and not (is_decimal or program.has.enforced_types):
+        return default.value
+    try:
+        return default_of(param, program)
+    except NotConstant:  # released programs run with such a default, and `check` warns of it
+        return default.value if isinstance(default, n.Str) else None
 
-    def _part(self, node: n.Node, declared: n.TypeRef) -> Value:
-        if isinstance(node, n.Unit):
-            return None
-        widens = {"Float": self._program.has.enforced_types, "Decimal": has_decimals(self._program)}
-        return self.value(node, declared if widens.get(declared.name, True) else _ANY)
 
-    def _map(self, entries: Mapping[str, n.Node], declared: n.TypeRef) -> dict[str, Value]:
-        record = self._program.records.get(declared.name)
-        fields = {field.name: field for field in record.fields} if record else {}
-        values = {
-            key: self._part(node, fields[key].type if key in fields else (_ANY, *declared.args)[-1])
-            for key, node in entries.items()
-        }
-        is_complete = record and not record.partial and self._program.has.plain_records
-        for field in (field for name, field in fields.items() if name not in entries):
-            if field.default is not None and not any(field is outer for outer in self._expanding):
-                values[field.name] = self._inner_default(field, field.default)
-            elif is_complete and (field.type.optional or field.type == _ANY):
-                values[field.name] = None
-        return values
+def default_literal(param: n.Param, program: Program) -> n.Expr | None:
+    """Return a literal for the value of an omitted argument, or None if it has none."""
+    literals = _literals(program)
+    if id(param) not in literals:
+        literals[id(param)] = param, _literal(param, program)
+    return literals[id(param)][1]
 
-    def _inner_default(self, field: n.Param, default: n.Node) -> Value:
-        self._expansions += 1
-        if self._expansions > RECORD_EXPANSIONS or len(self._expanding) > RECORD_DEPTH:
-            raise NotConstant
-        self._expanding.append(field)
-        value = self.value(default, field.type)
-        self._expanding.pop()
-        return value
+
+@per_program
+def _literals(program: Program) -> dict[int, tuple[n.Param, n.Expr | None]]:
+    """Keeps the nodes alive, since analyses know them by their ids."""
+    return {}
+
+
+def _literal(param: n.Param, program: Program) -> n.Expr | None:
+    default = param.default or n.Unit()
+    value = param_default(param, program)
+    if isinstance(default, n.Str) and value == default.value:
+        return replace(default, parts=(value,))
+    if is_literal(default, program):
+        has_text = any(isinstance(node, n.Str) for node in walk(default))
+        if not has_text or evaluate(default, program) == value:
+            return default
+    return n.Unit() if value is None else scalar_literal(value, default.span)
+
+
+def _validate(value: Value, declared: n.TypeRef, program: Program) -> None:
+    # Few programs get here, and `check` starts faster without the codecs.
+    from somart.core.model.stored_types import StoredField, StoredRecord, StoredSum, StoredTypes
+    from somart.core.validation.codecs import Codecs
+    from somart.core.validation.declared_types import WITHIN
+    from somart.core.validation.mismatch import TypeMismatch
+
+    def record(name: str, types: dict[str, n.TypeRef], partial: bool = False) -> StoredRecord:
+        fields = (StoredField(key, key, runtime_type(ref)) for key, ref in types.items())
+        return StoredRecord(name, name, tuple(fields), partial)
+
+    def variant(decl: n.VariantDecl) -> StoredRecord:
+        positions = {str(at): ref for at, ref in enumerate(decl.types)}
+        return record(decl.name, positions | dict(decl.fields))
+
+    types = StoredTypes(
+        {
+            name: record(name, {field.name: field.type for field in shape.fields}, shape.partial)
+            for name, shape in program.records.items()
+        },
+        {
+            name: StoredSum(name, tuple(map(variant, variants.values())))
+            for name, variants in program.sums.items()
+        },
+        has_decimals(program),
+        tuple(formatted_types(program)),
+        program.has.enforced_types,
+    )
+    try:
+        Codecs(types).of(runtime_type(declared)).convert(value, WITHIN)
+    except TypeMismatch as mismatch:
+        raise NotConstant(str(mismatch)) from None

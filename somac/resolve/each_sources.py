@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import HIGHER_ORDER, Effect
+from ..frontend.builtins import HIGHER_ORDER, Effect, Items
 from ..frontend.printer import type_text
 from ..frontend.slot_operations import OPERATIONS
 from .bodies import Body
@@ -21,11 +21,6 @@ from .name_resolution import FoundSlot
 from .scopes import Var
 
 _FILTERS = frozenset({"filter", "filter_by"})
-_SELECTIONS = _FILTERS | {
-    *("sort", "sort_by", "reverse", "distinct"),
-    *("take", "top", "bottom", "drop", "slice"),
-}
-"""The builtins that return some of their input's items unchanged."""
 _ROWS = frozenset({"values", "list"})
 
 
@@ -121,9 +116,10 @@ class EachSources:
     # --- Pipelines --------------------------------------------------------------------------------
 
     def _selection(self, node: n.Expr) -> n.Call | None:
-        if not (isinstance(node, n.Call) and node.name in _SELECTIONS and node.args):
-            return None
-        return node if self._resolution.builtin(self._body, node) else None
+        builtin = self._resolution.builtin(self._body, node)
+        # A step takes the values of `distinct(rows, field)` as they are, since they have no keys.
+        selects = builtin and builtin.items in (Items.SOME, Items.SOME_IF_ALONE)
+        return node if selects and isinstance(node, n.Call) and node.args else None
 
     def _binding(self, node: n.Expr, each: n.Each) -> n.Let | None:
         """Return the `let` that `node` names, if it runs in the transaction that reaches `each`."""

@@ -254,7 +254,7 @@ class Resolution:
         if name == SETTING.name:
             ref = args[1].type if len(args) == 2 and isinstance(args[1], n.Str) else None
             is_plain = ref and ref.name in _TYPES - {"Bytes"} and not ref.optional
-            return replace(SETTING, result=ref.name) if ref and is_plain else SETTING
+            return replace(SETTING, returns=ref.name) if ref and is_plain else SETTING
         found = BUILTINS.get(name)
         if found is None or len(args) < found.min_args:
             return None

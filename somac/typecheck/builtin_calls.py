@@ -9,7 +9,15 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import HIGHER_ORDER, ROUND_PLACES, ROW_STREAMS, SETTING, Builtin
+from ..frontend.builtins import (
+    BUILTINS,
+    HIGHER_ORDER,
+    ROUND_PLACES,
+    ROW_STREAMS,
+    SETTING,
+    Builtin,
+    Items,
+)
 from ..frontend.limits import LOOP_PASSES
 from ..frontend.spelling import misspelt
 from ..resolve.call_syntax import calls, literal_string
@@ -86,13 +94,7 @@ _PARAMETERS = {
 }
 
 _STRICT_PARAMETERS = {"reverse": "l", "min": "nn", "max": "nn", "random": "ii", "decimal": "dIS"}
-_FORMATS = {
-    "uuid": "UUID",
-    "today": "Date",
-    "date": "Date",
-    "utc_now": "DateTime",
-    "datetime": "DateTime",
-}
+_FORMATS = {name: builtin.format for name, builtin in BUILTINS.items() if builtin.format}
 _DATE_PARTS = ("year", "month", "day", "hour", "minute", "second", "weekday")
 
 _RESULTS = {
@@ -718,6 +720,8 @@ def _joined(call: Call) -> Type:
 
 
 _RULES: dict[str, Callable[[Call], Type]] = {
+    # Later entries refine this for the builtins that also check a key, or accept a String.
+    **{name: lambda call: call.items for name, row in BUILTINS.items() if row.items is Items.SOME},
     **dict.fromkeys(DOUBLES, lambda call: double_call(call.context, call.name, call.args)),
     "map": _map,
     "with": _with,
@@ -752,7 +756,6 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     "concat": lambda call: t.STRING if call.type(0).kind == "String" else t.ANY,
     **dict.fromkeys(("first", "last"), _end_item),
     **dict.fromkeys(("min_by", "max_by"), _extreme),
-    **dict.fromkeys(("top", "take", "drop", "bottom", "filter"), lambda call: call.items),
     **dict.fromkeys(("slice", "substring", "reverse"), _same_kind),
     **dict.fromkeys(("filter_by", "count_by"), _matching),
     **dict.fromkeys(("sum_by", "avg_by"), _total),

@@ -13,7 +13,7 @@ from functools import partial
 from random import Random
 from typing import NamedTuple
 
-from features import FEATURES, TYPED_FEATURES
+from features import CONSTANT_FEATURES, FEATURES, TYPED_FEATURES
 from features.base import Operation
 
 CELL = "Generated"
@@ -64,6 +64,8 @@ class Program:
         kinds = self._draw(FEATURES, self._rng.randint(2, 4))
         if seed % 4 == 1:
             kinds = (self._draw(TYPED_FEATURES, 2) + kinds)[:4]
+        if seed % 16 == 6:
+            kinds = (self._draw(CONSTANT_FEATURES, 1) + kinds)[:4]
         named = ((f"{kind.__name__.lower()}{n}", kind) for n, kind in enumerate(kinds))
         self.features = {name: kind(name, self._rng, backend) for name, kind in named}
         self._steps = [

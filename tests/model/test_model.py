@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 from etcd_members import needs_etcd
-from features import FEATURES, TYPED_FEATURES
+from features import CONSTANT_FEATURES, FEATURES, TYPED_FEATURES
 from features.base import KEYS
 from history_recorder import OK
 from model_backends import BACKENDS
@@ -17,10 +17,10 @@ from somart.standalone.restore import _RestoreWriter
 
 pytestmark = pytest.mark.slow
 
-RAFT_SEEDS = (4, 12, 16, 20, 23, 9, 13, 17)
+RAFT_SEEDS = (4, 12, 16, 20, 23, 9, 13, 17, 6)
 SEEDS = {
     "raft-3": RAFT_SEEDS,
-    "sqlite": [10, 1, 9],
+    "sqlite": [10, 1, 9, 6, 22],
     "remote-1": [10, 5],
     "postgres-1": [7, 1],
     "postgres-3": [19],
@@ -52,7 +52,7 @@ def test_an_append_is_ordered_by_its_commit_although_the_handler_waits():
 def test_the_short_run_uses_every_feature():
     programs = [Program(seed, BACKENDS["raft-3"]) for seed in RAFT_SEEDS]
     used = {type(feature) for program in programs for feature in program.features.values()}
-    assert used == {*FEATURES, *TYPED_FEATURES}
+    assert used == {*FEATURES, *TYPED_FEATURES, *CONSTANT_FEATURES}
 
 
 def test_the_model_imports_no_product_code():

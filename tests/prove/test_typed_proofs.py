@@ -24,6 +24,7 @@ cell type Size { size: Int [ge(0)] }
 cell type Shelf { box: Box }
 cell type Resize { box: Size }
 cell type Draft { n: Int = 3, status: Status = Status.Open }
+cell type Task { owner: UUID = "0F8FAD5B-D9CB-469F-A165-70867728950E", n: Int = idiv(7, 2) }
 cell C {
     memory { n: Map<String, Int> [persistent] }
     rule "r" (n.get(_id) ?? 0) >= 0
@@ -88,6 +89,18 @@ PAIRS = {
         "2",
     ),
     "a default": ("on f(id: String) { let d: Draft = {}  n.set(id, d.n - §) }", "3", "4"),
+    "the stored form of a field's default": (
+        'on f(id: String) { let t: Task = {}  if to_string(t.owner) != "§" { n.set(id, -1) } }',
+        "0f8fad5b-d9cb-469f-a165-70867728950e",
+        "0F8FAD5B-D9CB-469F-A165-70867728950E",
+    ),
+    "the stored form of a parameter's default": (
+        'on _start(at: DateTime = "2028-01-01T01:00:00+01:00") { at }'
+        ' on f(id: String) { if to_string(_start()) != "§" { n.set(id, -1) } }',
+        "2028-01-01T00:00:00.000Z",
+        "2028-01-01T01:00:00+01:00",
+    ),
+    "a computed default": ("on f(id: String) { let t: Task = {}  n.set(id, t.n - §) }", "3", "4"),
     "a widened Int": (
         'on f(id: String) { let x: § = 1  if to_string(x) != "1" { n.set(id, -1) } }',
         "Int",

@@ -1,11 +1,13 @@
 """A default that names a constant has the constant's value, or is reported."""
 
+import ast
 import random
 
 import pytest
 from wire_programs import Service
 
 from somac.check import check
+from somac.codegen import generate
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 
@@ -17,8 +19,32 @@ CONSTANTS = [
     ("String", 'WORD + "" + "s"'),
     ("List<Int>", "[SIZE * 2] + [1]"),
     ("Decimal", "SIZE * 2"),
+    ("Int", "len(WORD)"),
+    ("Int?", "idiv(SIZE, 2)"),
+    ("Int", "first([SIZE, 2])"),
+    ("String", '"{uppercase(WORD)}"'),
+    ("Bool", 'SIZE > 3 && !contains(WORD, "x")'),
+    ("Float", "SIZE / 2"),
+    ("Decimal", "round(decimal(19.99) * SIZE, 1)"),
+    ("Bytes", 'bytes("ff00", "hex")'),
+    ("Date", 'date("2000-01-01T23:00:00Z")'),
+    ("Date", "date(2000, 2, 28) + 2d"),
+    ("Int", 'datetime("2000-01-02T00:00:00Z") - datetime("2000-01-01T00:00:00Z")'),
+    ("List<Date>", '[date("2000-01-01"), add_days(date("2000-01-01"), SIZE)]'),
+    ("List<String>", '"b,a" |> split(",") |> sort'),
+    ("List<Size>", "sort([Small, Large, Small])"),
+    ("Map<String, Int>", "{ ...{ a: 1 }, b: SIZE }"),
+    ("Int", "{ a: [1, SIZE] }.a[1]"),
+    ("Shape", "Circle(SIZE)"),
+    ("Shape", "Box { width: 2 * SIZE }"),
+    ("Point", "Point { x: SIZE - 1 }"),
 ]
-SHARED = 'const WORD = "tea"\nconst SIZE = 7\n'
+SHARED = """const WORD = "tea"
+const SIZE = 7
+cell type Size { variants { Small, Large } }
+cell type Shape { variants { Circle(Float), Box { width: Int } } }
+cell type Point { x: Float, day: Date = "2028-01-01" }
+"""
 
 
 def arithmetic(rng, depth):
@@ -38,24 +64,31 @@ def test_a_default_equals_its_constant_at_run_time():
     rng = random.Random(1)
     cases = CONSTANTS + [("Int", arithmetic(rng, 2)) for _ in range(10)]
     source = SHARED + "\n".join(f"""const C{at} = {value}
+        setting S{at}: {kind} = C{at}
         cell type R{at} {{ x: {kind} = C{at} }}
         cell A{at} {{
-            on given(x: {kind} = C{at}) {{ [x, from_json("{{}}", R{at}).x, _inner(), C{at}] }}
+            on given(x: {kind} = C{at}) {{
+                [x, from_json("{{}}", R{at}).x, R{at} {{}}.x, _inner(), S{at}, C{at}]
+            }}
             on _inner(x: {kind} = C{at}) {{ x }}
         }}""" for at, (kind, value) in enumerate(cases))
     assert reported(source) == []
     app = Service(source).app
     for at, case in enumerate(cases):
         *defaults, constant = app.call(f"A{at}", "given")
-        assert defaults == [constant] * 3, case
+        assert defaults == [constant] * 5, case
 
 
 @pytest.mark.parametrize(
     ("kind", "value", "codes"),
     [
-        ("Int", "len(WORD)", ["W384"]),
-        ("Int?", "idiv(SIZE, 2)", ["W384"]),
-        ("String", '"{uppercase(WORD)}"', ["W384"]),
+        ("String", "len(WORD)", ["W384"]),
+        ("Int [le(2)]", "idiv(SIZE, 2)", ["W384"]),
+        ("Int", "idiv(SIZE, 0)", ["W384"]),
+        ("List<Int>", "range(0, 1000000000000)", ["W384"]),
+        ("Point", "{ x: uppercase(WORD) }", ["W384"]),
+        ("List", 'sort_by([{ a: "9" }, { a: "10" }], "a")', ["W384"]),
+        ("Date", "()", []),
         ("Date", 'date("2000-02-30")', ["E187"]),
         ("Int [le(10)]", "SIZE * 2", ["E187"]),
         ("Int?", "()", []),
@@ -63,3 +96,43 @@ def test_a_default_equals_its_constant_at_run_time():
 )
 def test_a_constant_that_gives_no_valid_default_is_reported(kind, value, codes):
     assert reported(f"{SHARED}const C = {value}\ncell A {{ on f(x: {kind} = C) {{ x }} }}") == codes
+
+
+SPELLINGS = """const NOBODY = "0F8FAD5B-D9CB-469F-A165-70867728950E"
+const START = "2028-01-01T01:00:00+01:00"
+cell type Task { owner: UUID = NOBODY, times: List<DateTime> = [START] }
+cell Tasks {
+    memory { tasks: Map<Int, Task> [persistent] }
+    on run() [scan] {
+        tasks.set(1, {})
+        tasks.set(2, Task {})
+        [tasks.values, _start(n: 1), _start(), tasks.values |> count(task => _owns(task))]
+    }
+    on _start(at: DateTime = START, n: Int = 0) { at }
+    on _owns(task: Task, user: UUID = NOBODY) { task.owner == user }
+}"""
+
+
+def test_every_use_of_a_default_has_its_stored_form():
+    assert reported(SPELLINGS) == []
+    start = "2028-01-01T00:00:00.000Z"
+    task = {"owner": "0f8fad5b-d9cb-469f-a165-70867728950e", "times": [start]}
+    assert Service(SPELLINGS).app.call("Tasks", "run") == [[task, task], start, start, 2]
+
+
+def test_the_client_sends_the_defaults_that_the_server_has():
+    source = SHARED + """cell type Line { variants { Segment(Int, Int) } }
+        const BOX = Box { width: SIZE }
+        const CIRCLE = Circle(SIZE)
+        const LINE = Segment(1, SIZE)
+        const BLOB = bytes("ff", "hex")
+        cell A {
+            on f(a: Shape = BOX, b: Shape = CIRCLE, c: Line = LINE, d: Bytes = BLOB) [POST "/f"] {
+                [a, b, c, d] == [BOX, CIRCLE, LINE, BLOB]
+            }
+        }"""
+    client = generate(load_text(source, edition="2028").program, Manifest()).client.text
+    method = next(x for x in ast.walk(ast.parse(client)) if getattr(x, "name", "") == "f")
+    a, b, c, d = map(ast.literal_eval, method.args.defaults)
+    assert d == b"\xff"
+    assert Service(source).post("/f", {"a": a, "b": b, "c": c}).json == {"result": True}

@@ -36,12 +36,10 @@ def setting_errors(program: Program) -> Iterator[Diagnostic]:
 
 
 def _default_problem(field: n.Param, program: Program) -> str:
-    from ...resolve.constant_values import NotConstant, default_of  # loads the runtime's values
+    from ...resolve.constant_values import default_problem  # loads the runtime's values
 
     if field.default is None or (field.default == n.Unit() and field.type.optional):
         return ""
-    try:
-        default_of(field, program)
-    except NotConstant:
-        return "it must be a literal"
+    if problem := default_problem(field, program):
+        return problem
     return next((one.problem for one in type_mismatches(field.type, field.default, program)), "")

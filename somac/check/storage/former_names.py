@@ -17,7 +17,7 @@ Group = Iterable[tuple[Named, str]]
 
 
 def check_former_names(context: CheckContext) -> Iterator[Diagnostic]:
-    """Report former names that are in use or misplaced, and defaults that are no literals."""
+    """Report former names that are in use or misplaced, and defaults without a value."""
     yield from former_name_errors(context.program)
     for cell in context.program.all_cells:
         for param in (one for handler in sections(cell, n.Handler) for one in handler.params):
@@ -53,9 +53,9 @@ def _unevaluated_constant(param: n.Param, program: Program) -> Iterator[Diagnost
     """Warn of a default without a value. It is no error, as calls that pass the argument work."""
     if param.default is None or isinstance(param.default, n.Unit | n.Bool | n.Int):
         return
-    if has_named_default(param) and any(one.code == "E382" for one in _default(param, program)):
+    if has_named_default(param) and (problem := _evaluation_problem(param, program)):
         name = param.default.span.text
-        message = f"the compiler cannot evaluate '{name}', so '{param.name}' does not default to it"
+        message = f"'{param.name}' cannot default to '{name}': {problem}"
         fix = f"write a literal, or make the parameter optional and use `{param.name} ?? {name}`"
         yield warning("W384", message, param.default, fix)
 
@@ -92,17 +92,20 @@ def _states(machine: n.Machine) -> Iterator[Diagnostic]:
             yield error("E380", "other", message, one.was, "use the new name in the transitions")
 
 
+def _evaluation_problem(param: n.Param, program: Program) -> str:
+    from ...resolve.constant_values import default_problem  # loads the runtime's values
+
+    return default_problem(param, program)
+
+
 def _default(field: n.Param, program: Program) -> Iterator[Diagnostic]:
     if field.default is None:
         return
-    from ...resolve.constant_values import NotConstant, default_of  # loads the runtime's values
-
-    try:
-        default_of(field, program)
-    except NotConstant:
-        message = f"the default of '{field.name}' is not a literal"
-        fix = "write a number, a string, a Bool, a variant without fields, or a List or Map of them"
+    problem = _evaluation_problem(field, program)
+    if problem or field.default == n.Unit():
+        message = f"invalid default for '{field.name}': {problem or 'it is `()`'}"
+        fix = "write a constant of its type" if problem else "make the type optional instead"
         yield error("E382", "other", message, field.default, fix)
-    for found in type_mismatches(field.type, field.default, program):
-        message = f"invalid default for '{field.name}': {found.problem}"
-        yield error("E187", "other", message, field, found.fix)
+    for misfit in type_mismatches(field.type, field.default, program):
+        message = f"invalid default for '{field.name}': {misfit.problem}"
+        yield error("E187", "other", message, field, misfit.fix)

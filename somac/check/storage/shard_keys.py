@@ -13,7 +13,7 @@ from somart.core.model.query import key_columns
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
 from ...frontend.builtin_types import tuple_key
-from ...frontend.builtins import HIGHER_ORDER, Effect
+from ...frontend.builtins import HIGHER_ORDER, Effect, Items, items_of
 from ...frontend.limits import SHARD_KEY_SIZE
 from ...frontend.printer import expr_text
 from ...plan.conditions import Comparison, conjuncts
@@ -54,9 +54,6 @@ Branches = tuple[tuple[Hashable, int], ...]
 """The `if` and `match` around a node that run at most once, each with the index of its branch."""
 
 _ZERO = Term("constant", "0", identity="0")
-_SELECTIONS = frozenset({"filter", "sort", "reverse", "take", "top", "bottom", "drop", "slice"})
-_ITEMS = frozenset({"first", "last", "nth", "find"})
-_VISITS = frozenset({"map", "filter", "find", "any", "all", "count"})
 
 
 def as_text(term: Term) -> Term:
@@ -159,7 +156,7 @@ class BodyTerms:
             self._items_of[self._scopes.var(node)] = node.iterable
         elif (call := self.builtin_call(node)) is not None:
             name, args, _ = call
-            if name in _VISITS and len(args) == 2 and isinstance(args[1], n.Lambda):
+            if name in HIGHER_ORDER and len(args) == 2 and isinstance(args[1], n.Lambda):
                 self._items_of[self._scopes.var(args[1])] = args[0]
 
     def builtin_call(self, node: n.Node) -> tuple[str, tuple[n.Expr, ...], Effect] | None:
@@ -273,8 +270,8 @@ def _index(target: Term, index: Term) -> Term:
 
 def _applied(name: str, args: tuple[Term, ...]) -> Term | None:
     """Return the result of a pure builtin. A "list" has its typical item as its only part."""
-    if args[0].kind == "list" and name in _SELECTIONS | _ITEMS:
-        return args[0] if name in _SELECTIONS else args[0].parts[0]
+    if args[0].kind == "list" and (items := items_of(name, len(args))) in (Items.SOME, Items.ONE):
+        return args[0] if items is Items.SOME else args[0].parts[0]
     if name == "to_string" and len(args) == 1:
         return as_text(args[0])
     if name in HIGHER_ORDER or name in ("render", "render_each"):

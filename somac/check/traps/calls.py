@@ -10,8 +10,9 @@ from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import sections
 from ...frontend.text_edits import Edit
+from ...frontend.typed_literals import is_inline_list
 from ...resolve.bodies import Body
-from ...resolve.call_syntax import calls, is_inline_list, literal_string
+from ...resolve.call_syntax import calls, literal_string
 from ...resolve.name_resolution import BuiltinCall, HandlerCall
 from ...typecheck.model import SCALARS
 from ..context import CheckContext

@@ -65,7 +65,8 @@ def _default_problem(param: n.Param, program: Program) -> str:
         return f"expected {param.type.name}, got {variant.type_name}"
     formats = tuple(formatted_types(program))
     parts = (one for one in walk(param.type) if isinstance(one, n.TypeRef))
-    if not any(one.constraints or one.name in formats for one in parts):
+    is_checked = any(part.constraints or part.name in formats for part in parts)
+    if not is_checked or isinstance(param.default, n.Unit):
         return ""
     # Most programs never get here, and `check` starts faster without the runtime.
     from somart.core.model.stored_types import StoredTypes

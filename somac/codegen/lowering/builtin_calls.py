@@ -11,7 +11,7 @@ from collections.abc import Sequence
 
 from ...frontend import nodes as n
 from ...frontend.builtins import HIGHER_ORDER, ROUND_PLACES, SETTING
-from ...resolve.call_syntax import is_inline_list
+from ...frontend.typed_literals import is_inline_list
 from ...resolve.name_resolution import BuiltinCall
 from ...resolve.runtime_types import runtime_type
 from ...typecheck.orders import KEYED

@@ -7,6 +7,7 @@ from .accounts import Accounts
 from .batches import Backfill
 from .causality import Causes
 from .counters import Counters
+from .defaults import Defaults
 from .jobs import Jobs
 from .local_memory import LocalCounters, UnscaledCell
 from .logs import Log
@@ -34,3 +35,6 @@ FEATURES = (
 
 TYPED_FEATURES = (Amounts, Seats, Members)
 """The features that need edition 2028."""
+
+CONSTANT_FEATURES = (Defaults,)
+"""The features of constants. They also need edition 2028."""

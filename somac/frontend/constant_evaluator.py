@@ -1,0 +1,281 @@
+"""Evaluates a constant expression with the operators and builtins of the runtime.
+
+    idiv(PAGE, 2)                     →   10
+    "0F8FAD5B-…" as a `UUID`          →   "0f8fad5b-…"
+    { price: 5 } as an `Item`         →   { price: Decimal("5"), tags: [] }
+
+Importing this module loads the runtime's values, so `check` does it only for a program that has
+defaults. The standard library is loaded only for a constant that calls a builtin.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from decimal import Decimal
+
+from somart.core import ops
+from somart.core.errors import FAILURES
+from somart.core.values import Value, Variant, text
+from somart.core.values.decimals import parse_decimal
+from somart.core.values.scalars import FORMATS
+
+from . import limits
+from . import nodes as n
+from .ast_walk import walk
+from .builtin_types import formatted_types
+from .builtins import BUILTINS, ROUND_PLACES, Builtin
+from .constants import constant_problem
+from .decimals import has_decimals
+from .program import Program
+from .typed_literals import ANY, field_types, inner_type, is_inline_list, with_typed_literals
+
+_OPERATORS: dict[str, Callable[[Value, Value], Value]] = {
+    **{"+": ops.add, "-": ops.sub, "*": ops.mul, "/": ops.div, "%": ops.mod},
+    **{"==": ops.eq, "!=": ops.ne, "<": ops.lt, "<=": ops.le, ">": ops.gt, ">=": ops.ge},
+}
+_USES_WIRE_NAMES = ("to_json", "to_csv", "url_encode")
+
+
+class NotConstant(ValueError):
+    """An expression has no value at compile time. The message says why."""
+
+
+def evaluate(node: n.Expr, program: Program, declared: n.TypeRef = ANY) -> Value:
+    """Return the value of a constant in the form that its declared type stores.
+
+    Raises NotConstant. A value of another type is returned as it is.
+    """
+    try:
+        return _Evaluator(program).typed(node, declared)
+    except FAILURES as failure:
+        if isinstance(failure, NotConstant):
+            raise
+        raise NotConstant(f'it fails with "{failure}"') from None
+
+
+class _Evaluator:
+    def __init__(self, program: Program) -> None:
+        self._program = program
+        self._expanding: list[n.Param] = []
+        self._expansions = 0
+
+    def typed(self, node: n.Expr, declared: n.TypeRef) -> Value:
+        exact = with_typed_literals(node, declared, self._program, self._exact)
+        return self._converted(self._value(exact), declared)
+
+    def _exact(self, node: n.Expr, declared: n.TypeRef) -> n.Expr:
+        """Keep the digits of the `19.90` in a `List<Decimal>`, which a Float would lose."""
+        if isinstance(node, n.Float) and declared.name == "Decimal" and has_decimals(self._program):
+            return n.Call("decimal", (node,))
+        return node
+
+    # --- Expressions ------------------------------------------------------------------------------
+
+    def _value(self, node: n.Node) -> Value:
+        match node:
+            case (
+                n.Int(value) | n.Duration(value) | n.Float(value) | n.Percent(value) | n.Bool(value)
+            ):
+                return value
+            case n.Unit():
+                return None
+            case n.Str(type=None):
+                return "".join(map(self._text, node.parts))
+            case n.ListLit(items):
+                return self._values(items)
+            case n.Name() | n.Call() | n.Record() if node.name in self._program.variants:
+                return self._variant(node)
+            case n.Record(name, fields) if name in self._program.records:
+                return self._record(name, fields)
+            case n.Call():
+                return self._call(node)
+            case n.Unary("-" | "!" as op, operand):
+                return (ops.neg if op == "-" else ops.not_)(self._value(operand))
+            case n.Binary():
+                return self._binary(node)
+            case n.Field(target, name):
+                read = ops.own_field if self._program.has.own_fields else ops.field
+                return read(self._value(target), name)
+            case n.Method(target, n.INDEX, (key,)):
+                return ops.index(self._value(target), self._value(key))
+            case n.Method(target, name, args):
+                return ops.method(self._value(target), name, self._values(args))
+        raise NotConstant(f"it {constant_problem(node, self._program) or 'is not a constant'}")
+
+    def _values(self, nodes: Iterable[n.Node]) -> list[Value]:
+        return list(map(self._value, nodes))
+
+    def _text(self, part: str | n.Hole) -> str:
+        if isinstance(part, str):
+            return part
+        if part.expr is None:
+            return f"{{{part.text}}}"
+        names = (node.name for node in walk(part.expr) if isinstance(node, n.Call))
+        if not self._program.has.resolved_names and any(
+            name in BUILTINS and BUILTINS[name].late for name in names
+        ):
+            raise NotConstant(f"this edition does not evaluate `{{{part.text}}}` in a string")
+        return text(self._value(part.expr))
+
+    def _binary(self, node: n.Binary) -> Value:
+        left = self._value(node.left)
+        if node.op == "??":
+            return self._value(node.right) if left is None else left
+        if node.op == "&&":
+            return ops.truthy(left) and ops.truthy(self._value(node.right))
+        if node.op == "||":
+            return ops.truthy(left) or ops.truthy(self._value(node.right))
+        right = self._value(node.right)
+        match self._is_time(node.left), node.op, self._is_time(node.right):
+            case True, "-", True:
+                return _function("time_between")(right, left)
+            case True, "+" | "-", False if type(right) is int:
+                return _function("add_time")(left, right if node.op == "+" else -right)
+            case False, "+", True if type(left) is int:
+                return _function("add_time")(right, left)
+        return _OPERATORS[node.op](left, right)
+
+    def _is_time(self, node: n.Node) -> bool:
+        """Return whether a String is a Date or DateTime. Arithmetic on other Strings fails."""
+        match node:
+            case n.Call("add_days" | "add_months" | "min" | "max", (first, *_)):
+                return self._is_time(first)
+            case n.Call(name) if name in BUILTINS:
+                return BUILTINS[name].format in formatted_types(self._program) - {"UUID"}
+            case n.Binary("+" | "-", left, right):
+                return self._is_time(left) != self._is_time(right)
+        return False
+
+    def _call(self, call: n.Call) -> Value:
+        name, args = call.name, call.args
+        match name, args:  # `check` should not load the library for a literal
+            case "map", _ if len(args) % 2 == 0 and all(type(key) is n.Str for key in args[::2]):
+                return dict(zip(self._values(args[::2]), self._values(args[1::2]), strict=True))
+            case "decimal", (n.Int(number),):
+                return Decimal(number)
+            case "decimal", (n.Float() | n.Str() as digits,):
+                written = digits.digits if isinstance(digits, n.Float) else digits.value
+                if (exact := parse_decimal(written or repr(digits.value))) is not None:
+                    return exact
+            case "from_json", (source, n.Str(type=n.TypeRef("Any"))):  # as edition 2028 reads it
+                return _function("typed_from_json")(self._value(source), "Any")
+        builtin, values = self._builtin(call), self._values(args)
+        if name == "decimal" and isinstance(args[0], n.Float) and args[0].digits:
+            values[0] = args[0].digits
+        if name == "list" and args and is_inline_list(args[0]):
+            return values
+        if name == "range" and ops.gt(ops.sub(*values[1::-1]), limits.CONSTANT_NODES):
+            raise NotConstant(f"it has more than {limits.CONSTANT_NODES} parts")
+        return self._apply(builtin, values)
+
+    def _builtin(self, call: n.Call) -> Builtin:
+        if problem := constant_problem(call, self._program):
+            raise NotConstant(f"it {problem}")
+        builtin, name = BUILTINS[call.name], call.name
+        if not builtin.runs_in_compiler:
+            raise NotConstant(f"`{name}` runs only in a handler")
+        if len(call.args) < max(builtin.min_args, 2 if name == "range" else 0):
+            raise NotConstant(f"`{name}` has too few arguments")
+        if name in _USES_WIRE_NAMES and any(map(self._is_declared, walk(call))):
+            raise NotConstant(f"`{name}` of a declared type runs only in a handler")
+        has_places = name == "round" and call.args[1:] and self._program.has.decimals
+        return ROUND_PLACES if has_places else builtin
+
+    def _is_declared(self, node: n.Node) -> bool:
+        is_named = isinstance(node, n.Name | n.Call) and node.name in self._program.variants
+        return is_named or isinstance(node, n.Record)
+
+    def _apply(self, builtin: Builtin, values: list[Value]) -> Value:
+        from somart.core.model.stored_types import StoredTypes
+        from somart.core.validation.codecs import TESTED_CODECS, Codecs
+
+        name, has = builtin.name, self._program.has
+        items = values[0] if values and type(values[0]) is list else ()
+        if name == "sort" and has.typed_sort and any(type(x) in (list, Variant) for x in items):
+            order = _function("Order")({}, {k: tuple(x) for k, x in self._program.sums.items()})
+            direction = values[1] if values[1:] else None
+            return _function("sort_by_keys")(items, order, (lambda item: item, direction))
+        # Some builtins read the edition from the codecs of their caller.
+        token = TESTED_CODECS.set(Codecs(StoredTypes(strict=has.enforced_types)))
+        try:
+            return _function("round_places" if builtin is ROUND_PLACES else name)(*values)
+        finally:
+            TESTED_CODECS.reset(token)
+
+    def _variant(self, node: n.Name | n.Call | n.Record) -> Value:
+        info = self._program.variants[node.name]
+        decl, declared = info.decl, dict(info.decl.fields)
+        match decl.shape, node:
+            case "unit", n.Name():
+                return Variant(info.type_name, decl.name, None, None)
+            case "tuple", n.Call(_, args, piped=False) if len(args) == len(decl.types):
+                return Variant(info.type_name, decl.name, tuple(map(self.typed, args, decl.types)))
+            case "struct", n.Record(_, fields) if dict(fields).keys() == declared.keys():
+                values = {name: self.typed(value, declared[name]) for name, value in fields}
+                return Variant(info.type_name, decl.name, None, values)
+        raise NotConstant(f"it does not give '{decl.name}' the fields of that variant")
+
+    def _record(self, name: str, fields: tuple[tuple[str, n.Expr], ...]) -> Value:
+        if n.SHARED in dict(fields):
+            raise NotConstant("a spread into a named record runs only in a handler")
+        types = field_types(n.TypeRef(name), self._program)
+        mark = {} if self._program.has.plain_records else {"_type": name}
+        values = {key: self.typed(value, self._inner(types.get(key, ANY))) for key, value in fields}
+        return self._converted(mark | values, n.TypeRef(name))
+
+    # --- Stored forms -----------------------------------------------------------------------------
+
+    def _converted(self, value: Value, declared: n.TypeRef) -> Value:
+        """Widen Ints, make formatted Strings canonical, and complete records."""
+        if type(value) is int and declared.name in ("Float", "Decimal"):
+            return ops.as_float(value) if declared.name == "Float" else ops.as_decimal(value)
+        if type(value) is str and declared.name in formatted_types(self._program):
+            return FORMATS[declared.name].canonical(value) or value
+        if type(value) is list:
+            return [self._converted(item, self._inner(inner_type(declared))) for item in value]
+        return self._completed(value, declared) if type(value) is dict else value
+
+    def _inner(self, declared: n.TypeRef) -> n.TypeRef:
+        """Return the type of a part of a value. Older editions do not widen those."""
+        if declared.name == "Decimal" and not has_decimals(self._program):
+            return ANY
+        return (
+            ANY if declared.name == "Float" and not self._program.has.enforced_types else declared
+        )
+
+    def _completed(self, entries: dict[str, Value], declared: n.TypeRef) -> Value:
+        record, types = self._program.records.get(declared.name), field_types(
+            declared, self._program
+        )
+        values = {
+            key: self._converted(value, self._inner(types.get(key, inner_type(declared))))
+            for key, value in entries.items()
+        }
+        is_complete = record and not record.partial and self._program.has.plain_records
+        for field in record.fields if record else ():
+            if field.name in entries:
+                continue
+            if field.default is not None and not any(field is outer for outer in self._expanding):
+                values[field.name] = self._inner_default(field, field.default)
+            elif is_complete and (field.type.optional or field.type == ANY):
+                values[field.name] = None
+        return values
+
+    def _inner_default(self, field: n.Param, default: n.Expr) -> Value:
+        self._expansions += 1
+        if (
+            self._expansions > limits.RECORD_EXPANSIONS
+            or len(self._expanding) > limits.RECORD_DEPTH
+        ):
+            raise NotConstant("its records have too many nested defaults")
+        self._expanding.append(field)
+        value = self.typed(default, field.type)
+        self._expanding.pop()
+        return value
+
+
+def _function(name: str) -> Callable[..., Value]:
+    from somart.core import std
+
+    function: Callable[..., Value] = getattr(std, "with_" if name == "with" else name)
+    return function

@@ -1,0 +1,149 @@
+"""Each row of the table of builtins agrees with what the runtime does."""
+
+from functools import cache
+
+import pytest
+
+from somac.codegen import generate, load_in_memory
+from somac.frontend.builtins import BUILTINS, Effect, Items, items_of, parse_row
+from somac.frontend.constant_evaluator import NotConstant, evaluate
+from somac.frontend.load import load_text
+from somac.frontend.program import handlers_of
+from somac.manifest import Manifest
+from somart import App
+from somart.core.model import row_expression
+from somart.core.values import type_name
+
+ROWS = "[{ a: 2, b: 5 }, { a: 1, b: 6 }, { a: 3, b: 6 }]"
+NUMBERS = "[14, 17, 14, 15]"
+TIME = '"2028-03-25T12:00:00Z"'
+
+# The arguments of each builtin that a test can call. A List comes first if the builtin takes one.
+ARGUMENTS = {
+    name: calls.split(" ; ")
+    for names, calls in {
+        "to_string to_json type_of": "1.5 ; " + NUMBERS,
+        "to_int to_float": '"12" ; "x"',
+        "from_json": '"[1]"',
+        "is_type is_a": '{ a: 1 }, "P"',
+        "decimal": '19.90 ; "1.25", 1, "down"',
+        "abs floor ceil sqrt log ln log10 exp": "2.5",
+        "round": "2.5",
+        "bnot bit_len sqrt_int format_date": "9",
+        "pow min max idiv band bor bxor shl shr gcd range": "2, 7",
+        "bit_test bit_set bit_clr bit_next format_number": "6, 1",
+        "clamp pow_mod": "2, 3, 5",
+        "sum": NUMBERS,
+        "len": NUMBERS + ' ; "ab"',
+        "concat split starts_with ends_with str_eq hmac": '"a,b", ","',
+        "regex_test regex_find regex_find_all regex_split": '"a,b", ","',
+        "regex_count regex_match": '"a,b", ","',
+        "replace regex_replace": '"a,b", ",", "-"',
+        "contains index_of push": NUMBERS + ", 17",
+        "list": f"reverse({NUMBERS}), 9",
+        "lowercase uppercase trim escape_html str_len normalize word_count": '" A<b "',
+        "sha256 sha512 sha1 md5 base64_encode bytes url_encode url_decode": '"a b"',
+        "markup html redirect sse": '"/a"',
+        "substring": '"abc", 1, 2',
+        "str_at": '"abc", 1',
+        "join": NUMBERS + ', "-"',
+        "nth top bottom take drop": f"{NUMBERS}, 2 ; {NUMBERS}, 9",
+        "slice": NUMBERS + ", 1, 3",
+        "reverse sort enumerate first last": NUMBERS,
+        "distinct": f'{NUMBERS} ; {ROWS}, "b"',
+        "flatten": "[[1, 2], [3, 4]]",
+        "zip": NUMBERS + ", [1, 2, 3, 4, 5]",
+        "map": NUMBERS + ", n => n * 10",
+        "filter find any all count": NUMBERS + ", n => n > 14",
+        "reduce": NUMBERS + ", 0, (total, n) => total + n",
+        "with": '{ a: 1 }, "b", 2',
+        "without": '{ a: 1 }, "a"',
+        "merge": "{ a: 1 }, { b: 2 }",
+        "filter_by count_by": ROWS + ', "b", 6',
+        "sort_by group_by sum_by avg_by min_by max_by pluck select": ROWS + ', "a"',
+        "agg": ROWS + ', "b", "a:sum"',
+        "inner_join left_join": ROWS + ', [{ b: 6, c: 1 }, { b: 6, c: 2 }], "b"',
+        "format_time": "86400000",
+        "parse_time date datetime date_parts": TIME,
+        "add_days add_months": TIME + ", 1",
+        "days_between": TIME + ', "2028-04-01T12:00:00Z"',
+        "base64_decode": '"YQ=="',
+        "from_csv": '"a,b\\n1,2"',
+        "to_csv": ROWS,
+        "to_uuid": '"0F8FAD5B-D9CB-469F-A165-70867728950E" ; "x"',
+        "par_word_count": '["a b"]',
+        "response": '201, "made"',
+        "render": '"a", "b", 1',
+        "render_each": ROWS + ', "x"',
+        "now now_ms today utc_now uuid next_id": "",
+        "random": " ; 1, 6",
+    }.items()
+    for name in names.split()
+}
+SUPPORTED = [name for name, builtin in BUILTINS.items() if builtin.supported]
+CALLS = [(name, args) for name, calls in ARGUMENTS.items() for args in calls]
+
+
+@cache
+def program_and_app():
+    handlers = (f"on call{at}() {{ {name}({args}) }}" for at, (name, args) in enumerate(CALLS))
+    program = load_text("cell A {\n" + "\n".join(handlers) + "\n}", edition="2028").program
+    return program, App(load_in_memory(generate(program, Manifest(), runtime="somart")))
+
+
+def call_and_result(name, args):
+    program, app = program_and_app()
+    handler = f"call{CALLS.index((name, args))}"
+    return handlers_of(program.cells[0])[handler].body.statements[0].value, app.call("A", handler)
+
+
+def observed(items, result):
+    """Return the strongest claim that a result allows."""
+    if type(result) is list and all(result.count(x) <= items.count(x) for x in result):
+        return Items.SOME
+    if result is None or result in items:
+        return Items.ONE
+    return Items.EACH if type(result) in (list, dict) and len(result) <= len(items) else Items.NONE
+
+
+@pytest.mark.parametrize("name", SUPPORTED)
+def test_each_row_is_checked_or_claims_nothing(name):
+    builtin = BUILTINS[name]
+    if builtin.effects:
+        assert builtin.items is Items.NONE
+        assert not builtin.runs_in_index
+        assert not builtin.runs_in_compiler
+        assert not builtin.runs_early or builtin.effects is Effect.CLOCK
+    else:
+        assert name in ARGUMENTS, "add arguments for this builtin"
+
+
+@pytest.mark.parametrize(("name", "args"), CALLS)
+def test_a_result_has_the_type_and_the_items_of_its_row(name, args):
+    call, result = call_and_result(name, args)
+    builtin = BUILTINS[name]
+    assert not builtin.result_types or type_name(result) in builtin.result_types
+    first = evaluate(call.args[0], program_and_app()[0]) if call.args else None
+    expected = observed(first, result) if type(first) is list else Items.NONE
+    assert items_of(name, len(call.args)) is expected
+
+
+@pytest.mark.parametrize(("name", "args"), CALLS)
+def test_the_compiler_gets_the_result_of_the_runtime_or_none(name, args):
+    call, result = call_and_result(name, args)
+    if BUILTINS[name].runs_in_compiler and "=>" not in args:
+        assert repr(evaluate(call, program_and_app()[0])) == repr(result)
+    else:
+        with pytest.raises(NotConstant):
+            evaluate(call, program_and_app()[0])
+
+
+def test_an_index_can_call_exactly_the_builtins_that_may_run_in_one():
+    rows = {name for name, builtin in BUILTINS.items() if builtin.runs_in_index}
+    assert rows == row_expression.BUILTINS - {"round_places", "add_time", "time_between"}
+
+
+@pytest.mark.parametrize("row", ["f 1..1 Int", "f 1..1 Int - late", "f 1..1 Int --C late"])
+def test_a_row_without_a_column_is_rejected(row):
+    with pytest.raises(ValueError, match=r"values to unpack|where it may run"):
+        parse_row(row, "core")
