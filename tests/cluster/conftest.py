@@ -23,7 +23,7 @@ cell Notes {
     }
     scale { SCALE }
     on put(key: String, n: Int) { notes.set(key, n)  n }
-    on look(key: String) { notes.get(key) ?? "nothing" }
+    on look(key: String) { let row: Any = notes.get(key)  row ?? "nothing" }
     on drop(key: String) { notes.delete(key)  "gone" }
     on hit(key: String) { hits.set(key, (hits.get(key) ?? 0) + 1)  "ok" }
     on hits_of(key: String) { hits.get(key) ?? 0 }
@@ -51,7 +51,7 @@ def package(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], Path]:
     def of(consistency: str) -> Path:
         if consistency not in built:
             source = PROGRAM.replace("SCALE", SCALES[consistency])
-            built[consistency] = build(source, tmp_path_factory.mktemp(consistency), edition=None)
+            built[consistency] = build(source, tmp_path_factory.mktemp(consistency))
         return built[consistency]
 
     return of

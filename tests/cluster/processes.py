@@ -143,6 +143,10 @@ class Node:
         finally:
             connection.close()
 
+    def as_operator(self, method: str, path: str) -> Answer:
+        """Send a request with the dashboard token, so that a 5xx has its details."""
+        return self.request(method, path, **{TOKEN_HEADER: dashboard_token()})
+
     def get(self, path: str) -> Any:
         """The JSON of a successful GET."""
         answer = self.request("GET", path)

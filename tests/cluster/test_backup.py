@@ -31,8 +31,8 @@ cell Bank {
     scale { replicas: 3, consistency: strong }
     on open(name: String, amount: Int) { accounts.set(name, amount) }
     on transfer(from: String, to: String, amount: Int) {
-        accounts.set(from, accounts.get(from) - amount)
-        accounts.set(to, accounts.get(to) + amount)
+        accounts.set(from, (accounts.get(from) ?? 0) - amount)
+        accounts.set(to, (accounts.get(to) ?? 0) + amount)
         return note(from, to)
     }
     on total() {
@@ -251,7 +251,7 @@ def test_a_backup_is_restored_into_a_new_volume(written: Path, tmp_path: Path) -
 KILLED = """
 import os, sys
 from pathlib import Path
-from somart.cluster import restore
+from somart.standalone import restore
 restore._RestoreWriter.end = lambda writer: (writer._store(), os._exit(9))
 restore.restore(Path(sys.argv[1]), Path(sys.argv[2]))
 """
@@ -311,7 +311,7 @@ def test_backup_of_an_unreachable_node(tmp_path: Path, capsys: pytest.CaptureFix
 
 @pytest.fixture(scope="module")
 def package(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return build(BANK, tmp_path_factory.mktemp("bank"), edition=None)
+    return build(BANK, tmp_path_factory.mktemp("bank"))
 
 
 SHARDED = """
@@ -327,7 +327,7 @@ cell Store {
 
 @pytest.mark.slow
 def test_shards_of_other_nodes_are_in_the_backup(tmp_path: Path) -> None:
-    package, file = build(SHARDED, tmp_path / "store", edition=None), tmp_path / "backup"
+    package, file = build(SHARDED, tmp_path / "store"), tmp_path / "backup"
     names = sorted(f"k{number}" for number in range(30))
     with Cluster(package, tmp_path / "old") as cluster:
         nodes = cluster.of(2)

@@ -77,7 +77,7 @@ def test_a_node_that_has_not_joined_yet_serves_no_requests(
         ready = node.request("GET", "/__soma/ready")
         assert ready.status == 503
         assert ready.body["reason"].startswith(f"joining: {reason}")
-        called = node.request("POST", "/put/a/1")
+        called = node.as_operator("POST", "/put/a/1")
         assert (called.status, called.body["definite"]) == (503, True)
         assert reason in called.body["error"]
         until(lambda node=node: "not ready: joining: " in node.log, "its log says so, too")
@@ -98,9 +98,7 @@ def test_a_program_without_replicas_cannot_join_a_cluster(
         ("scale { replicas: 1 }", "`scale` declares `replicas: 1`"),
     ):
         node = nodes.add()
-        node.package = build(
-            source.replace("SCALE", scale), tmp_path / f"build-{node.name}", edition=None
-        )
+        node.package = build(source.replace("SCALE", scale), tmp_path / f"build-{node.name}")
         node.start("--join", one.bus)
         assert node.process is not None
         assert node.process.wait(timeout=60) == 1
@@ -161,7 +159,7 @@ def test_a_wiped_bootstrap_node_with_strong_writes_explains_how_to_rejoin(
     until(lambda: not one.ready(), "clients had better ask the others")
     assert "which has lost its data" in one.request("GET", "/__soma/ready").body["reason"]
     for request in (("POST", "/put/a/3"), ("GET", "/look/a")):
-        refused = one.request(*request)  # what it took now would be lost
+        refused = one.as_operator(*request)  # what it took now would be lost
         assert (refused.status, refused.body["definite"]) == (503, True)
         assert "which has lost its data" in refused.body["error"]
     until(lambda: two.ready() and look(two, "a") == 1, "the two are a majority")
@@ -217,10 +215,10 @@ def test_a_copy_of_a_members_data_serves_no_requests(tmp_path: Path) -> None:
         memory { notes: Map<String, Int> [persistent] }
         scale { replicas: 3, consistency: eventual }
         on put(key: String, n: Int) { notes.set(key, n) }
-        on look(key: String) { notes.get(key) ?? "nothing" }
+        on look(key: String) { let row: Any = notes.get(key)  row ?? "nothing" }
     }"""
     long_timeouts = '[package]\nname = "nodes"\n'  # the first process may be slow to answer probes
-    with Cluster(build(source, tmp_path / "build", long_timeouts, edition=None), tmp_path) as nodes:
+    with Cluster(build(source, tmp_path / "build", long_timeouts), tmp_path) as nodes:
         one, two = nodes.of(2)
         assert two.request("POST", "/put/a/1").status == 200
         until(lambda: look(one, "a") == 1, "n1 hears of it")

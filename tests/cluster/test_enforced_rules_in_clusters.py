@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.soak]
 
 def test_one_of_two_conflicting_calls_is_rejected(tmp_path, capsys):
     with (
-        Cluster(build(ON_CALL, tmp_path / "app", edition=None), tmp_path) as cluster,
+        Cluster(build(ON_CALL, tmp_path / "app"), tmp_path) as cluster,
         ThreadPoolExecutor() as pool,
     ):
         nodes = cluster.of(3)

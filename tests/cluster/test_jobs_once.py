@@ -11,7 +11,7 @@ from processes import Cluster, Node, build, until
 
 pytestmark = pytest.mark.slow
 
-EXAMPLE = Path(__file__).resolve().parents[2] / "tests" / "programs" / "jobqueue" / "app.cell"
+EXAMPLE = Path(__file__).resolve().parents[2] / "examples" / "jobqueue" / "app.cell"
 JOBS = 20
 
 
@@ -28,7 +28,7 @@ def worker(node: Node, together: Barrier) -> list[str]:
 
 
 def test_workers_of_two_nodes_share_the_jobs(tmp_path: Path) -> None:
-    package = build(EXAMPLE.read_text("utf-8"), tmp_path / "program", edition=None)
+    package = build(EXAMPLE.read_text("utf-8"), tmp_path / "program")
     with Cluster(package, tmp_path) as cluster:
         nodes = cluster.of(2)
         names = [f"J{number}" for number in range(JOBS)]

@@ -24,7 +24,7 @@ cell Import {
     on fill(n: Int) { for i in range(0, n) { rows.set("k{i}", i) } n }
     on load(n: Int) { each 1000 i in range(0, n) { rows.set("row{i}", i) } rows.len }
     on put(key: String, n: Int) { rows.set(key, n) n }
-    on look(key: String) { rows.get(key) ?? "nothing" }
+    on look(key: String) { let row: Any = rows.get(key)  row ?? "nothing" }
     on count() { rows.len }
 }
 """
@@ -32,7 +32,7 @@ cell Import {
 
 @pytest.fixture
 def nodes(tmp_path: Path) -> Iterator[list[Node]]:
-    package = build(PROGRAM, tmp_path / "package", '[package]\nname = "nodes"\n', edition=None)
+    package = build(PROGRAM, tmp_path / "package", '[package]\nname = "nodes"\n')
     with Cluster(package, tmp_path) as cluster:
         found = list(cluster.of(3))
         until(lambda: len(found[0].status()["consensus"]["voters"]) == 3, "all vote")

@@ -56,15 +56,14 @@ def damaged(cluster: Cluster) -> Node:
 
 
 def test_a_node_with_damaged_data_is_not_ready_and_serves_the_rest(tmp_path: Path) -> None:
-    with Cluster(build(ALONE, tmp_path / "built", edition=None), tmp_path) as cluster:
+    with Cluster(build(ALONE, tmp_path / "built"), tmp_path) as cluster:
         node = damaged(cluster)
         until(lambda: "is damaged" in node.log, "a line about the damage")
         reason = {"status": "not ready", "reason": "damaged data: Notes.texts"}
         until(lambda: node.request("GET", "/__soma/ready").body == reason, "the reason")
         assert node.request("GET", "/__soma/ready").status == 503
-        assert node.request("GET", "/text/1").body == {
-            "error": "storage error: the stored data of 'Notes.texts' are damaged"
-        }
+        assert node.request("GET", "/text/1").status == 500
+        until(lambda: "the stored data of 'Notes.texts' are damaged" in node.log, "the cause")
         assert node.request("POST", "/count/all").body == {"result": 2}
         assert node.stop() == 0
 

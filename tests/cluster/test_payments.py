@@ -37,7 +37,7 @@ cell Shop {
 def test_each_order_is_paid_after_its_node_dies(consistency: str, tmp_path: Path) -> None:
     with provider() as bank:
         source = SHOP.replace("CONSISTENCY", consistency).replace("URL", bank.url)
-        package = build(source, tmp_path / "program", edition=None)
+        package = build(source, tmp_path / "program")
         with Cluster(package, tmp_path) as cluster:
             nodes = cluster.of(3)
             if consistency == "strong":

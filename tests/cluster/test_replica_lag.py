@@ -14,6 +14,7 @@ from processes import Cluster, build, until
 
 from somac.cli.compile_pipeline import compile_in_memory, read_runnable
 from somart import App, StandaloneEngine
+from somart.core.base.dashboard_token import dashboard_token
 
 pytestmark = [pytest.mark.slow, NEEDED]
 
@@ -47,7 +48,7 @@ def live_an_hour_ago(source: Path, data: Path) -> None:
 
 def test_the_dashboard_of_any_node_shows_five_kinds_of_fault(tmp_path: Path) -> None:
     with (
-        Cluster(build(PROGRAM, tmp_path / "built", edition=None), tmp_path) as nodes,
+        Cluster(build(PROGRAM, tmp_path / "built"), tmp_path) as nodes,
         opened_browser() as browser,
     ):
         live_an_hour_ago(tmp_path / "built" / "nodes.cell", tmp_path / "n1" / "data")
@@ -58,7 +59,7 @@ def test_the_dashboard_of_any_node_shows_five_kinds_of_fault(tmp_path: Path) -> 
         assert leader.request("POST", "/charge").status == 200
         expect.set_options(timeout=PATIENCE_MS)
         page = browser.new_page()
-        page.goto(f"http://127.0.0.1:{one.port}/__soma/")
+        page.goto(f"http://127.0.0.1:{one.port}/__soma/?token={dashboard_token()}")
         todo = page.locator("#todo li")
         expect(todo.filter(has_text="stuck")).to_contain_text(re.compile("been open .* 4711"))
         expect(todo.filter(has_text="every 1 s")).to_contain_text(re.compile(r"cell:12 on n\d"))

@@ -1,7 +1,7 @@
 """The stored schema on real nodes: refusal, renames node by node, and `soma migrate`."""
 
 import pytest
-from processes import MANIFEST, Cluster, build, until
+from processes import Cluster, build, until
 
 from somac.cli import run_command
 
@@ -30,9 +30,9 @@ DECLARED = (
 @pytest.mark.soak
 @pytest.mark.parametrize("level", ["strong", "eventual"])
 def test_a_rename_is_rejected_until_it_is_declared(level, tmp_path, capsys):
-    manifest = MANIFEST.replace("[package]", '[package]\nedition = "2027"')
+
     old, renamed, declared = (
-        build(text.replace("LEVEL", level), tmp_path / str(at), manifest)
+        build(text.replace("LEVEL", level), tmp_path / str(at))
         for at, text in enumerate((OLD, RENAMED, DECLARED))
     )
     with Cluster(old, tmp_path) as cluster:
@@ -73,7 +73,7 @@ cell Shop {
 @pytest.mark.parametrize("level", ["eventual", "causal"])
 def test_a_ttl_is_shortened_node_by_node(level, tmp_path):
     old, new = (
-        build(CARTS.replace("LEVEL", level).replace("TTL", ttl), tmp_path / str(at), edition=None)
+        build(CARTS.replace("LEVEL", level).replace("TTL", ttl), tmp_path / str(at))
         for at, ttl in enumerate(("ttl(1h)", "ttl(1ms), expire_existing(1ms)"))
     )
     with Cluster(old, tmp_path) as cluster:

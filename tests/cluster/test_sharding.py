@@ -22,7 +22,7 @@ cell Shop {
         count
     }
     on put(key: String, n: Int) { data.set(key, n)  n }
-    on look(key: String) { data.get(key) ?? "nothing" }
+    on look(key: String) { let row: Any = data.get(key)  row ?? "nothing" }
     on all() { data.keys }
     on values() { data.values }
     on count() { data.len }
@@ -146,11 +146,11 @@ def says_who_is_missing(nodes: Cluster, expected: dict[str, int]) -> None:
         if node.name == "n2":
             continue
         for path in ("/all", "/values", "/count"):
-            answer = node.request("GET", path)
+            answer = node.as_operator("GET", path)
             assert (answer.status, answer.body["definite"]) == (503, True)
             assert "'n2'" in answer.body["error"]
             assert not any(f"'{other}'" in answer.body["error"] for other in ("n1", "n3", "n4"))
-        answers = [node.request("GET", f"/look/key{n}") for n in range(40)]
+        answers = [node.as_operator("GET", f"/look/key{n}") for n in range(40)]
         found = [answer for answer in answers if answer.status == 200]
         assert 0 < len(found) < len(answers)
         assert all("'n2'" in answer.body["error"] for answer in answers if answer not in found)
@@ -171,7 +171,7 @@ def test_a_node_joins_under_load_and_another_dies(
     tmp_path: Path,
 ) -> None:
     source = PROGRAM.replace("TOLERANCE", str(tolerance)).replace("CONSISTENCY", consistency)
-    package = build(source, tmp_path / "built", edition=None)
+    package = build(source, tmp_path / "built")
     with Cluster(package, tmp_path) as nodes:
         expected = fill(nodes)
         join_under_load(nodes, expected)

@@ -31,7 +31,7 @@ SLACK = 1.0
 
 @pytest.mark.soak
 def test_a_node_suspended_for_20_s_rejoins_without_data_loss(tmp_path: Path) -> None:
-    package = build(PROGRAM, tmp_path / "built", USUAL, edition=None)
+    package = build(PROGRAM, tmp_path / "built", USUAL)
     with Cluster(package, tmp_path) as cluster:
         one, two, three = cluster.of(3)
         acknowledged, pause = 0, threading.Event()

@@ -38,9 +38,7 @@ ENOUGH = 120
 
 @pytest.fixture(scope="module")
 def package(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return build(
-        PROGRAM.read_text(encoding="utf-8"), tmp_path_factory.mktemp("histories"), edition=None
-    )
+    return build(PROGRAM.read_text(encoding="utf-8"), tmp_path_factory.mktemp("histories"))
 
 
 @pytest.fixture

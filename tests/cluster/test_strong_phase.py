@@ -30,7 +30,7 @@ def test_a_majority_continues_and_a_minority_reports_the_partition(
         until(lambda node=node: node.request("POST", "/hit/page").status == 200, "it takes writes")
     two.kill()
     until(lambda: one.status()["phase"] == "partitioned", "n1 is alone")
-    refused = one.request("POST", "/hit/page")
+    refused = one.as_operator("POST", "/hit/page")
     assert (refused.status, refused.body["definite"]) == (503, True)
     assert refused.body["error"] == "no quorum: 1 of 3 voters are reachable"
     two.start()
