@@ -30,7 +30,6 @@ from ...core.schema.model import KEY, Schema, decode_record, schema_of
 from ..strong.raft_driver import KEPT
 
 if TYPE_CHECKING:
-    from ...core.txn.cell import Cell
     from ...core.txn.program import ProgramSpec
 
 LEDGER = "set-aside.json"
@@ -133,15 +132,16 @@ def _newly_shared(
             and not name.endswith(MIGRATIONS)  # every node has run the same migrations
         ]
         own = [name for name in row_tables_of(cell) if name in unmarked]
-        if any(not needs_evidence or _was_local(old, cell, name) for name in own):
+        if any(not needs_evidence or _was_local(old, name) for name in own):
             yield from unmarked
 
 
-def _was_local(old: Schema | None, cell: type[Cell], table: str) -> bool:
+def _was_local(old: Schema | None, table: str) -> bool:
     if old is None or table not in old.tables:
         return False
     declared = (old.declarations or {}).get(table)
-    return cell.soma_path not in old.scales or bool(declared and "local" in declared.properties)
+    is_local = declared is not None and "local" in declared.properties
+    return is_local or old.tables[table].cell not in old.scales
 
 
 def _archive(
