@@ -19,7 +19,7 @@ from ..frontend import nodes as n
 from ..frontend.program import Program, handlers_of, sections
 from ..frontend.settings import setting_text
 from ..manifest import Manifest
-from ..resolve.scale_settings import is_shared, is_shared_slot, scale_of
+from ..resolve.scale_settings import is_shared, is_shared_slot, program_entries, scale_of
 
 PRE_STOP_SECONDS = 5
 """How long a pod serves before it gets SIGTERM. Kubernetes counts this towards the grace period."""
@@ -140,6 +140,7 @@ def deployment_spec(program: Program, manifest: Manifest, stem: str, source: str
     Raises ValueError if there is no room for the ports that follow `[serve] port`.
     """
     scales = [scale for cell in program.all_cells if (scale := scale_of(cell)) is not None]
+    scales.append({key: entry.value for key, entry in program_entries(program).items()})
     about = manifest.package
     name = about.name if about.declared else stem
     description = about.description.strip() or f"{project_name(name)}, a Soma program"

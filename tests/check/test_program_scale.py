@@ -2,15 +2,17 @@
 
 import pytest
 from checked_programs import compiled, errors, findings
+from somart.backends.placement import database_scale
+from somart.schema.model import schema_of
 
 from somac.check import check
 from somac.cli import run_command
+from somac.deploy import deployment_spec
 from somac.docgen.program_page import program_page
 from somac.formatter import format_text
 from somac.frontend.load import load, load_text
 from somac.manifest import Manifest
-from somart.backends.placement import database_scale
-from somart.schema.model import schema_of
+from somart.core.schema.scale_changes import scale_changes
 
 SCALE = "scale { replicas: 3, consistency: strong, tolerance: 1 }"
 ORDERS = "memory { orders: Map<Int, Int> [persistent] } on buy(n: Int) { orders.set(n, n) }"
@@ -81,6 +83,24 @@ def test_the_memory_budget_covers_all_cells_together():
     assert "N197" in codes("128Mi", 1)
     assert "W196" in codes("128Mi", 3)
     assert "E165" in codes("much", 1)
+
+
+def test_a_deployment_counts_the_top_level_sizes_once():
+    own = 'cell Own { scale { memory: "1Gi" } }'
+    text = f'scale {{ replicas: 3, memory: "2Gi", disk: "5Gi" }} cell A {{}} cell B {{}} {own}'
+    spec = deployment_spec(load_text(text, edition="2028").program, Manifest(), "app", "app.cell")
+    assert (spec.replicas, spec.memory_bytes, spec.disk) == (3, 3 << 30, "5Gi")
+
+
+def test_migrate_reports_only_the_cells_with_rows_to_merge():
+    cells = f"cell Plain {{ on f() {{ 1 }} }} cell Other {{ {ROWS} }}"
+    own = f"cell Own {{ {LOCAL_ROWS.replace('rows', 'own')} {SCALE} }}"
+    old, new = SHOP + cells + own, SCALE + SHOP + cells + own.replace(", local", "")
+    changes = scale_changes(schema_of(compiled(old)), schema_of(compiled(new)))
+    assert [change.text.partition(":")[0] for change in changes] == [
+        "'Other' is now scaled",
+        "slot 'own' of 'Own' is now shared",
+    ]
 
 
 def test_the_rules_of_a_consistency_level_apply_to_inheriting_cells():
