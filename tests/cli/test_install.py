@@ -21,7 +21,7 @@ from somac.codegen.runtime_vendoring import REQUIREMENTS
 
 ROOT = Path(__file__).resolve().parents[2]
 
-BASE = "{}.PROGRAM.cells[0].__mro__[1]"  # the class Cell of a package's own runtime
+BASE = "{}.PROGRAM.cells[0].__mro__[-2]"  # the class Cell of a package's own runtime
 
 
 def run(*command: str | Path, cwd: Path) -> str:

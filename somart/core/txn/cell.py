@@ -294,6 +294,8 @@ class Cell:
             for name in {**facts, **members}
             if (declaration := getattr(members.get(name), _DECLARATION, None)) is not None
         ]
+        for declaration in declared:  # so that it is complete for those who hold only the method
+            setattr(members[declaration.method], _DECLARATION, declaration)
         cls.soma_handlers = {d.name: d for d in declared if isinstance(d, HandlerInfo)}
         cls.soma_timers = tuple(d for d in declared if isinstance(d, TimerInfo))
         cls.soma_invariants = {d.method: d for d in declared if isinstance(d, InvariantInfo)}
