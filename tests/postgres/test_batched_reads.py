@@ -58,7 +58,7 @@ CASES = {  # with the round trips for 60 uncached rows
     "ids |> reduce(0, p => p.acc + _n(p.val))": 1,
     "ids |> map(i => _bump(i, 1))\n ids |> map(i => rows.get(_key(i)))": 1,
     "let sum = 0\n for i in ids { sum += _n(i)\n _bump(i, sum) }\n sum": 1,
-    "for i in sort(ids, \"desc\") { let j = i + 1\n if _n(i) > 5 { _bump(j, 1) } }\n _n(0)": 2,
+    'for i in sort(ids, "desc") { let j = i + 1\n if _n(i) > 5 { _bump(j, 1) } }\n _n(0)': 2,
     "for i in ids { if _n(i) > 50 { return i } }": 2,
     'for i in sort(ids) { if get_status(i) == "open" { transition(i, "sent") } }': 1,
     "each 100 k in rows.keys |> take(60) { rows.get(k) }": 2,
