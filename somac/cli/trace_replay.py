@@ -88,12 +88,12 @@ def built(source: Path) -> ProgramSpec:
             raise ValueError(f"cannot build {source}")
         (start,) = Path(folder).glob("*/__init__.py")
         name = f"built_{next(_NUMBERS)}_{start.parent.name}"  # sources may share a name
-        found = spec_from_file_location(name, start, submodule_search_locations=[str(start.parent)])
-        if found is None or found.loader is None:
+        spec = spec_from_file_location(name, start, submodule_search_locations=[str(start.parent)])
+        if spec is None or spec.loader is None:
             raise ValueError(f"cannot import the package built from {source}")
-        package = sys.modules[name] = module_from_spec(found)
-        found.loader.exec_module(package)
-    program: ProgramSpec = package.PROGRAM
+        package = sys.modules[name] = module_from_spec(spec)
+        spec.loader.exec_module(package)
+        program: ProgramSpec = package.PROGRAM.with_tests()  # while its files exist
     return program
 
 

@@ -8,15 +8,12 @@ versions win, as for a single key. Consistent replicas thus cost one digest per 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING
 
 from ...core.errors import SomaError
 from ...core.protocols.wire.messages import GetReply, Values, ValuesReply, VectorWire, Write
 from ..timer_queue import ScheduledAction
 from .read_repair import WHOLE, keep_newest, unavailable
-
-if TYPE_CHECKING:
-    from .read_source import ReadSource, ScanPlan
+from .read_source import ReadSource, ScanPlan
 
 KEYS, VALUES, LEN, DIGESTS = "keys", "values", "len", "digests"
 
