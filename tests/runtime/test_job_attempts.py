@@ -12,13 +12,13 @@ from random import Random
 from typing import NamedTuple
 
 import pytest
+import somart.std
 import trio
 import trio.testing
 from remote_database import RemoteDatabase
 from remote_store import Network, RemoteStore
 from restartable_apps import compiled
 
-import somart.std
 from somart import App
 from somart.core.base import limits
 from somart.core.context.job_context import ATTEMPT

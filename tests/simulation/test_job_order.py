@@ -9,13 +9,13 @@ from functools import cache
 from random import Random
 
 import pytest
+import somart.std
 import trio
 import trio.testing
 from remote_database import RemoteDatabase
 from remote_store import Network, RemoteStore
 from scripted import Stage
 
-import somart.std
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
