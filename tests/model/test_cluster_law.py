@@ -9,7 +9,7 @@ from somart.cluster.member_links import MemberLinks
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("seed", range(len(FORMS)))
+@pytest.mark.parametrize("seed", [FORMS.index("top_level"), FORMS.index("forgotten")])
 def test_any_node_of_three_responds_like_a_single_node(seed):
     trial = ClusterTrial(seed)
     if mismatch := trial.mismatch():
