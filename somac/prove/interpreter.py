@@ -14,6 +14,7 @@ from ..frontend.builtin_types import formatted_types
 from ..frontend.slot_operations import HIDDEN_FIELDS
 from ..resolve.bodies import Body
 from ..resolve.constant_values import param_default
+from ..resolve.jobs import is_step_job
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
 from ..resolve.rights import is_exempt
 from ..typecheck import infer
@@ -42,6 +43,11 @@ _Number = n.Int | n.Duration | n.Float | n.Percent
 _Constructor = _Number | n.Bool | n.Unit | n.ListLit | n.Record | n.Lambda | n.PythonCall
 
 
+def _is_error(value: Value) -> Term:
+    """Return whether `?` passes a value on."""
+    return t.and_(value.is_(MAP), t.not_(v.field_of(value, "error").is_(UNIT)))
+
+
 class Interpreter:
     """Runs bodies in one execution."""
 
@@ -58,6 +64,8 @@ class Interpreter:
         self._trusts_types = context.enforces_types and self._types.are_enforced
         self._stack: list[Body] = []
         self._nodes = 0
+        self._has_caught = False  # whether a `try` has run
+        self._early_returns = 0  # how often a `?` may have returned such a failure
 
     # --- Calls ------------------------------------------------------------------------------------
 
@@ -83,12 +91,22 @@ class Interpreter:
         parameters = [var for var in scopes.function.variables if var.origin == "param"]
         frame.variables.update(zip(parameters, given, strict=True))
         self._stack.append(body)
+        early_returns = self._early_returns
         with self.memory.as_system() if is_exempt(body) else nullcontext():
             result = self._enter(frame, body.root)
         self._stack.pop()
+        if self._early_returns > early_returns and self._returns_to_runtime(body, node):
+            self.run.may_fail(_is_error(result))  # as `unless_failed` decides at run time
         if not self._stack:
             self.memory.commit()
         return result
+
+    def _returns_to_runtime(self, body: Body, node: n.Node) -> bool:
+        """Return whether no code of the program gets the result of the call that has just ended."""
+        is_plain_call = body.handler is not None and isinstance(node, n.Call)
+        if not (self._stack and is_plain_call):
+            return True
+        return is_step_job(self.context.program, self._stack[-1])
 
     def default(self, param: n.Param) -> Value:
         """Return the value of an omitted argument."""
@@ -196,6 +214,7 @@ class Interpreter:
             raise Unmodelled("a jump out of `try`", node)
         run.may_fail(t.boolean(not run.instant))  # A limit or a slot property may reject anything.
         failed = run.end_attempt(before)
+        self._has_caught = True
         for var, now in self.frame.variables.items():
             if now is not variables.get(var):  # Variables are not rolled back.
                 self.frame.variables[var] = choice(failed, run.unknown(), now)
@@ -203,12 +222,13 @@ class Interpreter:
         return v.of_map({"value": choice(failed, NULL, value), "error": error}, t.number(2))
 
     def _propagate(self, value: Value, raises: bool) -> Value:
-        is_error = t.and_(value.is_(MAP), t.not_(v.field_of(value, "error").is_(UNIT)))
+        is_error = _is_error(value)
         if self.run.is_job:  # The body of a successful response is never an error.
             is_error = t.and_(is_error, self.run.fresh("Bool"))
         if raises:
             self.run.fail(is_error)
         else:
+            self._early_returns += self._has_caught and self.context.program.has.passed_failures
             self.branch(is_error, lambda: self.leave(value), lambda: NULL)
         if not value.may_be(MAP):
             return value

@@ -25,6 +25,12 @@ OUTSIDE = "outside"
 """The annotation of handlers that run outside any transaction."""
 
 
+def is_step_job(program: Program, body: Body) -> bool:
+    """Return whether a body is the job of a workflow's step, which calls the step's handler."""
+    steps = (step for flow in program.workflows_of(body.cell).values() for step in flow.steps)
+    return any(step.handlers.get("call") == body.name for step in steps)
+
+
 class JobCall(Frozen):
     """A `later` or `cancel` in a body.
 

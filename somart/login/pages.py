@@ -29,8 +29,7 @@ from ..core.http.message import TEXT_TYPE, Caller, Headers, Request, Response, T
 from ..core.http.request_value import cookies_of
 from ..core.http.response_builder import reply
 from ..core.http.trusted_proxies import TrustedProxies
-from ..core.jobs.transactions import resolved
-from ..core.txn.caught_failures import unless_failed
+from ..core.txn.caught_failures import result_of
 from ..core.txn.sessions import Session
 from ..core.txn.transaction import CURRENT, fetched
 from ..core.validation.claims import claims_codec, typed_claims, wire_claims
@@ -167,7 +166,7 @@ class LoginPages:
         async def start() -> tuple[Caller, Session] | None:
             admitted = caller
             if ready is not None:
-                result = unless_failed(await resolved(ready.method(self._argument(ready, caller))))
+                result = await result_of(ready.method(self._argument(ready, caller)))
                 if result is None:
                     return None
                 admitted = caller_of(app, ready.info.name, result)

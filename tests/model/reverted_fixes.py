@@ -6,10 +6,12 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 import pytest
+from laws.entry_points import EntryPointTrial
 from laws.trial import LawTrial
 from model_backends import BACKENDS
 from model_trial import Trial
 
+from somac.codegen.lowering import calls
 from somac.resolve import routes
 from somart.cluster.eventual.replicated_memory import ReplicatedStore
 from somart.cluster.strong import transactions
@@ -17,11 +19,13 @@ from somart.cluster.strong.local_half import LocalHalves
 from somart.cluster.strong.pending_writes import PendingWrites
 from somart.core.backends.sqlite.index_tables import IndexTables
 from somart.core.backends.tables import log_tables
+from somart.core.jobs import resumable_runs
 from somart.core.jobs.resumable_runs import ResumableRuns
 from somart.core.jobs.served_ticks import ServedTicks
 from somart.core.jobs.state_timeouts import StateTimeout
+from somart.core.jobs.transactions import resolved
 from somart.core.storage.interface import KeyRange
-from somart.core.txn import job_outbox
+from somart.core.txn import cell, entity_state_machine, job_outbox
 from somart.core.txn.arrivals import arrival_key
 from somart.core.txn.slot import Slot
 from somart.core.txn.slot_rows import SlotRows
@@ -32,7 +36,8 @@ class Bug(NamedTuple):
     """`symptom` is a part of the mismatch that it causes, and `first` the first seed to try.
 
     Without a `backend`, the laws look for it, and not the reference model. To save time, they
-    skip the seeds that have not drawn the constructs and laws that it `needs`.
+    skip the seeds that have not drawn the constructs and laws that it `needs`. `trial` makes the
+    trial of a seed.
     """
 
     revert: Callable
@@ -40,6 +45,7 @@ class Bug(NamedTuple):
     symptom: str
     first: int
     needs: frozenset[str]
+    trial: Callable
 
     def find(self, seeds):
         """Return the first of `seeds` that shows the symptom and its mismatch, or None.
@@ -47,7 +53,7 @@ class Bug(NamedTuple):
         The same trial must pass with the fix, so that no other bug gets the credit.
         """
         for seed in seeds:
-            trial = Trial(BACKENDS[self.backend], seed) if self.backend else LawTrial(seed)
+            trial = Trial(BACKENDS[self.backend], seed) if self.backend else self.trial(seed)
             if self.needs and not self.needs <= {*trial.laws, *trial.program.traits}:
                 continue
             with pytest.MonkeyPatch.context() as patch:
@@ -63,9 +69,10 @@ class Bug(NamedTuple):
 BUGS = {}
 
 
-def bug(backend, symptom, first=0, needs=""):
+def bug(backend, symptom, first=0, needs="", trial=LawTrial):
     def declare(revert):
-        BUGS[revert.__name__] = Bug(revert, backend, symptom, first, frozenset(needs.split()))
+        traits = frozenset(needs.split())
+        BUGS[revert.__name__] = Bug(revert, backend, symptom, first, traits, trial)
 
     return declare
 
@@ -217,3 +224,24 @@ def moved_route_trusts_its_caller(patch):
 @bug(None, "Serves ", first=2, needs="moved_cell")
 def moved_route_loses_its_comment(patch):
     _imported_routes_are_helpers(patch)
+
+
+@bug(None, "the state_timeout stores [true", trial=EntryPointTrial)
+def timeout_drops_its_failure(patch):
+    patch.setattr(resumable_runs, "result_of", resolved)
+
+
+@bug(None, "the signal stores [true", trial=EntryPointTrial)
+def emit_drops_the_failure_of_a_receiver(patch):
+    patch.setattr(cell, "unless_failed", lambda result: result)
+
+
+@bug(None, "the effect stores [true", trial=EntryPointTrial)
+def transition_drops_the_failure_of_its_effect(patch):
+    patch.setattr(entity_state_machine, "unless_failed", lambda result: result)
+    patch.setattr(entity_state_machine, "result_of", resolved)
+
+
+@bug(None, "the step stores [true", trial=EntryPointTrial)
+def step_takes_a_failure_for_its_result(patch):
+    patch.setattr(calls, "is_step_job", lambda program, body: False)

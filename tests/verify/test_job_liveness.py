@@ -292,3 +292,22 @@ def test_a_missing_callback_is_named_before_a_possible_loss_of_access(monkeypatc
     }"""
     assert "there is no `charge_failed`" in left(judged(policy, pay, DONE))[0]
     assert "may lose access" in left(judged(policy, pay, DONE, FAILED))[0]
+
+
+@pytest.mark.parametrize(
+    ("ending", "is_proved"),
+    [("let r = try { _take() } r? 1", False), ("_passing()", False), ("_passing() 1", True)],
+)
+@pytest.mark.parametrize("entry", ["callback", "timeout", "effect"])
+def test_a_failure_that_is_passed_on_to_the_runtime_ends_nothing(
+    entry: str, ending: str, is_proved: bool
+) -> None:
+    helpers = 'on _take() { require paid.has("x") else "no" } on _passing() { try { _take() }? }'
+    handlers = {
+        "callback": (DONE.removesuffix("}") + f"{ending} }}", FAILED),
+        "timeout": (TIMEOUT.removesuffix("}") + f"{ending} }}",),
+        "effect": (DONE, FAILED),
+    }[entry]
+    effect = f" {{ effect {{ {ending} }} }}" if entry == "effect" else ""
+    report = judged(PAY, helpers, *handlers, transitions=ARROWS + effect)
+    assert (verdict_of(report.verdicts[-1]) == "proved") == is_proved

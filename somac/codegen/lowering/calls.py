@@ -13,6 +13,7 @@ from somart.core.errors import several_transactions
 from ...frontend import nodes as n
 from ...frontend.builtins import HIGHER_ORDER, suggest
 from ...plan.pipelines import Instance
+from ...resolve.jobs import is_step_job
 from ...resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
 from .. import type_inference as k
 from ..literals import string
@@ -44,7 +45,11 @@ def call(lowering: Lowering, node: n.Call) -> PyExpr:
             return context_call(lowering, name, args, node)
         return lowering.builtin_call(target, name, args, piped)
     if isinstance(target, HandlerCall):
-        return lowering.handler_call(target, name, args)
+        result, routines = lowering.handler_call(target, name, args), lowering.routines
+        if routines.passes_failures and is_step_job(routines.program, lowering.routine.source):
+            # The job stores this result for its callback, after which a failure would be data.
+            return PyExpr(f"self.soma_unless_failed({result.text})", static="Value")
+        return result
     if isinstance(target, LocalCall):
         return _local_call(lowering, target, name, args, piped)
     if isinstance(target, VariantCall):

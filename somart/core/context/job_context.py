@@ -77,10 +77,10 @@ class Attempt:
         """
         if result is self._propagated:
             return True
-        return _names_error(result) and not self._is_response(result)
+        return names_error(result) and not self._is_response(result)
 
     def _propagates(self, value: dict[str, Any]) -> bool:
-        if self._is_response(value) and not _names_error(value):
+        if self._is_response(value) and not names_error(value):
             return False
         self._propagated = value
         return True
@@ -147,7 +147,8 @@ class Attempt:
             await ended.wait()
 
 
-def _names_error(value: dict[str, Any]) -> bool:
+def names_error(value: dict[str, Any]) -> bool:
+    """Return whether a Map has an `error`, other than one that says that there is none."""
     error = value.get("error")
     return type(error) is str or bool(error)
 

@@ -234,6 +234,7 @@ class TransactionLoop:
                 result = drive(body(*args), "a memory-only handler")
                 if transaction.caught:
                     unless_failed(result)
+                    transaction.caught = None  # their tracebacks refer to the transaction
                 if self._extensions:
                     drive(self._before_commit(transaction), "a rule")
             except (NotFetched, NeedsTask):
@@ -311,6 +312,7 @@ class TransactionLoop:
                 result = await result if isawaitable(result) else result
                 if transaction.caught:
                     unless_failed(result)
+                    transaction.caught = None  # their tracebacks refer to the transaction
                 await self._before_commit(transaction)
                 return result
             except NotFetched as missing:

@@ -6,7 +6,10 @@ import re
 from collections.abc import Callable, Mapping
 
 from ..base.url_credentials import redacted
+from ..context.job_context import names_error
 from ..errors import SomaError
+from ..txn.caught_failures import unless_failed
+from ..txn.job_outbox import CALL, Job
 from ..values import Value, text
 from ..values.response_marker import STATUS, has_marker
 
@@ -27,12 +30,8 @@ class RequestFailed(SomaError):
         self.why = why
 
 
-def _has_error(outcome: Failure) -> bool:
-    return outcome.get("error") is not None
-
-
 def error_of(
-    outcome: Value, strict: bool, is_error: Callable[[Failure], bool] = _has_error
+    outcome: Value, strict: bool, is_error: Callable[[Failure], bool] = names_error
 ) -> Mapping[str, Value] | None:
     """Return the failure that an `[outside]` handler's result represents, or None.
 
@@ -62,9 +61,15 @@ def error_of(
     return {"status": status, "retry": is_retryable or "retry_in" in why, **why}
 
 
-def check_result(result: Value, is_error: Callable[[Failure], bool] = _has_error) -> None:
-    """Raise RequestFailed if a transactional job has returned a failed request or response."""
-    why = error_of(result, True, is_error)
+def check_result(
+    job: Job, result: Value, strict: bool, is_error: Callable[[Failure], bool] = names_error
+) -> None:
+    """Raise SomaError if the result of a transactional job or of a callback is a failure.
+
+    If `strict`, a failed request or response is one too, unless a callback returns it.
+    """
+    unless_failed(result)
+    why = error_of(result, True, is_error) if strict and job.stage == CALL else None
     if why is None:
         return
     if why is not result or why.get("status") == 0 or _CLIENT_ERROR.match(text(why["error"])):

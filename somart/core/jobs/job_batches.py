@@ -13,12 +13,13 @@ from typing import TYPE_CHECKING
 from ..context.call_context import CAUSE
 from ..errors import FAILURES, SomaError, as_soma_error
 from ..storage.hints import yield_to_requests
+from ..txn.caught_failures import result_of
 from ..txn.job_runs import JobRun, Position
 from ..txn.transaction import CURRENT, fetched
 from ..values import Value
 from ..values.each_steps import Steps, continuations_of
 from .resumable_runs import encoded_parts, rebuilt_plan
-from .transactions import commit, resolved
+from .transactions import commit
 
 if TYPE_CHECKING:
     from ..executor.app import App
@@ -54,14 +55,14 @@ class JobBatches:
         if not await fetched(self._may_continue):
             return False
         if (position := await fetched(self._rows.position, CURRENT.get())) is None:
-            result = await resolved(begin())
+            result = await result_of(begin())
         else:
             plan = self._plans.get(position.id) or await fetched(self._load, position)
             if position.done < position.total:
                 await self._run_batch(plan, position)
                 return True
             self._rows.delete(position)
-            result = None if plan.rest is None else await resolved(plan.rest())
+            result = None if plan.rest is None else await result_of(plan.rest())
         if type(result) is Steps:
             self._store(result)
             return True
@@ -71,7 +72,7 @@ class JobBatches:
     async def _run_batch(self, plan: Steps, position: Position) -> None:
         items = list(plan.items[position.done : position.done + plan.size])
         try:
-            await resolved(plan.step(items))
+            await result_of(plan.step(items))
         except FAILURES as error:
             raise plan.failed(as_soma_error(error), position.done, begun=True) from None
         self._rows.store(position._replace(done=position.done + len(items)))

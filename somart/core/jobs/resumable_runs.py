@@ -27,11 +27,12 @@ from ..storage.hints import hinted
 from ..storage.interface import TRANSIENT, KeyRange
 from ..storage.rows import TableEntry
 from ..storage.value_codec import decode, encode
+from ..txn.caught_failures import result_of
 from ..txn.transaction import CURRENT, fetched
 from ..values import Value, Variant
 from ..values.each_steps import Continuation, Steps, continuations_of
 from ..values.response_marker import as_data
-from .transactions import resolved, transact, waiting_like
+from .transactions import transact, waiting_like
 
 if TYPE_CHECKING:
     import trio
@@ -125,7 +126,7 @@ class ResumableRuns:
             actions = self._app.operator_actions
             if await fetched(actions.is_paused, self._cell, TIMER, block.title, CURRENT.get()):
                 raise SomaError("the timer is paused", DEPOSED)
-            result = await resolved(body())
+            result = await result_of(body())
             if type(result) is not Steps:
                 return None
             has_effects = CURRENT.get().has_effects
@@ -234,13 +235,13 @@ class ResumableRuns:
             first, end = positions[0], positions[-1] + 1
             if record is not None:
                 self._write(replace(self._expect(record, first), done=end, node=self._app.node))
-            await resolved(plan.step(list(plan.items[first:end])))
+            await result_of(plan.step(list(plan.items[first:end])))
 
         async def rest() -> _Run | None:
             if record is not None:
                 self._expect(record, record.total)
                 self._delete_some(record)
-            result = None if plan.rest is None else await resolved(plan.rest())
+            result = None if plan.rest is None else await result_of(plan.rest())
             return self._store(block, result) if type(result) is Steps else None
 
         last = None if record is None and plan.rest is None else waiting_like(rest, plan.rest)

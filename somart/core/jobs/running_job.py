@@ -24,7 +24,7 @@ from ..model.retry_policy import DEFAULT, FAILED
 from ..model.step_labels import handler_label
 from ..model.workflow_spec import is_generated
 from ..txn.call_metrics import is_rejection
-from ..txn.caught_failures import abort_reason, unless_failed
+from ..txn.caught_failures import abort_reason
 from ..txn.job_outbox import CALL, CANCELLED_LATE, Job, job_id_of
 from ..txn.job_runs import JobRun
 from ..txn.job_status import record_end, status_row
@@ -241,9 +241,7 @@ class RunningJob:
 
     async def _accept(self, job: Job, result: Value) -> Value:
         """Record the result of a removed job. Raises SomaError if it is a failure."""
-        result = unless_failed(result)
-        if job.stage == CALL and self._app.spec.strict_job_status:
-            check_result(result, self._transaction.is_error)
+        check_result(job, result, self._app.spec.strict_job_status, self._transaction.is_error)
         if job.unique and job.stage == CALL:
             await fetched(record_end, self._app, self.ref, job, result)
         return result

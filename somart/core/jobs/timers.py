@@ -21,7 +21,7 @@ from ..model.error_location import trace_lines
 from ..model.program_spec import TimerInfo
 from ..storage.hints import hinted
 from ..storage.interface import TRANSIENT
-from ..txn.caught_failures import unless_failed
+from ..txn.caught_failures import result_of
 from ..txn.transaction import fetched
 from ..values import Value
 from ..values.each_steps import Steps
@@ -30,7 +30,7 @@ from .resumable_runs import Block, ResumableRuns
 from .served_ticks import ServedTicks
 from .state_timeouts import StateTimeout
 from .timer_state import TimerDueTimes
-from .transactions import resolved, transact
+from .transactions import transact
 
 if TYPE_CHECKING:
     from ..executor.app import App
@@ -331,7 +331,7 @@ async def _run_tick(app: App, timer: Timer, tick: Tick | None, log: Log) -> bool
     async def body() -> Value:
         await fetched(check_due)
         await fetched(_claim, timer, tick)
-        result = unless_failed(await resolved(block()))
+        result = await result_of(block())
         timer.due_times.record_run(timer, has_steps=type(result) is Steps and bool(result.items))
         return result
 

@@ -1,7 +1,9 @@
 """Failures that `try` has caught and `?` has passed on (design/compiler.md).
 
 Between handlers, such a failure is the plain Map `{ value, error }`, which callers may inspect.
-If that Map becomes the result of the whole call, nobody has handled it, so the call fails.
+If that Map is returned to the runtime, nobody has handled it, so the call fails. `unless_failed`
+decides that for all code that the runtime calls: requests, jobs and their callbacks, timers,
+batches, the receivers of a signal, and the guards and effects of transitions.
 """
 
 from __future__ import annotations
@@ -88,10 +90,14 @@ def unless_failed(result: Value) -> Value:
     """
     transaction = CURRENT.get()
     failure = transaction.caught.get(id(result)) if transaction.caught else None
-    transaction.caught = None
     if failure is not None and failure.passed_at == transaction.savepoint():
         raise failure.error
     return result
+
+
+async def result_of(call: Value) -> Value:
+    """Return the result of a generated method, which may be a coroutine, `unless_failed`."""
+    return unless_failed(await call if isawaitable(call) else call)
 
 
 def as_helper(method: Callable[..., Value]) -> Callable[..., Value]:

@@ -47,6 +47,7 @@ from .caught_failures import (
     error_of,
     failure_property,
     passed_on,
+    unless_failed,
 )
 from .entity_state_machine import Machine, MachineDecl
 from .event_hub import Event
@@ -363,6 +364,7 @@ class Cell:
     soma_caught_in_run = staticmethod(caught_in_run)
     soma_caught_in_test = staticmethod(caught_in_test)
     soma_passed_on = staticmethod(passed_on)
+    soma_unless_failed = staticmethod(unless_failed)
     soma_error_of = staticmethod(error_of)
     soma_failure = staticmethod(failure_property)
     soma_response = staticmethod(response_property)
@@ -373,15 +375,14 @@ class Cell:
         """Call the handler `name` in every other cell that has it, in source order."""
         for info, method in self._soma_announce(name, args, to):
             _check_call(info, args)
-            method(*received(args))
+            unless_failed(method(*received(args)))
 
     async def emit_async(self, name: str, *args: Value, to: str = "") -> None:
         """Emit a signal like `emit`, awaiting the receivers that are coroutines."""
         for info, method in self._soma_announce(name, args, to):
             _check_call(info, args)
             result = method(*received(args))
-            if info.is_async:
-                await result
+            unless_failed(await result if info.is_async else result)
 
     def _soma_announce(self, name: str, args: tuple[Value, ...], to: str) -> list[Handler]:
         CURRENT.get().events.append(Event(name, tuple(map(self.app.spec.to_wire, args)), rows=to))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from functools import partial
-from inspect import isawaitable
 from typing import Any, cast, overload
 
 from ..context.call_context import CallContext
@@ -20,6 +19,7 @@ from ..storage.rows import TableEntry, is_reserved_key
 from ..values import Value, operand_type_name, text
 from ..values.slot_keys import AFTER_ESCAPED, ESCAPE, escaped, locate
 from .arrivals import BY_ARRIVAL, arrival_key
+from .caught_failures import result_of, unless_failed
 from .owner import Owner, RowGuard, StorageHost
 from .transaction import CURRENT, Transaction, fetched
 
@@ -86,7 +86,7 @@ class Machine:
         """Transition an entity. Raises SomaError if undeclared or if the guard rejects it."""
         names, transition = self._begin(instance, to)
         if transition.guard is not None:
-            self._check_guard(names, getattr(self.cell, transition.guard)(**names))
+            self._check_guard(names, unless_failed(getattr(self.cell, transition.guard)(**names)))
         return self._end(names, transition)
 
     async def transition_async(self, instance: Value, to: Value) -> dict[str, Value]:
@@ -94,12 +94,10 @@ class Machine:
         names, transition = await fetched(self._begin, instance, to)
         if transition.guard is not None:
             allowed = await fetched(partial(getattr(self.cell, transition.guard), **names))
-            self._check_guard(names, await allowed if isawaitable(allowed) else allowed)
+            self._check_guard(names, await result_of(allowed))
         await fetched(self._store, names)
         if transition.effect is not None:
-            outcome = getattr(self.cell, transition.effect)(**names)
-            if isawaitable(outcome):
-                await outcome
+            await result_of(getattr(self.cell, transition.effect)(**names))
         return _transition_result(names)
 
     def place(self, instance: Value, state: str) -> None:
@@ -158,7 +156,7 @@ class Machine:
     def _end(self, names: dict[str, str], transition: Arrow) -> dict[str, Value]:
         self._store(names)
         if transition.effect is not None:
-            getattr(self.cell, transition.effect)(**names)
+            unless_failed(getattr(self.cell, transition.effect)(**names))
         return _transition_result(names)
 
     def _store(self, names: dict[str, str]) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+from base64 import b64encode
 from typing import NamedTuple
 
 
@@ -69,6 +71,13 @@ KEY_TYPES = (
     ("Level", "Date", "UUID"),
 )
 """The components of each type of key."""
+
+
+def expression_of(type_source, sample):
+    """Return an expression for a sample, encoded so that no character needs an escape."""
+    encoded = b64encode(json.dumps(sample).encode()).decode()
+    declared = "" if type_source == "Any" else f", {type_source}"
+    return f'from_json(base64_decode("{encoded}"){declared})'
 
 
 def tuple_of(parts):
