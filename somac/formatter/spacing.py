@@ -69,6 +69,8 @@ class Spacing:
                 comma[index - 1] &= (
                     word == "}" and words[index - 2] == "{" and words[index - 1] != "}"
                 )
+            elif around in marks.lines and index in marks.entries:
+                comma[index - 1] = False
             elif around < 0 or comma[index - 1] or around == index - 1:
                 continue
             elif around in marks.rows:

@@ -25,6 +25,7 @@ class TokenRoles:
     constraints: set[int] = field(default_factory=set)  # the `[` of `Int [ge(0)]`
     parameters: set[int] = field(default_factory=set)  # the `(` of `(a, b) => …`
     rows: set[int] = field(default_factory=set)  # a `{` that has commas only on one line
+    lines: set[int] = field(default_factory=set)  # a `{` whose entries lose their commas
     bodies: set[int] = field(default_factory=set)  # a `{` after a construct's header
     constructs: dict[int, int] = field(default_factory=dict)  # start to end of `if`, `match`, etc.
     types: set[int] = field(default_factory=set)  # `<` and `>` around type arguments
@@ -266,6 +267,7 @@ class _RoleAssigner:
         self.marks.entries.update(i for i in inside if self.words[i : i + 2] == ["roles", ":"])
 
     def memory(self, node: n.Memory) -> None:
+        self.marks.lines.add(self.brace(node))
         self.begin(node.slots)
         for invariant in node.invariants:
             word = self.word_before(invariant)

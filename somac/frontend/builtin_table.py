@@ -189,8 +189,8 @@ stream_jsonl      1..2  Map        -      ---  ENVIRONMENT late
 render            0..   String     -      --C  pairs=1
 render_each       0..2  String     -      --C
 load_template     0..   String     -      ---  READ_FILE pairs=1
-load              0..   String     -      ---  READ_FILE pairs=1
-include           0..   String     -      ---  READ_FILE pairs=1
+load              0..   String     -      ---  READ_FILE pairs=1 rare
+include           0..   String     -      ---  READ_FILE pairs=1 rare
 
 [randomness]
 random            0..2  Int|Float  -      ---  RANDOM native
@@ -216,9 +216,9 @@ forget            1..1  Bool       -      ---  FORGET context late
 [events]
 publish           0..2  Unit       -      ---  PUBLISH context
 delegate          0..   Any        -      ---  DELEGATE context
-link              0..1  Map        -      ---  NETWORK async no-pipe
+link              0..1  Map        -      ---  NETWORK async no-pipe rare
 ws_connect        0..1  Map        -      ---  NETWORK async
-subscribe         0..1  Map        -      ---  NETWORK SUBSCRIBE async no-pipe
+subscribe         0..1  Map        -      ---  NETWORK SUBSCRIBE async no-pipe rare
 ws_send           0..1  Unit       -      ---  NETWORK SEND async no-pipe
 
 [background jobs]

@@ -96,6 +96,7 @@ class Builtin(Frozen):
     * A `lambda_only` name is a builtin only if one of its arguments is a lambda.
     * A `late` builtin was added after programs already existed. For compatibility, handlers,
       variables and literal text in braces take precedence over it.
+    * A `rare` one leaves its name to a handler, as `builtin_names.py` decides.
     * A `native` one may also be called by `[native]` handlers, with native semantics.
     """
 
@@ -111,6 +112,7 @@ class Builtin(Frozen):
     pairs: int | None = None
     lambda_only: bool = False
     late: bool = False
+    rare: bool = False
     convention: str = "plain"
     native: bool = False
     items: Items = Items.NONE
@@ -120,7 +122,7 @@ class Builtin(Frozen):
 
     @property
     def yields_to_handlers(self) -> bool:
-        """Whether a call without a lambda goes to a handler of the same name, if there is one."""
+        """Whether a call without a lambda always goes to a handler of the same name, if any."""
         return self.late or self.lambda_only or not self.supported
 
     @property
@@ -186,7 +188,7 @@ def parse_row(row: str, family: str) -> Builtin:
                 members["pairs"] = int(first)
             case ["async" | "context"]:
                 members["convention"] = note
-            case ["late" | "native"]:
+            case ["late" | "native" | "rare"]:
                 members[note] = True
             case ["lambda"]:
                 members["lambda_only"] = True

@@ -8,6 +8,7 @@ from dataclasses import replace
 from . import limits
 from . import nodes as n
 from .ast_walk import bound_names, rewrite, walk
+from .builtin_names import yields_to_handlers
 from .builtins import BUILTINS
 from .diagnostics import Diagnostic, Severity
 from .pipes import pipe_as_call
@@ -187,7 +188,7 @@ def constant_problem(node: n.Node, program: Program) -> str | None:
     builtin = BUILTINS.get(node.name)
     if builtin is None or builtin.effects:
         return f"calls '{node.name}', which is not a pure builtin"
-    if builtin.yields_to_handlers and node.name in program.handlers:
+    if yields_to_handlers(program, builtin) and node.name in program.handlers:
         return f"calls '{node.name}', which is a handler"
     return None
 

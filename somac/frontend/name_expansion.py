@@ -19,6 +19,7 @@ from somart.core.values.scalars import PRIMITIVES
 from . import nodes as n
 from . import shorthands
 from .ast_walk import bound_names, rewrite, walk
+from .builtin_names import yields_to_handlers
 from .builtins import BUILTINS, HIGHER_ORDER, TEST_REQUEST, Effect, builtins_with
 from .constant_defaults import as_argument, with_folded_default
 from .constants import Constants, ConstantScope
@@ -150,7 +151,7 @@ class _CellRewriter:
     def _handler(self, name: str, is_job: bool = False) -> n.Handler | None:
         qualifier, _, plain = name.rpartition(".")
         builtin = BUILTINS.get(name)
-        if builtin is not None and not (builtin.yields_to_handlers or is_job):
+        if builtin is not None and not (yields_to_handlers(self.program, builtin) or is_job):
             return None
         named = self.program.cells_by_name.get(qualifier)
         own = (self.handlers if named is None else handlers_of(named)).get(plain)

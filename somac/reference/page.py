@@ -28,6 +28,9 @@ This page lists the builtin functions, each with a tested example and its result
 
 `xs |> f(a)` is `f(xs, a)`. A builtin takes precedence over a handler of the same name, except
 for these, which a handler or variable may shadow: {late}.
+A handler may also be named {rare}, unless a call may be meant for the builtin: one in
+that handler or in another cell, with other arguments, or with a file name or an address.
+`soma check` then warns.
 The deprecated builtins take precedence too: {deprecated}.
 
 The examples run in a handler of this cell, with the variable `rows`:
@@ -51,8 +54,13 @@ def page() -> str:
         if not entries()[builtin.name].is_deprecated:
             families.setdefault(builtin.family, []).append(builtin)
     late = ", ".join(f"`{name}`" for name, one in BUILTINS.items() if one.late)
-    deprecated = ", ".join(f"`{name}`" for name, entry in entries().items() if entry.is_deprecated)
-    parts = [_HEAD.format(late=late, deprecated=deprecated, setting=SETTING, rows=ROWS)]
+    rare = " or ".join(f"`{name}`" for name, builtin in BUILTINS.items() if builtin.rare)
+    deprecated = ", ".join(
+        f"`{name}`"
+        for name, entry in entries().items()
+        if entry.is_deprecated and not BUILTINS[name].rare
+    )
+    parts = [_HEAD.format(late=late, rare=rare, deprecated=deprecated, setting=SETTING, rows=ROWS)]
     for family, members in families.items():
         title = _TITLES.get(family, family[0].upper() + family[1:])
         rows = [_row(entries()[builtin.name]) for builtin in members]

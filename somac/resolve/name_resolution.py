@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.builtin_names import yields_to_handlers
 from ..frontend.builtins import (
     BUILTINS,
     HIGHER_ORDER,
@@ -247,7 +248,7 @@ class Resolution:
         """Return the builtin that a call resolves to, if any.
 
         The name is left to handlers if there are too few arguments, or if the builtin needs a
-        lambda and gets none. Unsupported and late builtins do not shadow handlers.
+        lambda and gets none. Unsupported, late and rare builtins leave their names to handlers.
         """
         if name == "round" and len(args) > 1 and self.program.has.decimals:
             return ROUND_PLACES
@@ -260,8 +261,8 @@ class Resolution:
             return None
         if found.lambda_only and not any(isinstance(arg, n.Lambda) for arg in args):
             return None if len(args) < 2 or self.handler(cell, name) else found
-        plain = found.supported and not found.late
-        return found if plain or not self.handler(cell, name) else None
+        yields = not found.lambda_only and yields_to_handlers(self.program, found)
+        return None if yields and self.handler(cell, name) else found
 
     def _native(self, name: str) -> Builtin | None:
         """Look up a builtin that is available in `[native]` handlers."""

@@ -63,6 +63,7 @@ SAMPLES = {
     "LESS": ["<"],
     "GREATER": [">"],
     "OPTIONS_HERE": ["["],
+    "BRACE_HERE": ["\b{"],
     "TOUCHING_BRACKET": ["\b["],  # see `derive`
     "inner_assertion": ["ensure a"],  # `assert` is valid only in a test
     "former_name": ["old", "Old", "Old.Inner"],

@@ -156,7 +156,7 @@ def test_emit_begins_a_statement() -> None:
     assert body_errors("emit = 5")
 
 
-@pytest.mark.parametrize("text", ["5s", "50%", "a.b = 1", "a %= 2", "P { a }", "x[0] = 1"])
+@pytest.mark.parametrize("text", ["5s", "50%", "a.b = 1", "a %= 2", "-P { a }", "x[0] = 1"])
 def test_invalid_statements(text: str) -> None:
     assert body_errors(text)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
+from ...frontend.builtin_names import yields_to_handlers
 from ...frontend.builtins import BUILTINS
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.printer import expr_text
@@ -31,7 +32,7 @@ def advise(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield the advice about cells, then the advice about each body in order."""
     yield from duplicate_handlers(context.program)
     for cell in context.program.all_cells:
-        yield from _handlers(cell)
+        yield from _handlers(context, cell)
     families: set[str] = set()
     for body in context.bodies:
         nodes = context.nodes(body.root)
@@ -49,10 +50,10 @@ def advise(context: CheckContext) -> Iterator[Diagnostic]:
         yield from _patterns(context, nodes)
 
 
-def _handlers(cell: n.Cell) -> Iterator[Diagnostic]:
+def _handlers(context: CheckContext, cell: n.Cell) -> Iterator[Diagnostic]:
     for handler in sections(cell, n.Handler):
         info = BUILTINS.get(handler.name)
-        if info is None or info.lambda_only or info.late or not info.supported:
+        if info is None or yields_to_handlers(context.program, info):
             continue
         if len(handler.params) >= info.min_args:
             yield advice(

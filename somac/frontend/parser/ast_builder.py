@@ -691,11 +691,11 @@ class AstBuilder:
         return n.Block(statements, span=self.span(tree))
 
     def _reject_stray_block(self, before: ParseTree, statement: ParseTree) -> None:
-        """Reject `User { name }` and `loop { }`, which would be a name and a record literal."""
+        """Reject `x ?? User { name }` and `loop { }`, which would end in a separate record."""
         same_line = "\n" not in self.text[before.end : statement.start]
         if same_line and _BLOCK_LIKE.match(self.text, statement.start):
             brace = ParseTree("", statement.start, statement.start + 1, [], self.text)
-            hint = "a record with one field cannot use the shorthand: `{ name: name }`"
+            hint = "here, a record with one field cannot use the shorthand: `{ name: name }`"
             raise self.reject("E011", f"expected {STATEMENT}, found '{{'", brace, hint)
 
     def _in_steps(self, tree: ParseTree, statements: tuple[n.Stmt, ...]) -> tuple[n.Stmt, ...]:
@@ -1031,6 +1031,11 @@ class AstBuilder:
         keys = (n.SHARED if field.name == "spread" else word(field.kids[0]) for field in fields)
         pairs = tuple(zip(keys, map(self._field_value, fields), strict=True))
         return n.Record(word(name), pairs, span=self.span(tree))
+
+    def visit_lone_record(self, tree: ParseTree) -> n.Record:
+        *names, field = tree.kids
+        pair = word(field.kids[0]), self._field_value(field)
+        return n.Record(".".join(map(word, names)), (pair,), span=self.span(tree))
 
     def visit_qualified_record(self, tree: ParseTree) -> n.Record:
         record: n.Record = self.build(tree.kids[-1])

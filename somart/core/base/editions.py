@@ -68,6 +68,8 @@ class Behaviours:
     """`x?.name` skips `()`."""
     passed_failures: Since2028
     """A caught failure that `?` passes out of a call fails that call."""
+    rare_builtin_names: Since2028
+    """A handler may have the name of a rarely used builtin, such as `load`."""
     bool_conditions: Since2028
     """A condition must be a Bool."""
     total_matches: Since2028

@@ -100,6 +100,7 @@ class ServiceProgram:
         """The file of each top-level declaration that is not in the main one, by its position."""
         self.library = ""
         """A file that only the main one reaches, through another one."""
+        self.slot_separator = ""
         self.excluded_laws = set()
         """The laws that do not hold for the variant of a construct that it has drawn."""
         self.samples = {
@@ -159,7 +160,7 @@ class ServiceProgram:
 
     def _cell_source(self, name, cell):
         slots = [f"{slot}: {kind} [{', '.join(rest)}]" for slot, (kind, rest) in cell.slots.items()]
-        memory = ["memory {", *slots, "}"] if slots else []
+        memory = ["memory {", *(slot + self.slot_separator for slot in slots), "}"] if slots else []
         routes = [route.source() for route in self.routes if route.cell == name]
         return "\n".join([f"cell {name} {cell.options}{{", *memory, *cell.sections, *routes, "}"])
 

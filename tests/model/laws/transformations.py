@@ -88,6 +88,18 @@ def let(deployment, rng):
         lines.clear()
 
 
+@law(0.4)
+def spellings(deployment, rng):
+    """Slots get commas, single fields the shorthand, and helpers the names of rare builtins."""
+    program = deployment.program
+    program.slot_separator = ","
+    for name in ("load", "include"):
+        route = rng.choice(program.routes)
+        body = 'match len(city) {\n0 -> Address { city: "" }\n_ -> Address { city }\n}'
+        program.add_section(f"on {name}(city: String) -> Address {{ {body} }}", route.cell)
+        route.body = f'require {name}("x").city == "x" else 418 "misread"\n{route.body}'
+
+
 def _add_scale(program, consistency, shard=""):
     for cell in program.cells:
         entry = f"shard: {shard}, " if shard and cell == MAIN_CELL else ""
