@@ -308,9 +308,8 @@ class TimeActions:
                 yield self._job_action(table, key, call)
 
     def _end_job(self, table: TableHandle, key: Key, call: Job, result: Any) -> None:
+        check_result(call, result, self._world.app.spec.strict_job_status)
         if call.stage == CALL:
-            if self._world.app.spec.strict_job_status:
-                check_result(result)
             record_end(self._world.app, (table, key), call, result)
 
     def _job_action(self, table: TableHandle, key: Key, call: Job) -> Action:
