@@ -9,5 +9,6 @@ MOVED_MODULES = {
     "explore.again": "explore.replay",
     "fixing": "autofix",
     "formatting": "formatter",
+    "frontend.load": "load",
     "linting": "linter",
 }

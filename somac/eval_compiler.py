@@ -31,6 +31,7 @@ from .resolve.bodies import Body, handler_bodies
 from .resolve.call_syntax import calls
 from .resolve.effects import effects_of
 from .resolve.name_resolution import HandlerCall, UnresolvedCall, resolve
+from .workflows import with_workflows_lowered
 
 HANDLER = "_soma_eval"
 _FILE = "eval"
@@ -55,6 +56,8 @@ def compile_code(request: dict[str, Any]) -> dict[str, str]:
     program, errors = desugar(
         replace(program, sources=(*program.sources, handler.span.source)), modules
     )
+    _reject(errors)
+    program, errors = with_workflows_lowered(program)
     _reject(errors)
     (body,) = (b for c in program.all_cells for b in handler_bodies(c) if b.name == HANDLER)
     for node, problem in _problems(program, body, request["write"]):
@@ -176,7 +179,7 @@ def _problems(program: Program, body: Body, write: bool) -> Iterator[tuple[n.Nod
             yield one.node, f"{name} changes data: pass --write"
     for node in foreign_transitions(program, body):
         yield node, "only a workflow can move its runs"
-    generated = {span for flow in program.workflows for span in flow.spans}  # wake-ups
+    generated = program.generated_spans  # wake-ups
     for node in calls(resolution.nodes(body)):
         target = resolution.call(body, node)
         if isinstance(target, HandlerCall) and node.span not in generated:

@@ -16,11 +16,11 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
 from ..frontend.editions import negates_all
 from ..frontend.foreign_syntax import code_only
-from ..frontend.load import load_text
 from ..frontend.operators import COMPARISONS
 from ..frontend.program import Program
 from ..frontend.source import Source
 from ..frontend.text_edits import Edit, apply_edits
+from ..load import load_text
 from ..manifest import Manifest
 from ..typecheck.model import MAPS
 from .fixes import Fix

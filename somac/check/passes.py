@@ -25,7 +25,7 @@ from .effects.each_loops import check_steps
 from .effects.jobs import advise_later, advise_progress, check_job_timeouts, check_later
 from .effects.nontransactional_effects import check_idempotency, check_irrevocable
 from .effects.schedules import check_times
-from .effects.workflows import check_workflows, worded_in_steps
+from .effects.workflows import as_released, check_workflows, worded_in_steps
 from .handlers.advice import advise, check_invariants, check_requires, check_start_hooks
 from .handlers.foreign_operators import check_confusable_syntax
 from .handlers.native_handlers import check_native
@@ -156,6 +156,10 @@ def check_cell(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
 
 def check(program: Program, manifest: Manifest, warns: bool = True) -> tuple[Diagnostic, ...]:
     """Return all diagnostics for a program in pass order, with most advice last."""
+    return as_released(program, lambda version: _diagnostics(version, manifest, warns))
+
+
+def _diagnostics(program: Program, manifest: Manifest, warns: bool) -> tuple[Diagnostic, ...]:
     context = CheckContext(program, manifest, warns)
     found = list(check_sum_types(context))
     for cell in program.live:

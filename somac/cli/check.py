@@ -155,7 +155,7 @@ def is_advice(diagnostic: Diagnostic) -> bool:
 
 def parse_files(paths: Sequence[str]) -> int:
     """Run `soma parse FILE…`, printing `ok PATH` or `error PATH: message` for each file."""
-    from ..frontend.load import load
+    from ..load import load
 
     failed = False
     for path in paths:

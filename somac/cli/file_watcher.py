@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from pathlib import Path
 
-from ..frontend.load import load
+from ..load import load
 from ..resolve.python_modules import own_files
 from .compile_pipeline import CompilationUnit
 from .source_discovery import MANIFEST

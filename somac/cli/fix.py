@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 
 from ..autofix import Fix, apply_edits, find_fixes, token_fixes
-from ..frontend.load import load, load_text, os_message, read_source
+from ..load import load, load_text, os_message, read_source
 from .atomic_write import write_in_place
 from .check import check_program
 from .process_setup import with_deep_stack

@@ -10,7 +10,7 @@ from pathlib import Path
 from somart.core.base.text_decoding import encode_like
 
 from ..formatter import format_text
-from ..frontend.load import decode_source, os_message, read_source
+from ..load import decode_source, os_message, read_source
 from .atomic_write import write_in_place
 from .process_setup import with_deep_stack
 from .terminal import print_error, print_stdout, report_diagnostics

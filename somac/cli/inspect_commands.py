@@ -15,7 +15,7 @@ _LOCATION = re.compile(r"(?P<path>.+\.cell)(?::(?P<line>[0-9]+))?", re.IGNORECAS
 def show_tree(path: str) -> int:
     """Run `soma ast FILE`: print the syntax tree as indented text."""
     from ..frontend.ast_dump import dump
-    from ..frontend.load import load
+    from ..load import load
 
     loaded = load(path)
     if report_diagnostics(loaded.diagnostics) or loaded.program is None:
@@ -97,8 +97,8 @@ def _explain_reads(path: str, line: str | None, as_json: bool) -> int:
 def show_tokens(path: str) -> int:
     """Run `soma tokens FILE`: print each token with its position and kind, for debugging."""
     from ..frontend.lexer import scan
-    from ..frontend.load import os_message, read_source
     from ..frontend.source import Source
+    from ..load import os_message, read_source
 
     try:
         source = Source(path, read_source(Path(path)))

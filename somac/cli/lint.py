@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from functools import partial
 
-from ..frontend.load import load
 from ..linter import json_report, lint, text_report
+from ..load import load
 from .process_setup import with_deep_stack
 from .terminal import print_stdout, report_diagnostics
 

@@ -13,10 +13,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from ..frontend.load import LoadResult, load
 from ..frontend.parser import ParseResult, parse
 from ..frontend.source import Source
 from ..frontend.tree_codec import decoded, encoded
+from ..load import LoadResult, load
 from .result_cache import load_cached, store_with_digests
 
 Memo = Callable[[str, Callable[[], Any]], Any]

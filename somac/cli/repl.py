@@ -18,9 +18,9 @@ from somart.core.base.system import optional_module
 
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.lexer import scan
-from ..frontend.load import load, load_text
 from ..frontend.source import Source, Span
 from ..frontend.spelling import nearest
+from ..load import load, load_text
 from ..manifest import Manifest
 from .check import foreign_syntax_warnings
 from .process_setup import with_deep_stack

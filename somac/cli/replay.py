@@ -18,7 +18,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ..frontend.load import os_message
+from ..load import os_message
 from .compile_pipeline import compile_in_memory, read_runnable
 from .process_setup import with_deep_stack
 from .source_discovery import log_path_of

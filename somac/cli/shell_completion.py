@@ -65,8 +65,8 @@ def explain_topics(incomplete: str) -> list[str]:
 
 
 def _handlers(path: str, incomplete: str) -> list[str]:
-    from ..frontend.load import load
     from ..frontend.program import handlers_of
+    from ..load import load
 
     program = load(path).program
     if program is None:

@@ -29,8 +29,8 @@ from ..formatter import format_text
 from ..frontend import limits
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.editions import CHANGED, MANIFEST, edition_of, rejected_since
-from ..frontend.load import LoadResult, load, load_text, read_source
 from ..frontend.program import Program
+from ..load import LoadResult, load, load_text, read_source
 from ..manifest import load_manifest
 from .atomic_write import write_in_place
 from .terminal import print_stderr, report_diagnostics

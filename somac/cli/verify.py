@@ -183,7 +183,7 @@ class _VerifyRun:
 
         from ..check import check
         from ..frontend.diagnostics import Severity
-        from ..frontend.load import load
+        from ..load import load
         from ..manifest import load_manifest
         from ..verify import verify
         from ..verify.json_report import summary

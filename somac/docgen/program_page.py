@@ -11,10 +11,10 @@ from ..frontend.printer import expr_text, signature_text, type_text
 from ..frontend.program import LoweredWorkflow, Program, handlers_of, sections, slots_of
 from ..frontend.program_scale import top_level_scales
 from ..frontend.settings import setting_text
-from ..frontend.workflows.outline import steps_in
-from ..frontend.workflows.sequential import without_generated_code
 from ..resolve.effects import describe_effects
 from ..resolve.routes import unrouted_handlers
+from ..workflows.control_flow import steps_in
+from ..workflows.sequential import without_generated_code
 from .state_diagram import render_diagram
 from .static_site import SitePage
 

@@ -6,8 +6,8 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
-from ..frontend.load import load
 from ..frontend.program import Program
+from ..load import load
 from ..manifest import Manifest, load_manifest
 from ..verify.data_rules import with_rules
 from .explorer import ProgramExplorer

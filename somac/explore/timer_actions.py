@@ -16,7 +16,7 @@ from somart.core.jobs.failures import RequestFailed, check_result, error_of
 from somart.core.jobs.state_timeouts import StateTimeout
 from somart.core.model.program_spec import TimerInfo
 from somart.core.model.retry_policy import DONE, FAILED
-from somart.core.model.workflow_spec import ALL, is_generated
+from somart.core.model.workflow_spec import ALL
 from somart.core.storage.interface import TableHandle
 from somart.core.storage.rows import Key, TableEntry
 from somart.core.txn.arrivals import arrival_key
@@ -361,7 +361,7 @@ class TimeActions:
             return world.run(failed(outcome.error, effects), (), look)._replace(error=None)
 
         description = f"the job {call.runs}({', '.join(map(str, call.args))}) runs"
-        if is_generated(call.handler) and (owner := run_of(world.app, call)):
+        if owner := run_of(world.app, call):
             description = _run_event(owner, call)
         return Action(TraceEvent(description), partial(self._as_job, key, call, attempt))
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 
 from . import nodes as n
 from .absent_callers import with_absence_guards
-from .ast_walk import rewrite, walk
+from .ast_walk import rewrite
 from .cell_guards import with_cell_guards
 from .constant_defaults import with_defaults
 from .derived_records import with_derived_records
@@ -29,8 +29,6 @@ from .type_forms import with_plain_types
 Outcome = tuple[Program, list[Diagnostic]]
 Pass = Callable[[Program], Program | Outcome]
 """Returns the rewritten program. A pass that can fail also returns its errors."""
-
-_WORKFLOW_SYNTAX = (n.Workflow, n.Step, n.Undo, n.End, n.RunConversion)
 
 
 def desugar(program: Program, modules: Sequence[n.Module]) -> Outcome:
@@ -68,7 +66,6 @@ def _passes(modules: Sequence[n.Module]) -> Sequence[Sequence[Pass]]:
             with_derived_records,
         ),
         (with_foreign_key_rules, with_absence_guards, with_setting_calls, with_defaults),
-        (_with_workflows_lowered,),
     )
 
 
@@ -96,11 +93,3 @@ def _with_conversion_handlers(program: Program) -> Program:
 
 def _with_pipes_as_calls(program: Program) -> Program:
     return program.with_cells(tuple(rewrite(cell, pipe_as_call) for cell in program.cells))
-
-
-def _with_workflows_lowered(program: Program) -> Program | Outcome:
-    if not any(isinstance(node, _WORKFLOW_SYNTAX) for cell in program.cells for node in walk(cell)):
-        return program
-    from .workflows.expansion import with_workflows_lowered  # most programs start without it
-
-    return with_workflows_lowered(program)

@@ -10,10 +10,10 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.program import LIVE_KINDS, Program, handlers_of, sections
 from ..frontend.slot_operations import OPERATIONS
-from ..frontend.workflows.sequential import without_generated_code
 from ..resolve.bodies import statement_bodies
 from ..typecheck.context import quoted
 from ..typecheck.model import Absence
+from ..workflows.sequential import without_generated_code
 from .findings import INFO, WARNING, Lint, LintContext
 
 KEEPS = [name for name, one in OPERATIONS.items() if one.name in ("set", "append")]

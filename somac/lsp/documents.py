@@ -8,8 +8,8 @@ from pathlib import Path
 
 from ..check import check
 from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.load import load_text
 from ..frontend.program import Program
+from ..load import load_text
 from ..manifest import load_manifest
 from .indexer import build_symbol_index
 from .projects import load_entry

@@ -13,11 +13,11 @@ from ..check import check
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.load import load_text
 from ..frontend.migrations import conversions_of
 from ..frontend.program import Program, slots_of
 from ..frontend.source import Source, Span
 from ..frontend.text_edits import Edit, apply_edits
+from ..load import load_text
 from ..manifest import load_manifest
 from ..resolve.jobs import job_calls
 from .field_uses import FieldUses

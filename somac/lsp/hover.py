@@ -10,7 +10,6 @@ from ..check.storage.slot_properties import ADDED, BUILT_IN
 from ..frontend import nodes as n
 from ..frontend.comments import comment_above
 from ..frontend.program import Program, handlers_of, sections
-from ..frontend.workflows.sequential import without_generated_code
 from ..reference.entries import entries
 from ..resolve import resolve
 from ..resolve.bodies import handler_body
@@ -18,6 +17,7 @@ from ..resolve.effects import describe_effects
 from ..resolve.scopes import Scopes
 from ..typecheck import infer
 from ..verify.report import VerifyReport
+from ..workflows.sequential import without_generated_code
 from .documents import Document
 from .symbol_index import Symbol, SymbolIndex, SymbolKind
 

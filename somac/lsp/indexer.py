@@ -13,12 +13,12 @@ from ..frontend.named_arguments import named_arguments
 from ..frontend.printer import signature_text
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..frontend.source import Source, Span
-from ..frontend.workflows.sequential import without_generated_code
 from ..resolve import Resolution, resolve
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import calls, literal_string
 from ..resolve.name_resolution import HandlerCall
 from ..resolve.scopes import Var
+from ..workflows.sequential import without_generated_code
 from .symbol_index import Occurrence, Symbol, SymbolIndex, SymbolKind
 
 STORED = ("_done", "_failed")

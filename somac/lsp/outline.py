@@ -10,10 +10,10 @@ from ..frontend.absent_callers import written_name
 from ..frontend.migrations import conversions_of
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..frontend.source import Span
-from ..frontend.workflows.outline import steps_in
-from ..frontend.workflows.sequential import without_generated_code
 from ..reports.query_plans import plans
 from ..resolve.effects import describe_effects
+from ..workflows.control_flow import steps_in
+from ..workflows.sequential import without_generated_code
 
 
 @dataclass(frozen=True)

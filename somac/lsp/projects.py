@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from itertools import islice
 from pathlib import Path
 
-from ..frontend.load import LoadResult, load_text, read_source
+from ..load import LoadResult, load_text, read_source
 from ..manifest import FILE_NAME, load_manifest
 from ..resolve.project_tests import with_test_files
 

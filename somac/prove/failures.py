@@ -10,8 +10,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, partial
 
-from somart.core.model.workflow_spec import is_generated
-
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.program import Program
@@ -102,7 +100,7 @@ class FallibleInterpreter(Interpreter):
         self.kept: tuple[n.Slot, Term] | None = None
         self._values: dict[int, Value] = {}
         self._loop_depth = 0
-        self._generated = {span for flow in context.program.workflows for span in flow.spans}
+        self._generated = context.program.generated_spans
 
     def value(self, node: n.Node) -> Value:
         if isinstance(node, n.Propagate) and node.span in self._generated:
@@ -146,7 +144,7 @@ class FallibleInterpreter(Interpreter):
     def _is_bookkeeping(self, node: n.Node, declared: n.TypeRef) -> bool:
         """Return whether a workflow only passes on a value that it has stored with this type."""
         is_result = isinstance(node, n.Propagate) or (
-            isinstance(node, n.Call) and not is_generated(node.name)
+            isinstance(node, n.Call) and not self.context.program.is_generated(node.name)
         )
         is_own = node.span in self._generated and not is_result
         if not (is_own and self._types.declarations.is_constrained(declared)):
@@ -157,7 +155,8 @@ class FallibleInterpreter(Interpreter):
         )
 
     def _validated_at(self, node: n.Node) -> set[str] | None:
-        is_starting = any(is_generated(x.name) and x.name.endswith("__start") for x in self._stack)
+        starts = {flow.start for flow in self.context.program.workflows}
+        is_starting = any(body.name in starts for body in self._stack)
         return None if is_starting else self._validated.get(node.span)
 
     @cached_property
@@ -170,9 +169,8 @@ class FallibleInterpreter(Interpreter):
         for flow in self.context.program.workflows:
             changed = {x.name for x in walk(flow.node) if isinstance(x, n.Assign | n.Let)}
             fixed = {param.name for param in flow.node.params} - changed
-            slots = self.context.program.slots[flow.spec.runs]
-            records = (self.context.program.records[slot.type.args[1].name] for _, slot in slots)
-            others = (x.type for record in records for x in record.fields if x.name not in fixed)
+            fields = self.context.program.records[flow.record].fields
+            others = (field.type for field in fields if field.name not in fixed)
             if not (any(map(self._types.declarations.is_constrained, others))):
                 spans |= dict.fromkeys(flow.spans, fixed)
         return spans
@@ -206,8 +204,9 @@ class FallibleInterpreter(Interpreter):
         run, slot = self.run, getattr(node.target, "name", "")
         failed, count, result = run.now.failed, len(run.failures), super()._member(node)
         # The index of a part is a valid key.
-        is_valid = slot.endswith("__parts") or self._validated_at(node) is not None
-        if is_generated(slot) and is_valid:
+        is_part = any(slot == flow.parts for flow in self.context.program.workflows)
+        is_valid = is_part or self._validated_at(node) is not None
+        if self.context.program.is_generated(slot) and is_valid:
             run.now.failed, run.failures[count:] = failed, []
         return result
 

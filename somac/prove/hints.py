@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from somart.core.model.workflow_spec import is_generated
-
+from ..frontend.program import Program
 from ..frontend.source import Span
 from . import terms as t
 from .descriptions import Model, RulePrinter, describe_failure
@@ -74,12 +73,12 @@ def _culprit(rule: Property, step: Step, involved: list[Term], model: Model) -> 
 
 
 def suggestions(
-    facts: Iterable[Fact], steps: Sequence[Step], tables: Mapping[str, Table]
+    program: Program, facts: Iterable[Fact], steps: Sequence[Step], tables: Mapping[str, Table]
 ) -> Iterator[tuple[Fact, str]]:
     """Yield the facts about rows that a rule could exclude, each with the source of that rule."""
     for fact in facts:
         if fact.scope != "states" or not all(
-            _has_source(x, tables) for x in t.subterms([fact.term])
+            _has_source(program, x, tables) for x in t.subterms([fact.term])
         ):
             continue
         results = (
@@ -92,9 +91,9 @@ def suggestions(
             yield fact, RulePrinter(tables, fact.home).rule(fact.term)
 
 
-def _has_source(term: Term, tables: Mapping[str, Table]) -> bool:
+def _has_source(program: Program, term: Term, tables: Mapping[str, Table]) -> bool:
     if t.has_role(term, "column"):
-        is_own = tables[term.data.name].kind == "slot" and not is_generated(term.data.name)
+        is_own = tables[term.data.name].kind == "slot" and not program.is_generated(term.data.name)
         return is_own and not term.args[1:]
     if term.op == "apply":
         return term.data.name.split()[0] in ("tuple", "component", "lowercase", "len")

@@ -327,7 +327,7 @@ class Prover:
         if self._spent[one] > self._allowance:
             return found
         near = [fact for fact in self._refuted if fact.tables <= cone]
-        options = dict(suggestions(near, self._steps, self._tables))
+        options = dict(suggestions(self._context.program, near, self._steps, self._tables))
         if found.obstacle is None or found.is_limited or one.is_reference or not options:
             return found
         known = [_fact(one), *(x for x in self._helpers(one) if x.is_given), *self._given(one)]

@@ -10,8 +10,6 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import islice, product
 from typing import NamedTuple
 
-from somart.core.model.workflow_spec import is_generated
-
 from ..frontend import nodes as n
 from ..resolve.jobs import is_outside
 from . import terms as t
@@ -50,7 +48,9 @@ class _Reference(NamedTuple):
 def row_facts(context: Context, steps: Sequence[Step], names: Collection[str]) -> list[Fact]:
     """Return the guesses about the rows of these tables."""
     tables = [one for one in context.tables if one.name in names and context.types.at(one, ())]
-    calls = (x.callee for x in context.jobs if x.callee and is_generated(x.callee.name))
+    calls = (
+        x.callee for x in context.jobs if x.callee and context.program.is_generated(x.callee.name)
+    )
     # The code after a step reads the row of its run, and not the arguments of the external call.
     unread = {
         context.tables.of(kind, x.root)

@@ -6,8 +6,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
-from somart.core.model.workflow_spec import is_generated
-
 from ..frontend import nodes as n
 from ..frontend.builtin_types import formatted_types
 from ..frontend.program import handlers_of, sections
@@ -82,7 +80,12 @@ class Step:
 def _interpreter(context: Context, body: Body | None, name: str) -> Interpreter:
     """A workflow compensates where other code only rolls back, so its failures must be exact."""
     reached = context.graph.reachable([body]) if body and context.program.workflows else []
-    nodes = (node for x in reached if is_generated(x.name) for node in context.resolution.nodes(x))
+    nodes = (
+        node
+        for x in reached
+        if context.program.is_generated(x.name)
+        for node in context.resolution.nodes(x)
+    )
     if any(isinstance(node, n.Try) for node in nodes):
         return FallibleInterpreter(context, WorkflowExecution(name, context.types))
     return Interpreter(context, Execution(name, context.types))
@@ -281,9 +284,8 @@ def _finish(call: JobCall, body: Body, code: Interpreter) -> list[Value]:
     position = code.run.fresh("String")
     args = code.memory.take_job(call.callee, position, removes=is_atomic)
     if body is not call.callee:
-        declared = (
-            body.handler.params[-1].type if body.handler and is_generated(body.name) else None
-        )
+        is_typed = code.context.program.is_generated(body.name)
+        declared = body.handler.params[-1].type if body.handler and is_typed else None
         args.append(argument(code.context.program, f"{code.run.name} result", declared))
     if len(args) != len(body.params):
         args = [code.run.unknown() for _ in body.params]

@@ -9,10 +9,10 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, islice, permutations
 
-from somart.core.model.workflow_spec import POSITION, WorkflowSpec, is_generated
+from somart.core.model.workflow_spec import POSITION, WorkflowSpec
 
 from ..frontend import nodes as n
-from ..frontend.program import sections
+from ..frontend.program import sections, slots_of
 from . import terms as t
 from . import values as v
 from .context import Context
@@ -35,14 +35,18 @@ def workflow_facts(context: Context, steps: Sequence[Step], names: Collection[st
         workflows = context.program.workflows_of(cell)
         for machine in (x for x in sections(cell, n.Machine) if x.name in workflows):
             if (table := context.tables.of("machine", machine)).name in names:
-                others = [x for x in workflows.values() if x.name != machine.name]
-                foreign = tuple(other.runs for other in others)
-                rows = _RunRows(
-                    context, steps, table, [x for x in names if not x.endswith(foreign)]
-                )
-                guesses = dict.fromkeys(rows.guesses(workflows[machine.name]))
+                workflow = workflows[machine.name]
+                others = (x for x in workflows.values() if x is not workflow)
+                foreign = {runs_table(context, cell, other).name for other in others}
+                rows = _RunRows(context, steps, table, [x for x in names if x not in foreign])
+                guesses = dict.fromkeys(rows.guesses(workflow))
                 facts += (Fact(x, home=table.name) for x in guesses if x is not t.FALSE)
     return facts
+
+
+def runs_table(context: Context, cell: n.Cell, workflow: WorkflowSpec) -> Table:
+    """Return the table that has a row for each unfinished run."""
+    return context.tables.of("slot", slots_of(cell)[workflow.runs])
 
 
 class _RunRows:
@@ -80,24 +84,22 @@ class _RunRows:
     def guesses(self, workflow: WorkflowSpec) -> Iterator[Term]:
         """Yield what may be true of no run."""
         conditions = list(islice(dict.fromkeys(self._conditions()), STEP_FACTS))
+        runs = runs_table(self._context, self._machine.cell, workflow)
         if workflow.adopts:  # An entity that an earlier program has begun has no row.
-            runs = (x.name for x in self._tables if x.name.endswith(workflow.runs))
-            absences = [t.not_(BEFORE.has(name, KEY)) for name in runs]
-            conditions = [condition for condition in conditions if condition not in absences]
+            absence = t.not_(BEFORE.has(runs.name, KEY))
+            conditions = [condition for condition in conditions if condition != absence]
         states = {state: self._is_in(self._machine, state) for state in self._machine.states}
         yield t.not_(t.or_(*states.values()))
         stored = {step.name: set(step.variables) for step in workflow.steps}
         for condition in conditions:
             read = {
-                path[0][1:]
-                for name, path in Fact(condition).fields
-                if path and name.endswith(workflow.runs)
+                path[0][1:] for name, path in Fact(condition).fields if path and name == runs.name
             }
             for state in (state for state in states if read <= stored.get(state, set())):
                 yield t.and_(states[state], condition)
         for state in self._merging_steps(workflow):
             yield from (t.and_(states[state], gap) for gap in islice(self._gaps(), STEP_FACTS))
-        own = (at for at in self._locations if at.table.name.endswith(workflow.runs))
+        own = (at for at in self._locations if at.table is runs)
         fields = {at.path[0][1:]: at for at in own if len(at.path) == 1}
         for step in workflow.steps:
             if at := fields.get(POSITION):
@@ -116,7 +118,11 @@ class _RunRows:
     def _gaps(self) -> Iterator[Term]:
         """Yield that the workflow has written one row and not another."""
         written = {write.table for now in self._runs for write in now.writes}
-        names = (x.name for x in self._tables if x in written and not is_generated(x.name))
+        names = (
+            x.name
+            for x in self._tables
+            if x in written and not self._context.program.is_generated(x.name)
+        )
         for first, second in permutations(names, 2):
             yield t.and_(BEFORE.has(first, KEY), t.not_(BEFORE.has(second, KEY)))
 

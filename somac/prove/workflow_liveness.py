@@ -24,7 +24,7 @@ from .queries import Fact
 from .state import BEFORE
 from .steps import Step
 from .terms import Term
-from .workflow_facts import workflow_facts
+from .workflow_facts import runs_table, workflow_facts
 
 
 class WorkflowLiveness(MachineLiveness):
@@ -34,8 +34,7 @@ class WorkflowLiveness(MachineLiveness):
         super().__init__(model, machine)
         self._spec, self._source = workflow.spec, workflow.node
         self._spans = {x.name: x.span for x in walk(workflow.node) if isinstance(x, n.Step)}
-        own = (table.name for table in self._context.tables if table.cell is self._table.cell)
-        self._runs = next(name for name in own if name.endswith(self._spec.runs))
+        self._runs = runs_table(self._context, self._table.cell, self._spec).name
         self._named: dict[str, Job] = {}
         for call in self._context.jobs:
             if call.callee and call.callee.cell is self._table.cell:

@@ -13,9 +13,9 @@ from ..frontend.builtins import BUILTINS
 from ..frontend.policies import operations_of
 from ..frontend.printer import calendar_text, type_text
 from ..frontend.program import Program, handlers_of, sections
-from ..frontend.workflows.sequential import without_generated_code
 from ..resolve.jobs import internal_handlers
 from ..resolve.scale_settings import scale_json
+from ..workflows.sequential import without_generated_code
 
 BACKENDS = (
     ("memory", "[ephemeral], [local], [ephemeral, local]"),

@@ -22,6 +22,8 @@ from .findings import INEXHAUSTIVE, NodeFacts
 from .flow import Changes
 from .model import Absence, Type
 from .narrowing import always_fails
+from .sequential_types import SequentialTypes
+from .suspensions import Suspension, Suspensions
 from .unset_variables import check_formatted
 
 _LITERALS: dict[type[n.Node], Type] = {
@@ -52,7 +54,11 @@ class _Closure(NamedTuple):
 class BodyChecker:
     """Infers the type of each node of a body, and collects the mismatches in its context."""
 
-    def __init__(self, context: BodyContext, id_type: str = "") -> None:
+    def __init__(
+        self, context: BodyContext, id_type: str = "", sequential: SequentialTypes | None = None
+    ) -> None:
+        self._sequential = sequential  # set for the handlers that a workflow is lowered to
+        self._suspensions = Suspensions(context)
         self._id_type = id_type  # of `_id`, unless that is a String
         self.context, self.flow, self.narrowing = context, context.flow, context.narrowing
         context.infer, context.apply, context.call_lambda = self.infer, self.apply, self.call_lambda
@@ -89,6 +95,7 @@ class BodyChecker:
         if not isinstance(body.root, n.Block):
             context.condition(body.root, by_truthiness=False)
         self._check_result(body.root)
+        self._suspensions.check_undos()
         context.report_lost_types()
         if self._response is not None:
             return self._response
@@ -158,6 +165,8 @@ class BodyChecker:
             found = (found.optional() if is_checked else found)._replace(declared=True)
         if (found.cause or found.absence is Absence.CHECKED) and isinstance(node, _PATHS):
             found = self._narrowed(node, found)
+        if self._sequential is not None:
+            found = self._sequential.adopt(facts, node, found)
         facts.types[id(node)] = found
         if found.inexact and not self._is_trial:
             found = facts.types[id(node)] = self._widened(node, found)
@@ -238,7 +247,7 @@ class BodyChecker:
     def _assign(self, node: n.Assign) -> Type:
         context, value = self.context, node.value
         found = self.infer(value)
-        before = self.flow.get(context.scopes.var(node)) or t.ANY
+        before, wanted = self._assigned_variable(node)
         divisor = found if node.op == "/=" else None
         if node.op != "=":
             context.untested.add(before.cause)
@@ -255,13 +264,21 @@ class BodyChecker:
         truncates = divisor is not None and not context.has.exact_division
         if truncates and divisor is not None and before.kind == divisor.kind == "Int":
             found = before.present
-        if (wanted := self._annotated.get(context.scopes.var(node))) is not None:
+        if wanted is not None:
+            context.facts.annotations[id(node)] = wanted
             how = Conversion(Action.CHECK, wanted, f"variable '{node.name}'")
             context.coerce(node, found, how)
             context.fits(value if node.op == "=" else node, found, how)
             found = wanted if found.absence or found.kind in ("Unit", "Any") else wanted.present
         self._write(node, found)
         return t.UNIT
+
+    def _assigned_variable(self, node: n.Assign) -> tuple[Type, Type | None]:
+        """Return the type of a variable before an assignment, and its declared type."""
+        if self._sequential is not None and (decided := self._sequential.assignment(node)):
+            return decided
+        var = self.context.scopes.var(node)
+        return self.flow.get(var) or t.ANY, self._annotated.get(var)
 
     # --- Branches ---------------------------------------------------------------------------------
 
@@ -433,6 +450,7 @@ class BodyChecker:
             self._returned.append(node.value)
         elif self.flow.reachable:
             self._check_result(node.value)
+            self._suspensions.note_abort()
         return self._leave()
 
     def _leave(self) -> Type:
@@ -444,6 +462,8 @@ class BodyChecker:
     def _for(self, node: n.For) -> Type:
         self.infer(node.iterable)
         item = self._item(node.iterable)
+        if isinstance(self.context.body.handler, n.Workflow):
+            item = self._suspensions.loop_item(node, item)
 
         def iteration() -> None:
             self._write(node, item)
@@ -647,6 +667,10 @@ _PATHS = (n.Field, n.Method, n.Call)
 @cached_by_class
 def _rule_for(node: n.Node) -> tuple[Callable[..., Type], bool]:
     """Return the rule that types a node, and whether it takes the checker or just its context."""
+    if isinstance(node, Suspension):
+        return lambda checker, step: checker._suspensions.step(step), True
+    if isinstance(node, n.Undo):
+        return lambda checker, undo: checker._suspensions.defer(undo), True
     if not isinstance(node, n.Code):
         return _other, True
     match node:

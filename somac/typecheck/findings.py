@@ -8,6 +8,7 @@ from typing import NamedTuple
 from ..frontend import nodes as n
 from ..frontend.source import Span
 from ..frontend.text_edits import Edit
+from ..resolve.scopes import Var
 from .conversions import Conversion
 from .model import Type
 
@@ -57,6 +58,8 @@ class NodeFacts:
     last_conversions: dict[int, Conversion] = field(default_factory=dict)  # after them
     traps: dict[int, dict[str, Trap]] = field(default_factory=dict)
     operands: dict[int, Type] = field(default_factory=dict)  # the `x` before `x += e`
+    annotations: dict[int, Type] = field(default_factory=dict)  # the declared type of that `x`
+    variables: dict[int, dict[Var, Type]] = field(default_factory=dict)  # at a step or an `undo`
     narrowed: set[int] = field(default_factory=set)
     total: set[int] = field(default_factory=set)
     raising: set[int] = field(default_factory=set)  # see `ProgramTypes.raises`

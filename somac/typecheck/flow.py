@@ -32,6 +32,15 @@ class Flow:
         self._log.append((key, self._known.get(key)))
         self._known[key] = value
 
+    def snapshot(self) -> Changes:
+        return dict(self._known)
+
+    def restore(self, known: Changes) -> None:
+        """Continue from a `snapshot`."""
+        for key in self._known | known:
+            self.set(key, known.get(key))
+        self.reachable = True
+
     def mark(self) -> tuple[int, bool]:
         """Return the point where a branch begins."""
         return len(self._log), self.reachable

@@ -12,6 +12,7 @@ from ..frontend.program import Program, per_program
 from ..frontend.slot_operations import HIDDEN_FIELDS
 from ..resolve.bodies import Body
 from ..resolve.jobs import job_calls
+from ..resolve.name_resolution import resolve
 from . import model as t
 from .body_checker import BodyChecker
 from .context import BodyContext
@@ -22,6 +23,7 @@ from .generics import variables
 from .members import may_have_any_field
 from .model import Type
 from .operators import ORDERINGS, time_function
+from .sequential_types import SequentialTypes
 from .signatures import Signatures
 
 
@@ -53,6 +55,10 @@ class ProgramTypes:
         self._contexts: dict[int, BodyContext] = {}
         self._found: list[Mismatch] = []
         self._untested: set[int] = set()
+        self._sequential = None
+        if program.sequential is not None:
+            reading = infer(program.sequential)
+            self._sequential = SequentialTypes(resolve(program.sequential), reading.facts)
         # Tests come last, because a stub needs the result of a handler that its test never calls.
         for group in sorted(self.signatures.graph.components(), key=lambda one: one[0].is_test):
             self._check_group([body for body in group if not body.native])
@@ -60,13 +66,24 @@ class ProgramTypes:
             if body.kind in ENTITY_BODIES and program.has.typed_keys:
                 self._check_with_typed_id(body)
             if (context := self._contexts.pop(id(body.root), None)) is not None:
-                self._found += _first_of_each_cause(context.mismatches)
+                self._found += _first_of_each_cause(self._reported(body, context.mismatches))
                 self._untested.update(context.untested, (one.cause for one in context.mismatches))
         for job in job_calls(program):
             if job.callee is not None:
                 result = self.result(job.callee).only(lambda one: not one.is_error)
                 self._found += self._callback(job.callee, job.done, result)
                 self._found += self._callback(job.callee, job.failed, t.MAP)
+        if program.sequential is not None:
+            self._found += (x for x in reading.mismatches if program.is_in_workflow(x.span))
+
+    def _sequential_types(self, body: Body) -> SequentialTypes | None:
+        return self._sequential if self.declarations.program.is_generated(body.name) else None
+
+    def _reported(self, body: Body, mismatches: list[Mismatch]) -> list[Mismatch]:
+        """Leave out the code that passes a run's variables on, since those have been checked."""
+        if self._sequential_types(body) is None:
+            return mismatches
+        return [x for x in mismatches if x.span not in self.declarations.program.generated_spans]
 
     def _check_group(self, group: list[Body]) -> None:
         """Check mutually recursive bodies until their result types are stable, or else dynamic.
@@ -107,7 +124,7 @@ class ProgramTypes:
 
     def _check(self, body: Body, id_type: str = "") -> Type:
         context = self._contexts[id(body.root)] = BodyContext(self.signatures, body, self.facts)
-        result = BodyChecker(context, id_type).run()
+        result = BodyChecker(context, id_type, self._sequential_types(body)).run()
         if body.handler and body.handler.type_params and not context.mismatches:
             context.mismatches += self._check_generic(body)
         return result

@@ -10,13 +10,13 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
+from somac.frontend.load import load_text
 
 from somac.check import check
 from somac.check.codes import CODES, CodeInfo
 from somac.check.report import text_report
 from somac.frontend.diagnostic_renderer import render
 from somac.frontend.diagnostics import Diagnostic
-from somac.frontend.load import load_text
 from somac.manifest import Manifest, parse_manifest
 
 FOLDER = Path(__file__).with_name("wrong")
@@ -31,7 +31,7 @@ NOT_IN_A_TEXT |= {"E169", "W172"}  # see test_program_scale.py
 NOT_IN_A_TEXT |= {"W471"}  # see tests/plan
 NEED_AN_EDITION = {"A470": "2027"} | dict.fromkeys(("E209", "E406", "A480", "A481"), "2028")
 NEED_AN_EDITION |= dict.fromkeys(("E462", "A463", "A464", "A465", "A466"), "2028")
-NEED_AN_EDITION |= dict.fromkeys(("E265", "E266", "E267", "A268"), "2028")
+NEED_AN_EDITION |= dict.fromkeys(("E265", "E266", "E267", "A268", "A269"), "2028")
 NEED_AN_EDITION |= dict.fromkeys(("A483", "A484", "A485"), "2028")
 NOT_IN_A_TEXT |= NEED_AN_EDITION.keys()
 FRONTEND_CODES = {code: info for code, info in CODES.items() if code.startswith("E0")}

@@ -1,4 +1,7 @@
-"""Compares random workflows with their sequential reading, under kills, losses and a deploy."""
+"""Compares random workflows with their sequential reading, under kills, losses and a deploy.
+
+Each seed also checks that inserting steps changes no value.
+"""
 
 import argparse
 import sys
@@ -10,6 +13,7 @@ sys.path += [
 ]
 
 from model_backends import BACKENDS
+from step_law import check_step_law
 from workflow_trial import LAW_BACKENDS, check_law
 
 
@@ -23,7 +27,8 @@ def main():
         for seed in range(options.first, options.first + options.seeds):
             print(f"{backend}, seed {seed}", flush=True)
             check_law(seed, backend)
-    print("the law holds")
+            check_step_law(seed, backend)
+    print("the laws hold")
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 """Workflows in tests, diagnostics and tools."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -10,9 +11,9 @@ from somac.check import check
 from somac.cli import run_command
 from somac.docgen.program_page import program_page
 from somac.formatter import format_text
-from somac.frontend.load import load, load_text
 from somac.frontend.parser import parse
 from somac.frontend.source import Source
+from somac.load import load, load_text
 from somac.lsp.indexer import build_symbol_index
 from somac.lsp.outline import outline
 from somac.manifest import Manifest
@@ -59,7 +60,16 @@ def test_the_tests_of_a_program_pass(path, capsys):
         ("step a: act(1)", "on f() { step b: act(1) }", "E265", "outside a workflow"),
         ("step a: act(1)", 'on f() { transition("r", "done") }', "E265", "only a workflow"),
         ("step a: act(1)", "migrate 1 { convert workflow flow { a -> b } }", "E265", "no step"),
-        ("let n = untyped()  step a: sleep 1d  go.set(id, n)", "", "E266", "needs a type"),
+        ("let f = n => n  step a: sleep 1d  go.set(id, f(1))", "", "E266", "holds a lambda"),
+        ("let fs = { f: n => n }  step a: sleep 1d  print(fs)", "", "E266", "holds a lambda"),
+        (
+            "require go.has(id) else 404 1  step a: sleep 1d  go.set(id, go[id])",
+            "",
+            "371",
+            "got Int?",
+        ),
+        ("for k in go.keys { go.set(id, go[k])  step a: sleep 1d }", "", "371", "got Int?"),
+        ("for n in first([[1]] |> take(0)) { step a: act(n) }", "", "371", "`first("),
         ("let n = 1  undo { go.set(id, n) }  let n = 2  step a: act(n)", "", "E266", "hides"),
         ("step a: until go.len > 1", "", "E267", "other than to look up"),
         ("step a: until go[id] == now()", "", "E267", "depends on `now`"),
@@ -73,7 +83,7 @@ def test_a_mistake_is_reported_once_in_the_words_of_the_source(body, more, code,
     (error,) = (d for d in diagnostics(CELL.format(body, more)) if d.severity.value == "error")
     assert error.code.endswith(code)
     assert message in error.message
-    assert "_wf_" not in f"{error.message} {error.fix}"
+    assert not re.search(r"_wf_|Run_|_remaining", f"{error.message} {error.fix}")
 
 
 @pytest.mark.slow

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 
-from somart.core.model.workflow_spec import generated_name, in_steps, is_generated
+from somart.core.model.workflow_spec import in_steps, is_generated
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
@@ -18,6 +18,7 @@ from ...resolve.effects import effects_of
 from ...resolve.jobs import is_outside
 from ...resolve.name_resolution import resolve
 from ...resolve.policies import BYPASS, bypasses, policies_at, policies_of
+from ...workflows.control_flow import free_names, steps_in
 from ..context import CheckContext, advice, error
 from ..types.sum_types import states
 
@@ -59,8 +60,6 @@ def foreign_transitions(program: Program, body: Body) -> Iterator[n.Node]:
 
 def _uncovered_outcomes(context: CheckContext, flow: LoweredWorkflow) -> Iterator[Diagnostic]:
     """Advise on external calls whose compensation needs a result that may be lost."""
-    from ...frontend.workflows.outline import free_names, steps_in
-
     undone = free_names(node for node in walk(flow.node) if isinstance(node, n.Undo))
     outside = {body.name for body in context.bodies if is_outside(body)}
     for step, spec in zip(steps_in(flow.node), flow.spec.steps, strict=True):
@@ -73,8 +72,8 @@ def _uncovered_outcomes(context: CheckContext, flow: LoweredWorkflow) -> Iterato
 
 
 def _protected_use(context: CheckContext, flow: LoweredWorkflow) -> Iterator[Diagnostic]:
-    graph, prefix = context.effects.graph, generated_name(flow.spec.name, "") + "__"
-    own = [x for x in context.bodies if x.cell.name == flow.cell and x.name.startswith(prefix)]
+    graph = context.effects.graph
+    own = [x for x in context.bodies if x.cell.name == flow.cell and x.name in flow.names]
     reached = graph.reachable(own, lambda body: (x for x in graph.callees(body) if not bypasses(x)))
     for use in context.effects.in_bodies(reached):
         if use.node.span not in flow.spans and (policies := policies_at(context.program, use)):
@@ -89,7 +88,7 @@ def _protected_use(context: CheckContext, flow: LoweredWorkflow) -> Iterator[Dia
 
 def worded_in_steps(program: Program, diagnostics: Iterable[Diagnostic]) -> Iterator[Diagnostic]:
     """Yield diagnostics without generated names, and no advice on generated code."""
-    generated = {span for flow in program.workflows for span in flow.spans}
+    generated = program.generated_spans
 
     def worded(text: str) -> str:
         return _JOB_PARAMETER.sub(r"'\1'", in_steps(text))
@@ -104,3 +103,23 @@ def worded_in_steps(program: Program, diagnostics: Iterable[Diagnostic]) -> Iter
                 fix=diagnostic.fix and worded(diagnostic.fix),
                 notes=tuple(map(worded, diagnostic.notes)),
             )
+
+
+def as_released(
+    program: Program, check: Callable[[Program], tuple[Diagnostic, ...]]
+) -> tuple[Diagnostic, ...]:
+    """Return the diagnostics of a program, without errors that only its steps used to hide.
+
+    Released versions knew only the stored types after a step. What they accepted still compiles.
+    """
+    diagnostics = check(program)
+    errors = [x for x in diagnostics if x.severity is Severity.ERROR]
+    if not errors or not all(x.span and program.is_in_workflow(x.span) for x in errors):
+        return diagnostics
+    untyped = replace(program.with_cells(program.cells), sequential=None)
+    if any(x.severity is Severity.ERROR for x in check(untyped)):
+        return diagnostics
+    return tuple(
+        replace(x, code="A269", severity=Severity.WARNING, counted=False) if x in errors else x
+        for x in diagnostics
+    )

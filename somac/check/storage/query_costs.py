@@ -7,8 +7,6 @@ from collections.abc import Iterator
 from dataclasses import replace
 from functools import cache
 
-from somart.core.model.workflow_spec import is_generated
-
 from ...frontend import nodes as n
 from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic, Severity
@@ -75,7 +73,7 @@ def cost_verdicts(program: Program) -> list[Verdict]:
         )
         for body in costs.plans.bodies
         if body.is_entry and program.slots and id(body.root) not in policies
-        if body.name in jobs or not is_generated(body.name)
+        if body.name in jobs or not program.is_generated(body.name)
     ]
 
 

@@ -15,9 +15,6 @@ POSITION, ABORTING, SKIPPED, PART_COUNT = "_position", "_aborting", "_skipped", 
 UNDO_FLAG = "_undo_"
 """Begins the variable that is true once a run has passed an `undo` in a branch."""
 
-BODY = "_body"
-"""Ends the name of a handler with the code between two steps, whose rejection aborts the run."""
-
 PREFIX = "_wf_"
 _GENERATED = re.compile(
     rf"(?:(?:handler|job|slot|callback) )?(['`]?)(?:\w+\.)?{PREFIX}(\w+?)__(?:(\w+?)__)?\w+\1"

@@ -6,14 +6,14 @@ from collections.abc import Iterable, Iterator
 
 from somart.core.model import workflow_spec as w
 
-from .. import nodes as n
-from ..ast_walk import walk
-from ..printer import params_text
-from ..program import sections
-from ..spelling import nearest
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.printer import params_text
+from ..frontend.program import Program, sections
+from ..frontend.spelling import nearest
+from ..resolve.name_resolution import Resolution
+from .control_flow import head_of, leaves, own_returns, steps_in, stored_name
 from .layout import Layout
-from .outline import head_of, leaves, steps_in, stored_name
-from .variable_types import Declarations
 
 Problems = Iterator[tuple[str, n.Node, str]]
 """Messages, each with its node and a fix."""
@@ -44,15 +44,18 @@ def stray_parts(cell: n.Cell, is_top_level: bool) -> Problems:
                     yield "`convert state` would move runs without their jobs", node, fix
 
 
-def problems_of(declarations: Declarations, flow: n.Workflow) -> Problems:
+def problems_of(resolution: Resolution, cell: n.Cell, flow: n.Workflow) -> Problems:
     """Yield what is wrong with a workflow. Each problem may cause later ones."""
-    yield from _header(declarations, flow)
+    yield from _header(resolution.program, cell, flow)
     states = {w.NEW, w.DONE, w.FAILED}
     for step in steps_in(flow):
         if states & {step.name, stored_name(step)}:
             yield f"the workflow already has a state '{step.name}'", step, "rename the step"
         states |= {step.name, stored_name(step)}
-        yield from _call(declarations, step) if step.kind in (w.CALL, w.ALL) else _wait(step)
+        yield from _call(resolution, cell, step) if step.kind in (w.CALL, w.ALL) else _wait(step)
+    for result in (node for node in own_returns(flow) if node.value != n.Unit()):
+        fix = "store the value in a slot, or name the outcome with `end name`"
+        yield "a workflow has no result", result, fix
     for node in walk(flow):
         match node:
             case n.End(state) if state in states - {w.DONE, w.FAILED}:
@@ -69,14 +72,14 @@ def problems_of(declarations: Declarations, flow: n.Workflow) -> Problems:
                     yield f"step '{step.name}' is never reached", step, "remove it"
 
 
-def _header(declarations: Declarations, flow: n.Workflow) -> Problems:
-    if not declarations.program.has.passed_failures:
+def _header(program: Program, cell: n.Cell, flow: n.Workflow) -> Problems:
+    if not program.has.passed_failures:
         yield "workflows need edition 2028", flow, 'set `edition = "2028"` in soma.toml'
     first = flow.params[0].type if flow.params else None
     if first is None or first.optional or first.name not in ("String", "Int", "UUID"):
         fix = "declare a String, an Int or a UUID first"
         yield "the first parameter of a workflow is the id of its run", flow, fix
-    if declarations.program.requests(flow):
+    if program.requests(flow):
         yield "a workflow outlives its request", flow, "pass what it needs, such as `req.user`"
     if not steps_in(flow):
         yield f"workflow '{flow.name}' has no step", flow, "add a step, or write `on`"
@@ -88,24 +91,25 @@ def _header(declarations: Declarations, flow: n.Workflow) -> Problems:
             yield f"a workflow has no property '{prop.name}'", prop, fix
         if prop.name == "keep" and [*map(type, prop.args)] != [n.Duration]:
             yield "`keep` takes a duration", prop, "write `keep(30d)`"
-    for entry in (x for scale in sections(declarations.cell, n.Scale) for x in scale.entries):
+    for entry in (x for scale in sections(cell, n.Scale) for x in scale.entries):
         if entry.key == "consistency" and entry.value != "strong":
             message = f"with `consistency: {entry.value}`, two nodes could both continue a run"
             yield message, flow, "move the workflow to a `strong` cell"
 
 
-def _call(declarations: Declarations, step: n.Step) -> Problems:
+def _call(resolution: Resolution, cell: n.Cell, step: n.Step) -> Problems:
     call = step.value
-    callee = declarations.handler(call.name) if isinstance(call, n.Call) else None
+    body = resolution.handler(cell, call.name) if isinstance(call, n.Call) else None
+    callee = body.handler if body else None
     if not isinstance(call, n.Call) or callee is None:
-        near = nearest(getattr(call, "name", ""), declarations.program.handlers)
+        near = nearest(getattr(call, "name", ""), resolution.program.handlers)
         fix = f"write `{near}`" if near else "put the work in `on name(…) [outside]`, and call that"
         yield f"step '{step.name}' must call a handler", call, fix
-    elif isinstance(callee[1], n.Workflow):
+    elif isinstance(callee, n.Workflow):
         fix = "start it without `step`, and wait `until` it has written a row"
         yield "a step cannot wait for another workflow", call, fix
-    elif not callee[1].takes(len(call.args)):
-        fix = f"the parameters are ({params_text(callee[1].params)})"
+    elif not callee.takes(len(call.args)):
+        fix = f"the parameters are ({params_text(callee.params)})"
         yield f"wrong number of arguments for '{call.name}'", call, fix
     for option in (option for option in step.options if option.word == "unique"):
         yield "with `unique`, a run could be left without a job", option, "write `by` to take turns"

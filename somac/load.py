@@ -10,19 +10,20 @@ from pathlib import Path
 from somart.core.base.editions import behaviours_of
 from somart.core.base.text_decoding import TextDecodingError, decode_text, normalize_line_ends
 
-from . import limits
-from . import nodes as n
-from .desugar import desugar
-from .diagnostics import Diagnostic, Severity
-from .editions import edition_of
-from .import_paths import ImportFailed, Root, resolve
-from .imports import Imports, module_name
-from .lazy_dataclass import Frozen
-from .module_names import with_unique_names
-from .parser import ParseResult, parse
-from .program import Program
-from .program_scale import with_program_scale
-from .source import Source, Span
+from .frontend import limits
+from .frontend import nodes as n
+from .frontend.desugar import desugar
+from .frontend.diagnostics import Diagnostic, Severity
+from .frontend.editions import edition_of
+from .frontend.import_paths import ImportFailed, Root, resolve
+from .frontend.imports import Imports, module_name
+from .frontend.lazy_dataclass import Frozen
+from .frontend.module_names import with_unique_names
+from .frontend.parser import ParseResult, parse
+from .frontend.program import Program
+from .frontend.program_scale import with_program_scale
+from .frontend.source import Source, Span
+from .workflows import with_workflows_lowered
 
 Parser = Callable[..., ParseResult]
 """Takes a source and its `edition`."""
@@ -142,6 +143,8 @@ class _Loader:
         program, invalid = with_program_scale(program)
         if not invalid:
             program, invalid = desugar(program, modules)
+        if not invalid:
+            program, invalid = with_workflows_lowered(program)
         self.diagnostics += invalid
         return None if invalid else program
 

@@ -2,31 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from hashlib import sha256
 
 from somart.core.model import workflow_spec as w
 from somart.core.model.workflow_spec import StepSpec, generated_name
 
-from .. import nodes as n
-from ..ast_walk import walk
-from ..printer import expr_text, type_text
-from ..program import python_of, sections
-from .outline import (
-    MISPLACED,
-    UNSTORABLE,
-    Boundary,
-    Code,
-    InvalidWorkflow,
-    Outline,
-    Point,
-    Variables,
-    free_names,
-    head_of,
-    stored_name,
-)
-from .template import Template
-from .variable_types import ANY, BOOL, INT, MAP, Declarations, optional
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.printer import expr_text, type_text
+from ..frontend.program import python_of, sections
+from ..resolve.name_resolution import Resolution
+from ..resolve.policies import BYPASS
+from . import syntax as s
+from .control_flow import Boundary, Code, free_names, head_of, stored_name
+from .errors import MISPLACED, UNSTORABLE, InvalidWorkflow
+from .outline import Outline, Point, Variables
+from .stored_variables import StoredVariables
 
 
 class StepLayout:
@@ -36,7 +28,7 @@ class StepLayout:
         self.point, self.node = point, node
         outline = layout.outline
         is_call = node.kind in (w.CALL, w.ALL)
-        self.callee = layout.declarations.handler(getattr(node.value, "name", "") * is_call)
+        self.callee = layout.handler(getattr(node.value, "name", "")) if is_call else None
         self.is_outside = bool(self.callee and "outside" in self.callee[1].annotations)
         # A failed compensation has nowhere to go, so its job waits for an operator.
         self.may_fail = is_call and (node.otherwise is not None or not point.context.in_undo)
@@ -44,7 +36,7 @@ class StepLayout:
         waiting = n.Step("", "", condition, node.result, otherwise=n.Block(point.otherwise))
         self.variables = outline.variables(point, (waiting, *point.rest))
         before = tuple(sorted(point.context.passed))
-        undos = tuple(undo.name + "?" * undo.context.is_conditional for undo in point.undos)
+        undos = tuple(f"{x.name}?" if x.context.is_conditional else x.name for x in point.undos)
         past = (
             before,
             undos,
@@ -54,12 +46,13 @@ class StepLayout:
             expr_text(condition),
         )
         digest = sha256(ascii(past).encode()).hexdigest()[:8]
-        is_target = any(move.target == node.name for move in layout.moves)
-        roles = [*self._roles(), *["enter"] * is_target]
-        self.roles = {role: f"v{digest}" + f"_{role}" * (role != "call") for role in roles}
-        scope = {**point.carried, **point.context.scope}
-        own = (free_names([node]) & scope.keys()) - {layout.id}
+        roles = [*self._roles()]
+        if any(move.target == node.name for move in layout.moves):
+            roles.append("enter")
+        self.roles = {x: f"v{digest}" if x == "call" else f"v{digest}_{x}" for x in roles}
+        own = (free_names([node]) & point.scope.keys()) - {layout.id}
         inputs = tuple(sorted(own | self.variables.keys()))
+        types = {name: layout.stored.type_at(point.scope[name], node) for name in inputs}
         self.spec = StepSpec(
             node.name,
             node.kind,
@@ -73,8 +66,13 @@ class StepLayout:
             _queue(*self.callee) if self.callee else "",
             point.context.in_undo,
             point.context.branch,
-            tuple(name for name in inputs if scope[name] != optional(scope[name])),
+            tuple(name for name in inputs if types[name] != s.optional(types[name])),
         )
+
+    @property
+    def is_position(self) -> n.Expr:
+        """The condition that the row in `_run` is at this step."""
+        return s.equal(s.field("_run", w.POSITION), s.text(self.spec.position))
 
     def _form(self) -> str:
         """Describe its jobs, which cannot be used for a step of another form."""
@@ -82,14 +80,20 @@ class StepLayout:
         if self.callee is None:
             return "+".join((node.kind, *self._roles()))
         passed = self.callee[1].params[: len(getattr(node.value, "args", ()))]
-        keeps_parts = node.kind == w.ALL and node.result is not None
-        count = sum(not param.type.optional for param in passed)
-        return f"{node.kind}+{count}" + "+outside" * self.is_outside + "+results" * keeps_parts
+        words = [node.kind, str(sum(not param.type.optional for param in passed))]
+        if self.is_outside:
+            words.append("outside")
+        if node.kind == w.ALL and node.result is not None:
+            words.append("results")
+        return "+".join(words)
 
     def _roles(self) -> Iterator[str]:
         if self.callee:
-            yield from ("call", "done", *["failed"] * self.may_fail)
-            yield from ["join"] * (self.node.kind == w.ALL)
+            yield from ("call", "done")
+            if self.may_fail:
+                yield "failed"
+            if self.node.kind == w.ALL:
+                yield "join"
         elif self.node.options or self.node.kind == w.SLEEP:
             yield "timeout"
 
@@ -118,35 +122,46 @@ def _queue(cell: n.Cell, handler: n.Handler) -> str:
 class Layout:
     """A workflow with its `steps`, and the `fields` of a run's row. Raises InvalidWorkflow."""
 
-    def __init__(self, declarations: Declarations, flow: n.Workflow) -> None:
-        self.declarations, self.flow = declarations, flow
-        self.template = Template(flow.name)
-        self.outline = Outline(declarations, flow, self.template)
+    def __init__(
+        self, resolution: Resolution, cell: n.Cell, flow: n.Workflow, stored: StoredVariables
+    ) -> None:
+        self.resolution, self.cell, self.flow, self.stored = resolution, cell, flow, stored
+        self.placer = s.Placer()
+        self.outline = Outline(flow, stored, self.placer)
         self.span = head_of(flow)
         self.id = flow.params[0].name
-        self.id_type = flow.params[0].type.name
+        self.id_type = n.TypeRef(flow.params[0].type.name)
+        has_policies = any(sections(x, n.Policy) for x in resolution.program.all_cells)
+        # Jobs inherit their caller, so a run that starts and wakes as the system stays so.
+        self.as_system = (BYPASS,) if has_policies else ()
         self.properties = {prop.name: prop for prop in flow.properties}
         self.adopts = "adopts" in self.properties
         self.runs, self.pending, self.parts = map(self.name, ("runs", "pending", "parts"))
-        self.record = f"Run_{stored_name(declarations.cell)}_{stored_name(flow)}"
+        self.record = f"Run_{stored_name(cell)}_{stored_name(flow)}"
         self.conversions = [
             step
-            for migration in sections(declarations.cell, n.Migration)
+            for migration in sections(cell, n.Migration)
             for step in migration.steps
             if isinstance(step, n.RunConversion) and step.workflow == flow.name
         ]
         self.moves = [move for step in self.conversions for move in step.moves]
         self.skipped = {name for move in self.moves for name in move.skipped}
         self._check_placement(self.outline.code)
-        self.steps = {
+        self.steps = self._steps()
+        if mixed := _mixed_names(step.variables for step in self.steps.values()):
+            stored.untyped |= mixed
+            self.steps = self._steps()
+        self.fields: Variables = {}
+        self.store({w.ABORTING: s.BOOL, w.PART_COUNT: s.INT, w.SKIPPED: s.MAP}, flow)
+        for step in self.steps.values():
+            self.store(step.variables, step.node)
+
+    def _steps(self) -> dict[str, StepLayout]:
+        return {
             point.node.name: StepLayout(self, point, point.node)
             for point in self.outline.points.values()
             if isinstance(point.node, n.Step)
         }
-        self.fields: Variables = {}
-        self.store({w.ABORTING: BOOL, w.PART_COUNT: INT, w.SKIPPED: MAP}, flow)
-        for step in self.steps.values():
-            self.store(step.variables, step.node)
 
     def _check_placement(self, code: Code) -> None:
         for node in walk(n.Block(code)):
@@ -155,31 +170,50 @@ class Layout:
                 fix = "move it into the workflow's own `if`, `match`, `for` or `while` statement"
                 raise InvalidWorkflow(MISPLACED, message, node, fix)
 
+    def handler(self, name: str) -> tuple[n.Cell, n.Handler] | None:
+        body = self.resolution.handler(self.cell, name)
+        return (body.cell, body.handler) if body and body.handler else None
+
     def name(self, role: str, step: str = "") -> str:
         return generated_name(self.flow.name, role, step)
 
-    def was(self, role: str, step: n.Step | None = None) -> list[str]:
+    def was(self, role: str, step: n.Step | None = None) -> n.Was | None:
         """Return the `was` of a generated name, if its workflow or step has a former name."""
         stored = generated_name(stored_name(self.flow), role, stored_name(step) if step else "")
-        return [f"was {stored}"] if self.flow.was or (step and step.was) else []
+        return n.Was(stored) if self.flow.was or (step and step.was) else None
 
     def store(self, variables: Variables, node: n.Node) -> None:
         """Give the row of a run a field for each variable."""
         for name, declared in variables.items():
-            field = optional(declared) or ANY
+            field = s.optional(declared)
             if self.fields.setdefault(name, field) != field:
                 types = f"{type_text(self.fields[name]).rstrip('?')} and {type_text(declared)}"
                 message = f"two stored variables are named '{name}', with the types {types}"
                 raise InvalidWorkflow(UNSTORABLE, message, node, "rename one of them")
 
     @property
-    def status(self) -> str:
-        """The expression for a run's state. Tools know the first machine by the short form."""
-        cell = self.declarations.cell
-        is_first = not sections(cell, n.Machine) and sections(cell, n.Workflow)[0] is self.flow
-        return f"get_status({self.id}" + (")" if is_first else f', "{self.flow.name}")')
+    def status(self) -> n.Call:
+        """The state of a run. Tools know the first machine by the short form."""
+        cell = self.cell
+        if not sections(cell, n.Machine) and sections(cell, n.Workflow)[0] is self.flow:
+            return s.call("get_status", self.id)
+        return s.call("get_status", self.id, s.text(self.flow.name))
 
     @property
-    def row(self) -> str:
-        """The expression for a run's row."""
-        return f"{self.runs}.get({self.id})"
+    def has_row(self) -> n.Expr:
+        return s.method(self.runs, "has", self.id)
+
+    @property
+    def read_row(self) -> n.Stmt:
+        """The statement that puts the row of a run into `_run`."""
+        return s.let("_run", s.method(self.runs, "get", self.id))
+
+    def write_row(self, fields: Mapping[str, s.Operand]) -> n.Stmt:
+        return s.do(s.method(self.runs, "set", self.id, s.record(self.record, fields)))
+
+
+def _mixed_names(steps: Iterable[Variables]) -> set[str]:
+    """Return the names that have different types at different steps."""
+    first: Variables = {}
+    typed = ((name, s.optional(kind)) for variables in steps for name, kind in variables.items())
+    return {name for name, kind in typed if first.setdefault(name, kind) != kind}

@@ -1,0 +1,101 @@
+"""Questions about the code of a workflow: where its steps are, where it ends and what it uses."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Any
+
+from somart.core.model.workflow_spec import DONE
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import bound_names, children, rewrite, walk
+from ..frontend.source import Span
+
+Boundary = n.Step | n.Undo | n.End
+Code = tuple[Any, ...]
+"""Statements, among which may be boundaries."""
+
+
+def head_of(node: n.Node) -> Span:
+    """Return the position of a construct's keyword and name, where its generated code is."""
+    words = re.match(r"\w*(?:[ \t]+\w+)?", node.span.text)
+    assert words is not None
+    return Span(node.span.source, node.span.start, node.span.start + max(words.end(), 1))
+
+
+def stored_name(node: n.Step | n.Handler | n.Cell) -> str:
+    return node.was.name.rpartition(".")[2] if node.was else node.name
+
+
+def steps_in(node: n.Node) -> list[n.Step]:
+    return [inner for inner in walk(node) if isinstance(inner, n.Step)]
+
+
+def has_boundary(node: n.Node) -> bool:
+    return any(isinstance(inner, Boundary) for inner in walk(node))
+
+
+def leaves(node: n.Node | None, at_steps: bool = False) -> bool:
+    """Return whether the statement after this one is never reached, in the run or `at_steps`."""
+    match node:
+        case n.Block(statements):
+            return any(leaves(statement, at_steps) for statement in statements)
+        case n.If(_, then, otherwise):
+            return leaves(then, at_steps) and leaves(otherwise, at_steps)
+        case n.Step() | n.Undo():
+            return at_steps
+        case n.Require(n.Bool(False)):
+            return True
+    return isinstance(node, n.End | n.Break | n.Continue)
+
+
+def free_names(code: Iterable[n.Node]) -> set[str]:
+    """Return the names that statements use before they declare them."""
+    names, declared = set[str](), set[str]()
+    for statement in code:
+        names |= _names_in(statement) - declared
+        match statement:
+            case n.Let(name) | n.Step(result=n.Binding(name)):
+                declared.add(name)
+        if leaves(statement):
+            break
+    return names
+
+
+def _names_in(node: n.Node) -> set[str]:
+    match node:
+        case n.Block(statements):
+            return free_names(statements)
+        case n.For(name, iterable, body):
+            return _names_in(iterable) | (_names_in(body) - {name})
+        case n.Lambda(name, result):
+            return _names_in(result) - {name}
+    names = {name for child in children(node) for name in _names_in(child)}
+    if isinstance(node, n.Arm):
+        parts = (part for pattern in node.patterns for part in walk(pattern))
+        return names - {name for part in parts for name in bound_names(part)}
+    return names | ({node.name} if isinstance(node, n.Name | n.Assign | n.Call) else set())
+
+
+def own_returns(flow: n.Workflow) -> list[n.Return]:
+    """Return the `return` statements that end a run, unlike those of its lambdas."""
+    own = walk(flow.body, lambda node: not isinstance(node, n.Lambda))
+    return [node for node in own if isinstance(node, n.Return)]
+
+
+def with_explicit_ends(flow: n.Workflow) -> n.Block:
+    """Return the body of a workflow, with an `End` for each `return` and each arm `-> abort`."""
+    returns = {node.span for node in own_returns(flow)}
+
+    def explicit(node: n.Node) -> n.Node:
+        match node:
+            case n.Return() if node.span in returns:
+                return n.End(DONE, span=node.span)
+            case n.Arm(body=n.Name("abort") as word):
+                abort: Code = (n.End(None, span=word.span),)
+                return replace(node, body=n.Block(abort, span=word.span))
+        return node
+
+    return rewrite(flow.body, explicit)

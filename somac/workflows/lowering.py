@@ -1,0 +1,200 @@
+"""Generates the state machine, the slots and the entry points of one workflow.
+
+    workflow flow(id: String, n: Int) { step a: sleep 1d }
+
+becomes
+
+    memory { _wf_flow__runs: Map<String, Run_Shop_flow> [persistent] }
+    state flow { initial: new  new -> a -> done  a -> failed }
+    on flow(id: String, n: Int) { require <no run has this id> …  _wf_flow__start(id, n) }
+    cell type Run_Shop_flow { _position: String, …, n: Int? }
+
+with the jobs of its steps, and handlers that wake and abort a run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from somart.core.model import workflow_spec as w
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.program import LoweredWorkflow
+from . import syntax as s
+from .control_flow import steps_in
+from .layout import Layout
+from .step_jobs import StepJobs
+from .syntax import Lines
+from .transactions import RETURNS_BOOL, Caller, Header, Transactions
+
+_MACHINE_PROPERTIES = ("rows", "public")
+
+
+class WorkflowLowering:
+    """Lowers a workflow to `sections` of its cell, and the `record` type of its runs."""
+
+    def __init__(self, layout: Layout) -> None:
+        self._layout, self._id = layout, layout.id
+        self._code = Transactions(layout)
+        self._steps = [StepJobs(layout, self._code, step) for step in layout.steps.values()]
+        self._roles: dict[str, str] = {}
+        start, timers = self._start(), list[n.After]()
+        for jobs in self._steps:
+            jobs.define()
+            if layout.adopts:
+                timers += jobs.adopt()
+        self._wake()
+        self._operations()
+        for conversion in layout.conversions:
+            self._conversion(conversion)
+        self._machine, self._memory = self._state_machine(), self._slots()
+        handlers = self._code.handlers.values()
+        self.sections: list[n.Section] = [self._memory, self._machine, start, *handlers, *timers]
+        self.record = self._record()
+
+    def summary(self) -> LoweredWorkflow:
+        layout, flow = self._layout, self._layout.flow
+        targets = dict.fromkeys(edge.target for edge in self._machine.transitions)
+        spec = w.WorkflowSpec(
+            flow.name,
+            flow.span.line,
+            layout.runs,
+            tuple(step.spec for step in layout.steps.values()),
+            tuple(state for state in targets if state not in layout.steps),
+            self._roles,
+            any(isinstance(node, n.While) and steps_in(node) for node in walk(flow)),
+            tuple(sorted(layout.skipped)),
+            layout.adopts,
+        )
+        names = (*self._code.handlers, *(slot.name for slot in self._memory.slots))
+        return LoweredWorkflow(
+            layout.cell.name,
+            flow,
+            spec,
+            spans=frozenset(layout.placer.spans),
+            names=frozenset(filter(w.is_generated, names)),  # adopted callbacks keep their names
+            start=layout.name("start"),
+            attempts=frozenset(self._code.attempts),
+            parts=layout.parts,
+            record=layout.record,
+        )
+
+    def _record(self) -> n.Cell:
+        layout = self._layout
+        types = {w.POSITION: s.STRING, **layout.fields}
+        fields = n.RecordFields(tuple(n.Param(name, kind) for name, kind in types.items()))
+        record = n.Cell("type", layout.record, (fields,), name_span=layout.span)
+        return layout.placer.node(record, layout.span)
+
+    def _slots(self) -> n.Memory:
+        layout, key = self._layout, self._layout.id_type
+        types = {"runs": (key, n.TypeRef(layout.record))}
+        if any(step.node.kind == w.ALL for step in layout.steps.values()):
+            types |= {"pending": (key, s.INT), "parts": (n.TypeRef(n.TUPLE, (key, s.INT)), s.ANY)}
+        words = ["persistent", *({"encrypted"} & layout.properties.keys())]
+        if layout.as_system:
+            words.append("public")
+        properties = tuple(map(n.Property, words))
+        slots = tuple(
+            n.Slot(layout.name(role), n.TypeRef(s.MAP.name, args), properties, layout.was(role))
+            for role, args in types.items()
+        )
+        return layout.placer.node(n.Memory(slots), layout.span)
+
+    def _state_machine(self) -> n.Machine:
+        layout, flow = self._layout, self._layout.flow
+        spans = {w.NEW: layout.span} | {x: step.point.span for x, step in layout.steps.items()}
+        edges = tuple(
+            n.Transition(state, target, span=spans.get(target, span))
+            for state, span in spans.items()
+            for target in self._code.targets(state)
+        )
+        renamed = tuple(n.RenamedState(x.name, x.was, span=x.span) for x in steps_in(flow) if x.was)
+        props = tuple(prop for prop in flow.properties if prop.name in _MACHINE_PROPERTIES)
+        return n.Machine(
+            flow.name, None, props, w.NEW, edges, True, flow.was, renamed, span=layout.span
+        )
+
+    def _start(self) -> n.Handler:
+        layout, flow = self._layout, self._layout.flow
+        params = {param.name: s.plain(param.type) for param in flow.params[1:]}
+        call = self._code.run(
+            Caller(w.NEW, params), layout.name("start"), params, layout.outline.code, layout.span
+        )
+        used = s.text(f"workflow '{flow.name}' already has a run with this id")
+        lines: Lines = [s.require(self._code.is_new, 409, used), s.do(call), s.returning()]
+        body = layout.placer.node(s.block(lines), layout.span)
+        words = (*flow.annotations, *layout.as_system)
+        return n.Handler(flow.name, flow.params, words, body, named=flow.named, span=flow.span)
+
+    # --- handlers of the whole workflow ---
+
+    def _handler(self, role: str, head: Header, body: Lines) -> None:
+        self._code.define(self._layout.name(role), {}, head, body, self._layout.span)
+
+    def _entry(self, role: str, body: Lines, *annotations: str) -> None:
+        self._roles[role] = self._layout.name(role)
+        self._handler(role, Header(None, annotations, self._layout.was(role)), body)
+
+    def _wake(self) -> None:
+        layout = self._layout
+        waits = [
+            jobs.if_there([s.when(jobs.step.node.value, [*jobs.cancel_timeout(), *jobs.succeed()])])
+            for jobs in self._steps
+            if jobs.step.node.kind == w.UNTIL
+        ]
+        known = (s.is_absent("_run"), *(step.is_position for step in layout.steps.values()))
+        others = [s.when(is_there, [s.returning()]) for is_there in known]
+        foreign = s.reject(503, s.text("the run belongs to another version of the workflow"))
+        # It exists without waits too, for the wake-ups that an earlier version has enqueued.
+        self._entry("wake", [layout.read_row, *waits, *others, foreign])
+        if waits:
+            has_state = s.binary(layout.status, "!=", s.text(w.NEW))
+            wake = s.later(layout.name("wake"), self._id)
+            body = s.when(has_state if layout.adopts else layout.has_row, [wake])
+            self._handler("signal", Header(None, layout.as_system), [body])
+
+    def _operations(self) -> None:
+        layout = self._layout
+        unabortable = s.reject(409, s.text("the run has ended, or is compensating"))
+        self._entry("abort", [layout.read_row, *self._aborts(), unabortable], *layout.as_system)
+        is_marked = s.equal(s.field("_run", w.ABORTING), n.Bool(True))
+        is_aborting = s.do(s.both(s.is_present("_run"), is_marked))
+        self._handler("is_aborting", RETURNS_BOOL, [layout.read_row, is_aborting])
+        if layout.skipped:
+            without_run = s.when(s.is_absent("_run"), [s.returning(s.map_of({}))])
+            skipped = s.do(s.binary(s.field("_run", w.SKIPPED), "??", s.map_of({})))
+            self._handler("skipped", Header(s.MAP), [layout.read_row, without_run, skipped])
+        if "keep" in layout.properties:
+            forget = s.do(s.call("forget", self._id, machine=layout.flow.name))
+            self._entry("forget", [s.when(s.negated(layout.has_row), [forget])])
+
+    def _aborts(self) -> Iterator[n.If]:
+        layout = self._layout
+        for jobs in (jobs for jobs in self._steps if not jobs.step.spec.in_undo):
+            if jobs.step.callee:  # its outcome decides what there is to undo
+                kept = () if layout.adopts else (x for x in layout.fields if x != w.ABORTING)
+                row: dict[str, s.Operand] = {w.POSITION: s.text(jobs.step.spec.position)}
+                row |= {w.ABORTING: n.Bool(True), **{x: s.field("_run", x) for x in kept}}
+                yield jobs.if_there([layout.write_row(row)], {})
+            else:
+                # A variable that fails to load must not keep an operator from aborting.
+                needed = layout.outline.variables(jobs.step.point)
+                yield jobs.if_there([*jobs.cancel_timeout(), jobs.abort()], needed)
+
+    def _conversion(self, conversion: n.RunConversion) -> None:
+        """Add the function that gives a migrated run its new variables and its skipped steps."""
+        layout, body = self._layout, Lines()
+        for move in conversion.moves:
+            entries: dict[str, s.Operand] = {w.skip_mark(x): n.Bool(True) for x in move.skipped}
+            lets = Lines()
+            for name, value in move.values:  # one that a later version has dropped is ignored
+                lets.append(n.Let(name, value, layout.fields.get(name), span=value.span))
+                entries[name] = name
+            known = layout.steps.get(move.source)
+            is_moved = s.equal("_step", s.text(known.spec.stored if known else move.source))
+            body.append(s.when(is_moved, [*lets, s.returning(s.map_of(entries))]))
+        body.append(s.do(s.map_of({})))
+        params = {"_step": s.STRING, "old": s.MAP}
+        self._code.define(conversion.handler, params, Header(s.MAP), body, conversion.span)
