@@ -453,6 +453,11 @@ class BodyChecker:
             self._suspensions.note_abort()
         return self._leave()
 
+    def _boundary(self, node: Suspension | n.Undo) -> Type:
+        if isinstance(node, n.Undo):
+            return self._suspensions.defer(node)
+        return self._suspensions.step(node)
+
     def _leave(self) -> Type:
         self.flow.reachable = False
         return t.NEVER
@@ -667,12 +672,8 @@ _PATHS = (n.Field, n.Method, n.Call)
 @cached_by_class
 def _rule_for(node: n.Node) -> tuple[Callable[..., Type], bool]:
     """Return the rule that types a node, and whether it takes the checker or just its context."""
-    if isinstance(node, Suspension):
-        return lambda checker, step: checker._suspensions.step(step), True
-    if isinstance(node, n.Undo):
-        return lambda checker, undo: checker._suspensions.defer(undo), True
     if not isinstance(node, n.Code):
-        return _other, True
+        return BodyChecker._boundary if isinstance(node, Suspension | n.Undo) else _other, True
     match node:
         case n.Binary():
             return operators.binary, False

@@ -119,7 +119,7 @@ class Outline:
         self.params = {param.name: stored.declared_by(param, param.name) for param in flow.params}
         self._block(self.code, Context(self.params), _Rest(), frozenset())
 
-    def needed(self, point: Point, code: Iterable[n.Node] = ()) -> Scope:
+    def _needed(self, point: Point, code: Code) -> Scope:
         """Return the variables that `code` at a point needs, or that an abort there would.
 
         Parameters are always included, so that a later version can begin to use one.
@@ -131,11 +131,12 @@ class Outline:
         names.remove(self._flow.params[0].name)
         return {name: variable for name, variable in point.scope.items() if name in names}
 
-    def variables(self, point: Point, code: Iterable[n.Node] = ()) -> Variables:
-        """Return the stored types of the `needed` variables."""
-        needed = self.needed(point, code)
+    def variables(self, point: Point, code: Code = ()) -> Variables:
+        """Return the stored types of the variables that `code` at a point, or an abort, needs."""
+        needed = self._needed(point, code)
+        later = (n.Block(code), *(undo.node for undo in point.undos))
         for variable in needed.values():
-            self._stored.check_storable(variable, point.node)
+            self._stored.check_storable(variable, point.node, later)
         return {name: self._stored.type_at(x, point.node) for name, x in needed.items()}
 
     def bound_by(self, step: n.Step) -> Scope:
@@ -185,7 +186,7 @@ class Outline:
         return context
 
     def _declare(self, new: Scope, node: n.Node, context: Context, outer: Iterable[str]) -> Context:
-        taken = {*outer, *context.captured, *self.params}
+        taken = {*outer, *context.captured, self._flow.params[0].name}
         for name in (name for name in new if name in taken and name != "_" and " " not in name):
             message = f"'{name}' hides a variable that the workflow may still need"
             raise InvalidWorkflow(UNSTORABLE, message, node, "choose another name")

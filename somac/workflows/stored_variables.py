@@ -10,11 +10,12 @@ code after a step has the checker's types whatever is stored.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from ..frontend import nodes as n
-from ..frontend.ast_walk import bound_names, walk
+from ..frontend.ast_walk import bound_names, rewrite, walk
 from ..frontend.source import Span
 from ..resolve.bodies import Body
 from ..resolve.scopes import Var
@@ -22,7 +23,7 @@ from ..typecheck import ProgramTypes
 from ..typecheck import model as t
 from ..typecheck.conversions import action_for
 from ..typecheck.suspensions import Suspension, has_lambda
-from .control_flow import head_of
+from .control_flow import free_names, head_of
 from .errors import MISPLACED, UNSTORABLE, InvalidWorkflow
 from .syntax import ANY, LIST, MAP, item_of, list_of, optional, plain
 
@@ -61,8 +62,10 @@ class StoredVariables:
         for param, var in zip(body.handler.params, variables, strict=True):
             kind = self._declarations.type(param.type)
             self._declare(Variable(param.name, param, plain(param.type), kind, var))
+        self._failure_reads: dict[Var | None, dict[Span, n.Node]] = {}
         nodes = [*walk(body.root)]
         for node in nodes:
+            self._note_failure_read(node)
             for name in () if isinstance(node, n.Assign | n.Lambda) else bound_names(node):
                 self._declare(Variable(name, node, *self._initial(node), self._scopes.var(node)))
         self._at = {x.span: types.facts.variables.get(id(x), {}) for x in nodes if _suspends(x)}
@@ -79,13 +82,17 @@ class StoredVariables:
             raise InvalidWorkflow(MISPLACED, message, loop, "loop over `.keys` or `range(…)`")
         return items._replace(name=name)
 
-    def check_storable(self, variable: Variable, boundary: n.Node) -> None:
-        """Raise InvalidWorkflow if a variable has a value at a step or `undo` that is not data."""
+    def check_storable(self, variable: Variable, boundary: n.Node, code: Sequence[n.Node]) -> None:
+        """Raise InvalidWorkflow if `code` after a step or `undo` needs more than stored data."""
+        head = head_of(boundary)
+        subject = f"'{variable.name}'" if variable.var else "the list of this loop"
+        subject += f" outlives `{head.text}` in line {head.line}"
         if has_lambda(self._kind_at(variable, boundary)):
-            head = head_of(boundary)
-            subject = f"'{variable.name}'" if variable.var else "the list of this loop"
-            message = f"{subject} outlives `{head.text}` in line {head.line}, but holds a lambda"
             fix = "a run stores only data: define the lambda after that line, or write a handler"
+            raise InvalidWorkflow(UNSTORABLE, f"{subject}, but holds a lambda", variable.node, fix)
+        if isinstance(boundary, n.Step) and (read := self._failure_read(variable, code)):
+            message = f"{subject}, but `{read.span.text}` needs a failure that is not stored"
+            fix = "a run keeps `value` and `error`: use `?`, `status` and `reason` before that line"
             raise InvalidWorkflow(UNSTORABLE, message, variable.node, fix)
 
     def type_at(self, variable: Variable, boundary: n.Node | None = None) -> n.TypeRef:
@@ -115,6 +122,31 @@ class StoredVariables:
             return plain(step.type)
         result = self._result_of(step.value)
         return list_of(result) if step.items else result
+
+    def _note_failure_read(self, node: n.Node) -> None:
+        """Find the uses of a `try` result that only its own transaction can answer."""
+        match node:
+            case n.Field(outcome) if self._types.field_access(node) == "failure":
+                pass
+            case n.Propagate(outcome) if self._types.of(outcome).is_outcome:
+                pass
+            case _:
+                return
+        while isinstance(outcome, n.Field | n.Method):
+            outcome = outcome.target
+        if var := self._scopes.var(outcome):
+            self._failure_reads.setdefault(var, {})[outcome.span] = node
+
+    def _failure_read(self, variable: Variable, code: Sequence[n.Node]) -> n.Node | None:
+        """Return such a use of a variable, unless `code` has declared it again by then."""
+
+        def only(kept: Span, node: n.Node) -> n.Node:
+            return n.Unit() if isinstance(node, n.Name) and node.span != kept else node
+
+        for span, read in self._failure_reads.get(variable.var, {}).items():
+            if any(variable.name in free_names([rewrite(x, partial(only, span))]) for x in code):
+                return read
+        return None
 
     def _kind_at(self, variable: Variable, boundary: n.Node | None) -> t.Type:
         if boundary is None or variable.var is None or not _is_reassigned(variable):

@@ -151,7 +151,7 @@ class Transactions:
         undo = point.undos[-1]
         assert isinstance(undo.node, n.Undo)
         name = self._layout.name(f"undo_{undo.name}")
-        params = needed = self._outline.variables(undo, [undo.node])
+        params = needed = self._outline.variables(undo, (undo.node,))
         if undo.context.is_conditional:
             params = {x: s.optional(kind) for x, kind in (needed | {undo.flag: s.BOOL}).items()}
         if name not in self.handlers:
@@ -178,7 +178,7 @@ class Transactions:
         return [s.when(s.either(*absences), body)]
 
     def _required(self, undo: Point) -> Variables:
-        return {} if undo.context.is_conditional else self._outline.variables(undo, [undo.node])
+        return {} if undo.context.is_conditional else self._outline.variables(undo, (undo.node,))
 
     def _end(self, caller: Caller, state: str) -> n.Call:
         layout = self._layout

@@ -34,7 +34,7 @@ def import_graph(package: Path) -> dict[str, set[str]]:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("importer", "imported"),
-    [("somac.frontend.load", "somac.frontend.nodes"), ("somart.core.parts", "somart.core.errors")],
+    [("somac.load", "somac.frontend.nodes"), ("somart.core.parts", "somart.core.errors")],
 )
 def test_a_package_has_no_import_cycle(importer, imported):
     graph = import_graph(ROOT / importer.partition(".")[0])

@@ -15,7 +15,9 @@ cell Shop {{
     on pair() {{ (1, "a") }}
     on untyped() {{ {{ n: 1 }} }}
     on same<T>(value: T) -> T {{ value }}
-    workflow flow(id: String, xs: List<Int>, all: List<Order>, at: DateTime, size: Size, any: Any) {{
+    workflow flow(
+        id: String, xs: List<Int>, all: List<Order>, at: DateTime, size: Size, any: Any
+    ) {{
         {}
         step waiting: sleep 1h
         {}
@@ -148,6 +150,17 @@ def test_the_stored_type_holds_every_value_of_a_variable(code, stored):
 )
 def test_a_test_of_a_variable_holds_after_a_step(before, after):
     assert lowered(before, after)[1] == []
+
+
+def test_the_status_of_a_try_can_be_read_before_each_step_of_a_loop():
+    body = "let o = try { order() }  print(o.status)  step a: sleep 1h  print(n, o.value)"
+    assert lowered(f"for n in xs {{ {body} }}", "")[1] == []
+
+
+def test_a_parameter_can_be_declared_again():
+    before = 'undo { seen.delete(id) }  step a: sleep 1h  let xs = "{xs}"'
+    variables, diagnostics = lowered(before, "seen.set(id, xs)")
+    assert (variables["xs"], diagnostics) == ("Any", [])
 
 
 def test_an_error_that_the_stored_type_hides_is_a_warning():
