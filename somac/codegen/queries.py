@@ -17,15 +17,16 @@ from ..plan.stages import Stage
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import literal_string
 from ..resolve.scopes import Var
-from ..typecheck.model import ANY
+from ..typecheck.model import ANY, Type
 from ..typecheck.orders import (
     AGGREGATES,
     KEYED,
     SortKey,
     enums_in,
+    has_typed_items,
     key_count,
+    named_fields,
     sort_keys,
-    typed_fields,
 )
 from . import type_inference as k
 from .code_writer import CodeWriter
@@ -274,7 +275,7 @@ class QueryLowering:
 
     def ordered(self, name: str, args: Sequence[n.Expr], waits: bool, kind: str) -> PyExpr | None:
         """Lower a builtin that sorts or groups a List, unless its keys are untyped."""
-        if name == "sort" and self._types.of(args[0]).element.kind in ("Variant", "List"):
+        if name == "sort" and has_typed_items(self._types.of(args[0])):
             return self._sorted_items(args, kind)
         if name not in KEYED or len(args) < 2 + (name == "agg"):
             return None
@@ -319,23 +320,19 @@ class QueryLowering:
         word = texts.get(id(key.direction)) or string(direction or "asc")
         return f"({', '.join([texts[id(key.by)], word, *map(string, columns)])})"
 
-    def _fields(self, rows: n.Expr, keys: Sequence[n.Expr]) -> dict[str, str]:
-        """Return the typed fields that keys, or the measures of `agg`, may name."""
-        fields = typed_fields(self._types.declarations, self._types.of(rows).element)
-        named = [literal_string(key) for key in keys if self._types.of(key).kind != "Lambda"]
-        used = {*named, *(name.rpartition(":")[0] for name in named if name)}
-        return {name: one.kind for name, one in fields.items() if name in used or None in used}
+    def _fields(self, rows: n.Expr, keys: Sequence[n.Expr]) -> dict[str, Type]:
+        return named_fields(self._types.declarations, rows, keys, self._types.of)
 
     def _order(self, rows: n.Expr, keys: Sequence[n.Expr]) -> str:
         declarations, fields = self._types.declarations, self._fields(rows, keys)
-        declared = typed_fields(declarations, self._types.of(rows).element)
-        types = [declared[name] for name in fields]
+        types = list(fields.values())
         for key in keys:
             if isinstance(key, n.Lambda) and not isinstance(key.body, n.Block):
                 types.append(self._types.of(key.body))
             elif self._types.of(key).kind == "Lambda":
                 types.append(ANY)
-        return self.order_of([x for one in types for x in enums_in(declarations, one)], fields)
+        enums = [name for kind in types for name in enums_in(declarations, kind)]
+        return self.order_of(enums, {name: field.kind for name, field in fields.items()})
 
     def order_of(self, enums: Sequence[str], fields: dict[str, str] | None = None) -> str:
         """Return a `somart.core.std.sorting.Order`."""

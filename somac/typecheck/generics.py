@@ -17,16 +17,33 @@ from .declarations import Declarations
 from .model import Type
 
 
-def generic_result(context: BodyContext, callee: Body, args: Sequence[n.Expr]) -> Type:
-    """Return the declared result type with the types that the arguments give its parameters."""
+def bound_types(context: BodyContext, callee: Body, args: Sequence[n.Expr]) -> dict[str, Type]:
+    """Return the types that the arguments of a call give the type parameters."""
+    return _bind(context, callee, args)[0].types
+
+
+def _bind(
+    context: BodyContext, callee: Body, args: Sequence[n.Expr]
+) -> tuple[_Binding, n.Expr | None]:
+    """Return the binding, and the argument that conflicts with the earlier ones, if any."""
     handler, generic = callee.handler, context.signatures.generic
     assert handler is not None
     binding = _Binding(generic, context.declarations)
     for argument, declared in zip(args, generic.accepted(handler), strict=False):
         binding.match(declared, t.detached(context.type(argument)))
         if binding.conflict:
-            fix = "pass values of one type, or declare another type parameter"
-            return context.reject(argument, f"in '{handler.name}', {binding.conflict}", fix)
+            return binding, argument
+    return binding, None
+
+
+def generic_result(context: BodyContext, callee: Body, args: Sequence[n.Expr]) -> Type:
+    """Return the declared result type with the types that the arguments give its parameters."""
+    handler, generic = callee.handler, context.signatures.generic
+    assert handler is not None
+    binding, conflicting = _bind(context, callee, args)
+    if conflicting is not None:
+        fix = "pass values of one type, or declare another type parameter"
+        return context.reject(conflicting, f"in '{handler.name}', {binding.conflict}", fix)
     omitted = handler.params[len(args) :]
     for param in (one for one in omitted if one.default not in (None, n.Unit(), n.ListLit(()))):
         binding.match(generic.type(param.type), t.ANY)

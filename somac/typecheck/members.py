@@ -8,6 +8,7 @@ from ..frontend.foreign_keys import cascades_from
 from ..frontend.printer import type_text
 from ..frontend.slot_operations import HIDDEN_FIELDS, OPERATIONS
 from ..frontend.spelling import nearest
+from ..frontend.text_edits import Edit
 from ..resolve.bodies import is_about_changes
 from ..resolve.call_syntax import literal_string
 from . import model as t
@@ -17,6 +18,8 @@ from .declarations import RECORD_MARK
 from .entity_ids import convert_entity_id
 from .findings import FIELD, RECORD_TEST, SHADOWED
 from .model import Absence, Type
+
+POSITIONAL_INDEX = "A468"
 
 _LENGTHS = ("len", "length")
 _PAIRS = (("acc", "val"), ("key", "value"), ("index", "value"), ("left", "right"))
@@ -211,8 +214,26 @@ def _index(context: BodyContext, target: n.Expr, key: n.Expr, owner: Type) -> Ty
         return context.reject(
             target, f"cannot index a value of type {owner}", "use a List, a Map or a String"
         )
+    _check_position(context, target, key, owner)
     name = literal_string(key)
     return t.ANY if name is None or owner.dynamic else context.field(owner, name, key)
+
+
+def _check_position(context: BodyContext, target: n.Expr, key: n.Expr, owner: Type) -> None:
+    """Report a number as the index of a record, such as an item of `enumerate` or `zip`."""
+    records = [list(context.declarations.fields(one) or ()) for one in owner.options]
+    has_numerals = any(name.lstrip("-").isdigit() for names in records for name in names)
+    if context.type(key).kind != "Int" or has_numerals or not all(records):
+        return
+    names, edits = records[0], list[Edit]()
+    fix = f"read a field by its name: {', '.join(names)}"
+    if isinstance(key, n.Int) and tuple(names) in _PAIRS and -2 <= key.value < 2:
+        fix = f"write `{quoted(target)}.{names[key.value]}`"
+        text, span = key.span.source.text, key.span
+        if text[span.start - 1] + text[span.end] == "[]":
+            edits.append(Edit(span.start - 1, span.end + 1, f".{names[key.value]}"))
+    message = f"`{quoted(target)}` is a record and has no positions, so this index gives `()`"
+    context.trap(POSITIONAL_INDEX, key, owner, message, fix, edits=tuple(edits))
 
 
 def looked_up(item: Type) -> Type:

@@ -167,6 +167,15 @@ def _is_ordered(found: Type, deeply: bool) -> bool:
     return all(member.kind in _ORDERED for member in found.options)
 
 
+def compared_enums(op: str, left: Type, right: Type) -> list[str]:
+    """Return the sum types whose variants an operator orders."""
+    pending, names = [left, right], []
+    for kind in pending if op in ORDERINGS else ():
+        pending += (kind.parts or [kind.element]) if kind.kind == "List" else ()
+        names += [kind.name] if kind.kind == "Variant" else []
+    return names
+
+
 def time_function(op: str, left: Type, right: Type) -> str | None:
     """Return the function of `somart.std` that implements an operator on times, if it is one."""
     if op == "-" and left.is_time and left.format == right.format:

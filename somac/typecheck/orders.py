@@ -41,6 +41,24 @@ def typed_fields(declarations: Declarations, row: Type) -> dict[str, Type]:
     }
 
 
+def named_fields(
+    declarations: Declarations,
+    rows: n.Expr,
+    keys: Sequence[n.Expr],
+    type_of: Callable[[n.Node], Type],
+) -> dict[str, Type]:
+    """Return the typed fields that keys, or the measures of `agg`, may name."""
+    fields = typed_fields(declarations, type_of(rows).element)
+    named = [literal_string(key) for key in keys if type_of(key).kind != "Lambda"]
+    used = {*named, *(name.rpartition(":")[0] for name in named if name)}
+    return {name: field for name, field in fields.items() if name in used or None in used}
+
+
+def has_typed_items(items: Type) -> bool:
+    """Return whether `sort` needs the type of a List's items to order them."""
+    return items.element.kind in ("Variant", "List")
+
+
 def is_ordered(key: Type) -> bool:
     """Return whether values of a type may have an order."""
     if key.kind == "List":

@@ -7,10 +7,12 @@ from typing import NamedTuple
 
 import pytest
 from laws.entry_points import EntryPointTrial
+from laws.generic_helpers import GenericTrial
 from laws.trial import LawTrial
 from model_backends import BACKENDS
 from model_trial import Trial
 
+from somac.check.types import type_errors
 from somac.codegen.lowering import calls
 from somac.resolve import routes
 from somart.cluster.eventual.replicated_memory import ReplicatedStore
@@ -245,3 +247,8 @@ def transition_drops_the_failure_of_its_effect(patch):
 @bug(None, "the step stores [true", trial=EntryPointTrial)
 def step_takes_a_failure_for_its_result(patch):
     patch.setattr(calls, "is_step_job", lambda program, body: False)
+
+
+@bug(None, "sort_by(xs, \"key\")', '$') of String", first=3, trial=GenericTrial)
+def generic_helper_silently_sorts_otherwise(patch):
+    patch.setattr(type_errors, "lost_types", lambda types: [])

@@ -2,6 +2,8 @@
 
 import pytest
 from laws.entry_points import ENDINGS, EntryPointTrial
+from laws.generic_helpers import GenericTrial
+from laws.value_types import TYPES
 
 pytestmark = pytest.mark.slow
 
@@ -14,3 +16,14 @@ def test_a_body_has_the_same_effects_under_every_entry_point(seed):
 def test_a_failure_stores_nothing_and_a_success_everything():
     assert EntryPointTrial(0).effects()["request"] == "[false, null, false, null]"
     assert EntryPointTrial(5).effects()["request"] == "[true, false, true, false]"
+
+
+@pytest.mark.parametrize("seed", range(len(TYPES)))
+def test_making_a_helper_generic_changes_no_result_unless_check_reports_it(seed):
+    assert GenericTrial(seed).mismatch() == ""
+
+
+def test_most_generic_helpers_are_compared_and_not_excused():
+    trial = GenericTrial(list(TYPES).index("String"))
+    compared = trial.results(is_generic=True).keys() & trial.results(is_generic=False).keys()
+    assert len(compared) > len(trial.helpers) / 2

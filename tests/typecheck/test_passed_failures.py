@@ -1,11 +1,12 @@
 """A failure that `?` passes on to the end of a call keeps its status and commits nothing."""
 
 import pytest
-from typed_programs import loaded, responses
+from typed_programs import loaded, responses, running
 
 from somac.check import check
 from somac.cli.commands import invoke
 from somac.manifest import Manifest
+from somart.core.errors import SomaError
 
 SHOP = """cell Shop {
     memory { orders: Map<String, Int> [persistent] }
@@ -122,3 +123,10 @@ def test_jobs_and_timers_fail_and_tests_see_what_callers_see(main, capsys):
     }"""
     main.write_text(SHOP % ("", background) + scenario)
     assert invoke(["test", main.name]) == 0, capsys.readouterr()
+
+
+def test_a_call_from_python_fails_like_a_request():
+    app = running(SHOP % ("", "_pass(n)"))
+    with pytest.raises(SomaError, match="out of stock"):
+        app.call("Shop", "order", [9])
+    assert app.call("Shop", "stored", []) == 0

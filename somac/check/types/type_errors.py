@@ -13,6 +13,8 @@ from ...frontend.source import Source, Span
 from ...frontend.text_edits import Edit
 from ...typecheck.context import quoted, truth_test
 from ...typecheck.findings import ABSENT, CONDITION, INFERRED, Trap
+from ...typecheck.lost_types import lost_types
+from ...typecheck.members import POSITIONAL_INDEX
 from ..context import CheckContext, advice
 
 _FOREIGN_SYNTAX = ("A340", "A342", "A347")
@@ -44,7 +46,7 @@ def with_type_errors(found: Sequence[Diagnostic], context: CheckContext) -> list
             result[advised[line]] = replace(found[advised[line]], code=code, kind="type")
     if not context.program.has.trap_errors:
         reported.update(advised)
-    traps = (trap for trap in context.types.traps if trap.message)
+    traps = [trap for trap in context.types.traps if trap.message] + lost_types(context.types)
     return result + [_diagnostic(trap) for trap in traps if _line(trap.node.site) not in reported]
 
 
@@ -62,6 +64,11 @@ def _diagnostic(trap: Trap) -> Diagnostic:
     return replace(
         found, edits=(Edit(span.start, span.start, before), Edit(span.end, span.end, after))
     )
+
+
+def positional_indexes(context: CheckContext) -> Iterator[Diagnostic]:
+    """Yield the warnings about `pair[0]`, for `soma fix`."""
+    return (_diagnostic(trap) for trap in context.types.traps if trap.code == POSITIONAL_INDEX)
 
 
 def dynamic_traps(context: CheckContext) -> Iterator[Diagnostic]:

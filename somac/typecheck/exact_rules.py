@@ -1,0 +1,120 @@
+"""The exact types of the expressions that are compiled as `Any` although their operands have types.
+
+Released programs pass `check` and sort their rows as they do because of that `Any`, so these types
+only serve `lost_types.py`, which reports where they would make a difference.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from ..frontend import nodes as n
+from . import model as t
+from .builtin_calls import Call
+from .context import BodyContext
+from .model import Absence, Type
+
+
+def exact_type(context: BodyContext, node: n.Node) -> Type | None:
+    """Return the type of an expression whose operands are typed, or None if no rule knows more."""
+    match node:
+        case n.Call(name, args) if name in _BUILTINS and args:
+            is_builtin = context.resolution.builtin(context.body, node) is not None
+            return _BUILTINS[name](Call(context, node, name, args)) if is_builtin else None
+        case n.Field(record, "values") | n.Method(record, "values", ()):
+            value = _any_field(context, context.type(record))
+            return value and t.list_of(value)
+        case n.Method(record, n.INDEX | "get", (key,)) if context.type(key).kind == "String":
+            value = _any_field(context, context.type(record))
+            return value and value.optional(Absence.UNCHECKED)
+        case n.Binary("??", value, default) if context.type(default).fields == {}:
+            return context.type(value).present
+        case n.Propagate(value) if context.type(value).members:
+            return t.join_all(_unwrapped(context, one) for one in context.type(value).options)
+    return None
+
+
+def _any_field(context: BodyContext, record: Type) -> Type | None:
+    """Return the type of a field whose name is computed, or None if this is no record."""
+    is_record = all(member.kind in t.MAPS for member in record.options) and record.kind != "Map"
+    return _values(context, [record]) if is_record else None
+
+
+def _unwrapped(context: BodyContext, result: Type) -> Type:
+    """Return what `?` gives for one of the results of a handler."""
+    fields = context.declarations.fields(result) or {}
+    if result.is_outcome:  # a handler returns it when its own `?` meets a failure
+        return t.NEVER
+    return fields.get("value", t.NEVER if "error" in fields else result)
+
+
+def _values(context: BodyContext, maps: Iterable[Type]) -> Type:
+    """Return the type of all values in some Maps and records."""
+    values: list[Type] = []
+    for member in (member for kind in maps for member in kind.options):
+        fields = context.declarations.fields(member)
+        values += [member.element] if fields is None else fields.values()
+    return t.join_all(values)
+
+
+def _with(call: Call) -> Type:
+    added = map(call.context.type, call.args[2::2])
+    return t.map_of(t.join_all([_values(call.context, [call.type(0)]), *added]))
+
+
+def _map(call: Call) -> Type | None:
+    is_literal = call.type(0).kind in t.SCALARS
+    return t.map_of(t.join_all(map(call.context.type, call.args[1::2]))) if is_literal else None
+
+
+def _merge(call: Call) -> Type:
+    sides = call.type(0), call.type(1)
+    fields = [_owned_fields(call, side) for side in sides]
+    if fields[0] is None or fields[1] is None:
+        return t.map_of(_values(call.context, sides))
+    return t.shape(fields[0] | fields[1])
+
+
+def _joined_rows(call: Call) -> Type | None:
+    left, right = _owned_fields(call, call.item), _owned_fields(call, call.type(1).element)
+    if left is None or right is None:
+        return None
+    if call.name == "left_join":
+        right = {name: field.optional(Absence.UNCHECKED) for name, field in right.items()}
+    return t.list_of(t.shape(right | left))
+
+
+def _owned_fields(call: Call, record: Type) -> dict[str, Type] | None:
+    """Return the fields of a record, which keep their wire names in another one."""
+    fields = call.context.declarations.fields(record)
+    if fields is None:
+        return None
+    return {name: x._replace(owner=x.owner or record.name) for name, x in fields.items()}
+
+
+def _flatten(call: Call) -> Type:
+    members = call.item.options
+    return t.list_of(t.join_all(x.element if x.kind == "List" else x for x in members))
+
+
+def _list(call: Call) -> Type | None:
+    added = map(call.context.type, call.args[1:])
+    is_appended = call.type(0).kind == "List" and len(call.args) > 1
+    return t.list_of(t.join_all([call.item, *added])) if is_appended else None
+
+
+_BUILTINS: dict[str, Callable[[Call], Type | None]] = {
+    "with": _with,
+    "map": _map,
+    "merge": _merge,
+    "without": lambda call: t.map_of(_values(call.context, [call.type(0)])),
+    "pluck": lambda call: t.list_of(_any_field(call.context, call.item) or t.ANY),
+    "select": lambda call: call.items,
+    "flatten": _flatten,
+    "list": _list,
+    "concat": lambda call: t.STRING if call.args[1:] else call.type(0),
+    "regex_find": lambda call: t.list_of(t.STRING).optional(Absence.UNCHECKED),
+    "regex_find_all": lambda call: t.list_of(t.STRING),
+    **dict.fromkeys(("inner_join", "left_join", "join"), _joined_rows),
+    **dict.fromkeys(("word_count", "par_word_count"), lambda call: t.map_of(t.INT)),
+}

@@ -1,0 +1,232 @@
+"""Finds the operations that behave differently because a value's type was lost on the way.
+
+    on _page<T>(rows: List<T>) { rows |> sort_by("sku") }     // "9", "10", though `sku` is a String
+
+A body that loses a type is checked again with exact types: those of `exact_rules.py`, those of
+each call of a stored lambda, and for a generic handler those of each call's arguments. Where the
+generated code would then be another, the program gets a warning and keeps its meaning.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from copy import copy
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import children, walk
+from ..frontend.program import Program
+from ..resolve.bodies import Body
+from . import model as t
+from .body_checker import BodyChecker
+from .context import BodyContext, quoted
+from .conversions import Action
+from .declarations import Declarations
+from .exact_rules import exact_type
+from .findings import FIELD, UNTYPED_WIRE, NodeFacts, Trap
+from .generics import bound_types
+from .members import POSITIONAL_INDEX
+from .model import Type
+from .operators import compared_enums, time_function
+from .orders import KEYED, has_typed_items, named_fields
+from .program_types import ProgramTypes
+from .signatures import Signatures
+
+LOST_TYPE = "A467"
+
+_UNNAMED = "is sent without its wire names"
+_WITHOUT_CONVERSION = {
+    Action.INT_KEYS: "is listed with String keys",
+    Action.COMPARE: "differs from a record that only lacks its optional fields",
+    Action.PATCH: "replaces nested records instead of merging",
+    Action.LOWERCASE: "is a case-sensitive header name",
+    **dict.fromkeys((Action.RENAME, Action.SIGNAL, Action.RESPOND), _UNNAMED),
+}
+"""What happens to a value that lacks a conversion. The other conversions change no result."""
+
+
+def lost_types(types: ProgramTypes) -> list[Trap]:
+    """Return a warning for each operation whose result depends on a type that was lost."""
+    return _Search(types).run() if types.are_enforced else []
+
+
+class _BoundDeclarations(Declarations):
+    """The declarations in which the type parameters of a handler stand for the types of a call."""
+
+    def __init__(self, program: Program, bound: Mapping[str, Type]) -> None:
+        self._bound = bound
+        super().__init__(program)
+
+    def type(self, ref: n.TypeRef | None) -> Type:
+        if ref is None or not ref.variable or ref.variable not in self._bound:
+            return super().type(ref)
+        kind = self._bound[ref.variable]
+        return kind.optional() if ref.optional and not kind.dynamic else kind
+
+
+class _ExactChecker(BodyChecker):
+    """`all_facts` has the facts of the body, and those of each call of a stored lambda."""
+
+    def __init__(self, context: BodyContext, search: _Search) -> None:
+        super().__init__(context)
+        self._search = search
+        self.all_facts = {context.facts: None}
+
+    def infer(self, node: n.Node) -> Type:
+        context = self.context
+        self.all_facts[context.facts] = None
+        kind = super().infer(node)
+        callee = context.resolution.callee(context.body, node)
+        exact = None
+        if isinstance(node, n.Call) and callee and _is_generic(callee):
+            result = self._search.instance(callee, bound_types(context, callee, node.args))
+            exact = None if context.declarations.result_ref(callee) else result
+        if t.has_untyped_part(kind):
+            kind = exact or exact_type(context, node) or kind
+        context.facts.types[id(node)] = kind
+        return kind
+
+
+class _Search:
+    def __init__(self, types: ProgramTypes) -> None:
+        self._types = types
+        self._signatures = copy(types.signatures)
+        for name, facts in vars(types.signatures).items():  # checking a body adds to them
+            if isinstance(facts, dict | set):
+                setattr(self._signatures, name, copy(facts))
+        self._instances: dict[tuple[int, str], Type | None] = {}
+        self._active: set[int] = set()
+        self._warnings: dict[int, Trap] = {}
+
+    def run(self) -> list[Trap]:
+        signatures, refined = self._signatures, set[int]()
+        for body in (body for group in signatures.graph.components() for body in group):
+            callees = signatures.graph.callees(body)
+            is_affected = any(id(x.root) in refined or _is_generic(x) for x in callees)
+            if not body.native and (is_affected or self._loses_a_type(body)):
+                result = self._check(body, signatures)
+                if str(result) != str(signatures.result(body)):
+                    signatures.results[id(body.root)] = result
+                    refined.add(id(body.root))
+        return list(self._warnings.values())
+
+    def _loses_a_type(self, body: Body) -> bool:
+        context = BodyContext(self._types.signatures, body, self._types.facts)
+        for node in context.resolution.nodes(body):
+            kind = context.type(node)
+            if kind.kind == "Lambda" and kind.name:  # it is stored, and not applied on the spot
+                return True
+            exact = exact_type(context, node) if t.has_untyped_part(kind) else None
+            if exact is not None and str(exact) != str(kind):
+                return True
+        return False
+
+    def instance(self, callee: Body, bound: Mapping[str, Type]) -> Type | None:
+        """Check a generic handler for the types of one call, and return the type of its result."""
+        key = id(callee.root), str(sorted((name, str(kind)) for name, kind in bound.items()))
+        if key not in self._instances and id(callee.root) not in self._active:
+            signatures = copy(self._signatures)
+            signatures.declarations = _BoundDeclarations(signatures.program, bound)
+            self._active.add(id(callee.root))
+            self._instances[key] = self._check(callee, signatures, bound)
+            self._active.remove(id(callee.root))
+        return self._instances.get(key)
+
+    def _check(
+        self, body: Body, signatures: Signatures, bound: Mapping[str, Type] | None = None
+    ) -> Type:
+        context = BodyContext(signatures, body, NodeFacts())
+        checker = _ExactChecker(context, self)
+        result = checker.run()
+        if body.is_test:  # it only shows how generic handlers are called
+            return result
+        cause, fix = _explanation(body, bound)
+        for node, effect in self._differences(context, checker):
+            trap = Trap(LOST_TYPE, node, t.ANY, f"{effect}, because {cause}", fix)
+            self._warnings.setdefault(id(node), trap)
+        for facts in checker.all_facts:
+            for key, traps in facts.traps.items():
+                if POSITIONAL_INDEX in traps.keys() - self._types.facts.traps.get(key, {}).keys():
+                    self._warnings[key] = traps[POSITIONAL_INDEX]._replace(edits=())
+        return result
+
+    def _differences(
+        self, context: BodyContext, checker: _ExactChecker
+    ) -> Iterator[tuple[n.Node, str]]:
+        """Yield each node that exact types would compile differently, and what it does now."""
+        body, compiled = context.body, self._types.facts
+        misspelt = {x.span: x.message for x in context.mismatches if x.kind == FIELD}
+        reports_names = self._reports_wire_names(body)
+        for node in walk(body.root):
+            if node.site in misspelt:
+                yield node, f"{misspelt.pop(node.site)}, and reading it gives `()`"
+            for facts in (facts for facts in checker.all_facts if id(node) in facts.types):
+                missing = _decisions(context, facts, node) - _decisions(context, compiled, node)
+                for effect, _ in sorted(missing):
+                    if reports_names or not effect.endswith(_UNNAMED):
+                        yield node, effect
+        exact = context.signatures.layouts.get(id(body.root))
+        is_renamed = exact and exact != self._types.signatures.layouts.get(id(body.root))
+        if reports_names and is_renamed and body.handler and body.handler.routes:
+            yield body.handler, f"the result of '{body.name}' {_UNNAMED}"
+
+    def _reports_wire_names(self, body: Body) -> bool:
+        """Return whether the wire names that a body loses are neither restored nor reported."""
+        types = self._types
+        if _is_generic(body):  # its callers name the body of a `Response<T>`, or get a warning
+            is_restored = body.handler is not None and body.handler.response is not None
+            return not (is_restored or id(body.root) in types.signatures.sending)
+        return not any(UNTYPED_WIRE in types.facts.traps.get(id(x), ()) for x in walk(body.root))
+
+
+def _is_generic(body: Body) -> bool:
+    return bool(body.handler and body.handler.type_params)
+
+
+def _explanation(body: Body, bound: Mapping[str, Type] | None) -> tuple[str, str]:
+    """Return why a type is unknown, and how to supply it."""
+    if not bound:
+        fix = "declare the type where it is lost, as in `let rows: List<Row> = …`"
+        return "its type was lost on the way here", fix
+    listed = " and ".join(f"{name} is {kind}" for name, kind in bound.items())
+    fix = f"declare the type in place of `{next(iter(bound))}`, or do this in the caller"
+    return f"the generic '{body.name}' does not know that {listed}", fix
+
+
+def _decisions(context: BodyContext, facts: NodeFacts, node: n.Node) -> set[tuple[str, str]]:
+    """Return each decision of the types about a node, as what happens without it and a layout."""
+    decided = {(effect, "") for effect in _typed_operations(context, facts, node)}
+    for conversions in (facts.first_conversions, facts.conversions, facts.last_conversions):
+        how = conversions.get(id(node))
+        if how is not None and how.action in _WITHOUT_CONVERSION:
+            decided.add((f"`{quoted(node)}` {_WITHOUT_CONVERSION[how.action]}", str(how.layout)))
+    return decided
+
+
+def _typed_operations(context: BodyContext, facts: NodeFacts, node: n.Node) -> Iterator[str]:
+    def type_of(operand: n.Node) -> Type:
+        return facts.types.get(id(operand), t.ANY)
+
+    if isinstance(node, n.Binary | n.Assign):
+        sides = [type_of(side) for side in children(node) if isinstance(side, n.Expr)]
+        sides = (
+            sides if isinstance(node, n.Binary) else [facts.operands.get(id(node), t.ANY), *sides]
+        )
+        if time_function(node.op.removesuffix("="), *sides):
+            yield f"`{node.op}` takes a time for a String"
+        if compared_enums(node.op, *sides):
+            yield f"`{node.op}` cannot order these variants"
+    elif isinstance(node, n.Call) and node.args and context.resolution.builtin(context.body, node):
+        rows, *keys = node.args
+        if node.name == "sort" and has_typed_items(type_of(rows)):
+            yield "`sort` orders variants and Lists as untyped data"
+        fields = named_fields(context.declarations, rows, keys, type_of)
+        for name, field in fields.items() if node.name in KEYED else ():
+            if _depends_on_type(node.name, field):
+                yield f'`{node.name}` treats "{name}" as untyped data instead of {field}'
+
+
+def _depends_on_type(builtin: str, field: Type) -> bool:
+    """Return whether a builtin gives another result for a field if it knows the field's type."""
+    if builtin == "agg":
+        return True
+    return builtin in ("sort_by", "min_by", "max_by") and field.kind not in t.NUMBERS

@@ -1,0 +1,114 @@
+"""The law of generics: a type parameter in place of a type changes no result, or is reported."""
+
+from __future__ import annotations
+
+from random import Random
+
+from somac.check import check
+from somac.codegen.generate import generate
+from somac.codegen.in_memory import load_in_memory
+from somac.frontend.load import load_text
+from somac.manifest import Manifest
+from somart import App
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.errors import SomaError
+
+from .value_types import DECLARATIONS, TYPES, expression_of
+
+_OF_ROWS = (
+    'sort_by(xs, "key")',
+    'sort_by(xs, "key", "desc") |> take(2)',
+    'min_by(xs, "key")',
+    'max_by(xs, "key")',
+    'agg(xs, "key", "n:sum")',
+    'agg(xs, "n", "key:max")',
+    'group_by(xs, "key").keys',
+    'distinct(xs, "key")',
+    'xs |> map(x => x["key"]) |> sort()',
+    'xs[0]["key"] + 1d',
+    'xs[0]["key"] < xs[1]["key"]',
+    'select(xs, "key")',
+    'sum_by(xs, "key")',
+)
+_OF_VALUES = (
+    "reverse(xs)",
+    "distinct(xs)",
+    "sort(xs)",
+    "to_json(xs)",
+    '"{xs[0]}"',
+    "xs[0] == xs[1]",
+    "index_of(xs, xs[-1])",
+    "group_by(xs, x => x).keys",
+    'xs |> map(x => { key: x, n: 1 }) |> agg("key", "n:sum")',
+    "enumerate(xs) |> map(pair => pair[1])",
+    "first(xs) ?? xs[0]",
+)
+_USES = ("$", 'sort_by($, "key")', "to_json($)")
+"""What the caller does with the result of a helper that only passes its rows on."""
+
+
+class GenericTrial:
+    """Helpers over values of the seed's type, and over rows with such a `key`."""
+
+    def __init__(self, seed):
+        rng, self.type = Random(f"generics/{seed}"), list(TYPES)[seed % len(TYPES)]
+        samples = rng.sample(TYPES[self.type].samples, len(TYPES[self.type].samples))
+        numerals = ["9", "10"] if self.type == "String" else []  # untyped, they sort as numbers
+        self.values = [expression_of(self.type, sample) for sample in numerals + samples]
+        self.helpers = [("Row", body, "$") for body in _OF_ROWS]
+        self.helpers += [(self.type, body, "$") for body in _OF_VALUES]
+        self.helpers += [("Row", "take(xs, 20)", use) for use in _USES]
+
+    def _source(self, numbers, is_generic):
+        """Return a program in which helper `i` and its caller are on line `i + 1`."""
+        lines = []
+        for number, (item, body, use) in enumerate(self.helpers):
+            head = "<T>(xs: List<T>)" if is_generic else f"(xs: List<{item}>)"
+            call = use.replace(
+                "$", f"_helper{number}({'_rows' if item == 'Row' else '_values'}(count))"
+            )
+            code = f"on _helper{number}{head} {{ {body} }} on run{number}(count: Int) {{ {call} }}"
+            lines.append(code if number in numbers else "")
+        rest = f"""
+        on _values(count: Int) -> List<{self.type}> {{ take([{", ".join(self.values)}], count) }}
+        on _rows(count: Int) -> List<Row> {{
+            enumerate(_values(count)) |> map((n, key) => {{ key, n }})
+        }}
+        }}
+        cell type Row {{ key: {self.type}, n: Int }}"""
+        return "\n".join(["cell A { " + "\n".join(lines), rest, *DECLARATIONS])
+
+    def results(self, is_generic):
+        """Return the result or the error of each helper about which `check` says nothing."""
+        numbers = set(range(len(self.helpers)))
+        while True:
+            program, reported = _checked(self._source(numbers, is_generic))
+            assert reported <= numbers, self._source(numbers, is_generic)
+            if not reported:
+                break
+            numbers -= reported
+        spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+        app = App(spec, StandaloneEngine(None))
+        return {number: [_outcome(app, number, count) for count in (2, 20)] for number in numbers}
+
+    def mismatch(self):
+        """Return the helpers whose generic form silently gives another result, or ""."""
+        typed, generic = self.results(is_generic=False), self.results(is_generic=True)
+        return "".join(
+            f"{self.helpers[at]} of {self.type}: typed {typed[at]}, generic {generic[at]}\n"
+            for at in sorted(typed.keys() & generic.keys())
+            if typed[at] != generic[at]
+        )
+
+
+def _checked(source):
+    """Return a program, and the zero-based lines of its diagnostics."""
+    program = load_text(source, edition="2028").program
+    return program, {diagnostic.span.line - 1 for diagnostic in check(program, Manifest())}
+
+
+def _outcome(app, number, count):
+    try:
+        return repr(app.call("A", f"run{number}", [count]))
+    except SomaError as error:
+        return f"the error {error}"

@@ -1,0 +1,161 @@
+"""`Any` never arises silently: where a lost type would change a result, `check` says so."""
+
+from pathlib import Path
+
+import pytest
+from typed_programs import loaded, running
+from untyped_results import untyped_results
+
+from somac.check import check
+from somac.cli import run_command
+from somac.frontend.diagnostics import Severity
+from somac.frontend.load import load
+from somac.manifest import Manifest
+
+PROGRAM = """cell type Level { variants { Low, High } }
+cell type Line { sku: String, shop: Int, at: DateTime, level: Level }
+cell type Shop [camel_case] { shop: Int, full_name: String }
+cell type Item { sku: String, shop: Int?, at: DateTime?, level: Level? }
+cell type Page<T> { items: List<T> }
+cell A {
+    memory { orders: Map<String, List<Line>> [persistent] }
+    on _all<T>(rows: List<T>) { take(rows, 9) }
+    on _kept<T>(rows: List<T>) -> List<T> { take(rows, 9) }
+    on _sent<T>(body: T) -> Response<T> { response(200, body) }
+    on _checked(rows: List<Line>) { try { idiv(1, len(rows)) }?  return { rows } }
+    %s
+    on run(lines: List<Line>, shops: List<Shop>, name: String, ids: Map<Int, Line>) { %s }
+}"""
+
+
+def reported(body, helpers=""):
+    diagnostics = check(loaded(PROGRAM % (helpers, body)), Manifest())
+    assert all(diagnostic.severity is not Severity.ERROR for diagnostic in diagnostics), diagnostics
+    return [diagnostic for diagnostic in diagnostics if diagnostic.code in ("A463", "A467", "A468")]
+
+
+LOSSES = [
+    "_all(lines)",
+    'inner_join(lines, lines, "shop")',
+    'left_join(lines, lines, "shop")',
+    '({ "{name}": lines })[name] ?? []',
+    'reduce(lines, {}, (all, line) => { ...all, "{line.sku}": line }).values',
+    "({ a: lines, b: lines })[name] ?? []",
+    "flatten(({ a: lines, b: lines }).values)",
+    "flatten(without({ a: lines }, name).values)",
+    "lines |> map(line => merge(lines.get(0), line))",
+    "flatten([lines, orders[name]])",
+    "(_checked(lines)?).rows",
+    'regex_find_all(name, "[0-9]+") |> map(sku => { sku: sku })',
+]
+"""Lists of records with a String `sku`, which are compiled as untyped data."""
+
+
+@pytest.mark.parametrize("rows", LOSSES)
+def test_a_lost_type_is_reported_only_where_it_changes_the_result(rows):
+    [warning] = reported(f'let rows = {rows}\nsort_by(rows, "sku")')
+    assert warning.message.startswith('`sort_by` treats "sku" as untyped data instead of String')
+    assert reported(f"let rows = {rows}\nlen(rows)") == []
+    assert reported(f'let rows: List<Item> = {rows}\nsort_by(rows, "sku")') == []
+
+
+@pytest.mark.parametrize(
+    ("body", "effect"),
+    [
+        ('agg(_all(lines), "shop", "count")', '`agg` treats "shop"'),
+        ('min_by(_all(lines), "level")', '`min_by` treats "level"'),
+        ("_all(lines) |> map(line => line.at + 1d)", "`+` takes a time for a String"),
+        ("_all(lines) |> map(line => line.level < line.level)", "`<` cannot order"),
+        ("_all(lines) |> map(line => line.level) |> sort()", "`sort` orders variants"),
+        ("_all([ids])[0].keys", "is listed with String keys"),
+        ("_all(lines) |> map(line => line.skew)", "has no field 'skew'"),
+        ("to_json(_all(shops))", "wire names"),
+        ('let sorted = rows => sort_by(rows, "sku")\nsorted(lines)', '`sort_by` treats "sku"'),
+        ("_all(enumerate(lines)) |> map(pair => pair[0])", "has no positions"),
+    ],
+)
+def test_each_operation_that_depends_on_a_type_is_reported(body, effect):
+    assert any(effect in warning.message for warning in reported(body))
+
+
+@pytest.mark.parametrize(
+    ("helpers", "body"),
+    [
+        ("on _by<T>(rows: List<T>, key: String) { sort_by(rows, key) }", "_by(lines, name)"),
+        ('on _by<T>(page: Page<T>) { sort_by(page.items, "sku") }', "_by({ items: lines })"),
+        ('on _by<T>(m: Map<String, T>) { max_by(m.values, "sku") }', "_by({ a: lines[0] })"),
+        (
+            'on _by<T>(rows: List<T>) { sort_by(rows, "sku") } on _via<T>(x: T) { _by([x]) }',
+            "_via(lines[0])",
+        ),
+    ],
+)
+def test_a_generic_body_is_judged_by_the_types_of_its_calls(helpers, body):
+    [warning] = reported(body, helpers)
+    assert "the generic '_by' does not know that T is Line" in warning.message
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        'sort_by(_kept(lines), "sku")',
+        'sort_by(_all(lines), "shop")',
+        "sort_by(_all(lines), line => line.sku)",
+        'sort_by(_all(from_json(name)), "sku")',
+        '({ "1": "one" })[len(name)]',
+        "_sent(shops[0])",
+    ],
+)
+def test_a_result_that_no_lost_type_changes_is_not_reported(body):
+    assert reported(body) == []
+
+
+def test_a_response_that_has_lost_its_wire_names_is_reported():
+    text = PROGRAM % ('on shops(all: List<Shop>) [POST "/"] { ({ all }).values }', "")
+    assert [warning.code for warning in check(loaded(text), Manifest())].count("A467") == 1
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "zip(lines, shops) |> map(pair => pair[len(name)])",
+        "for entry in ids { print(entry.get(1)) }",
+        "lines[0][0]",
+        "let head = pair => pair[0]\nenumerate(lines) |> map(head)",
+    ],
+)
+def test_a_position_in_a_record_is_reported(body):
+    assert [warning.code for warning in reported(body)] == ["A468"]
+
+
+def test_soma_fix_reads_the_field_of_a_pair(tmp_path):
+    main = tmp_path / "app.cell"
+    main.write_text('cell A { on run() { enumerate(["a", "b"]) |> map(p => "{p[0]}" + p[-1]) } }')
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    assert run_command(["fix", str(main)]) == 0
+    assert running(main.read_text()).call("A", "run", []) == ["0a", "1b"]
+
+
+REMAINING = {
+    "markup": "markup is no String at run time, and has no type that a program can name",
+    "http_request": "another service decides what it responds",
+    "from_json": "the program names no type, or an untyped one",
+    "a test's call": "a test knows which of a handler's outcomes it has arranged",
+    "test request": "the claims of a request are untyped",
+    "calls": "it has the arguments of any handler or request",
+    "failure": "it stands for the result of any handler",
+    "map": "a computed key; `exact_rules.py` has its type",
+    "regex_find_all": "`exact_rules.py` has its type",
+    "inner_join": "`exact_rules.py` has its type",
+}
+"""Why an expression of the examples and starters may be untyped although its operands are not."""
+
+
+def test_the_examples_and_starters_lose_types_only_for_known_reasons():
+    root, places = Path(__file__).parents[2], set()
+    for manifest in (*root.glob("examples/*/soma.toml"), *root.glob("somac/starters/*/soma.toml")):
+        for path in manifest.parent.glob("*.cell"):
+            program = load(path).program
+            if program is not None and program.has.sound_inference:
+                places |= untyped_results(program).keys()
+    assert {"http_request"} <= places <= REMAINING.keys()
