@@ -25,6 +25,7 @@ from ..check.traps.propagation import check_propagation
 from ..check.traps.responses import check_responses
 from ..check.traps.slot_kinds import check_slot_kinds
 from ..check.traps.synonyms import check_synonyms
+from ..check.types.type_errors import positional_indexes
 from ..formatter import format_text
 from ..frontend import limits
 from ..frontend.diagnostics import Diagnostic, Severity
@@ -133,6 +134,7 @@ def _fixable(context: CheckContext) -> list[Diagnostic]:
         *check_responses(context),
         *check_queries(context),
         *check_unshared_cells(context),
+        *positional_indexes(context),
         *(trap for trap in find_traps(context) if trap.code in ("A483", "A484")),
     ]
 

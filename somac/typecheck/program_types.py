@@ -22,7 +22,7 @@ from .findings import INFERRED, MISMATCH, Mismatch, NodeFacts, Trap
 from .generics import variables
 from .members import may_have_any_field
 from .model import Type
-from .operators import ORDERINGS, time_function
+from .operators import compared_enums, time_function
 from .sequential_types import SequentialTypes
 from .signatures import Signatures
 
@@ -205,11 +205,8 @@ class ProgramTypes:
 
     def compared_enums(self, node: n.Binary) -> list[str]:
         """Return the sum types whose variants an operator orders, which it can since 2028."""
-        pending, found = [self.of(node.left), self.of(node.right)], []
-        for one in pending if node.op in ORDERINGS and self.declarations.has.typed_order else ():
-            pending += (one.parts or [one.element]) if one.kind == "List" else ()
-            found += [one.name] if one.kind == "Variant" else []
-        return found
+        sides = self.of(node.left), self.of(node.right)
+        return compared_enums(node.op, *sides) if self.declarations.has.typed_order else []
 
     def field_access(self, node: n.Field) -> str:
         """Return what `x.name` reads on a Map: "entry", "property" or "either" (entry first).
