@@ -97,7 +97,7 @@ def spellings(deployment, rng):
         route = rng.choice(program.routes)
         body = 'match len(city) {\n0 -> Address { city: "" }\n_ -> Address { city }\n}'
         program.add_section(f"on {name}(city: String) -> Address {{ {body} }}", route.cell)
-        route.body = f'require {name}("x").city == "x" else 418 "misread"\n{route.body}'
+        route.body = f'let _ = idiv(1, len({name}("x").city))\n{route.body}'
 
 
 def _add_scale(program, consistency, shard=""):
