@@ -173,7 +173,7 @@ url_decode        1..1  String     -      EIC  late
 to_uuid           1..1  UUID?      -      E-C  late
 
 [text in bulk]
-word_count        0..1  Map        -      --C
+word_count        0..1  Map        -      --C  rare
 par_word_count    0..1  Map        -      --C
 
 [responses]
@@ -186,9 +186,9 @@ stream_csv        1..2  Map        -      ---  ENVIRONMENT late
 stream_jsonl      1..2  Map        -      ---  ENVIRONMENT late
 
 [templates]
-render            0..   String     -      --C  pairs=1
+render            0..   String     -      --C  pairs=1 rare
 render_each       0..2  String     -      --C
-load_template     0..   String     -      ---  READ_FILE pairs=1
+load_template     0..   String     -      ---  READ_FILE pairs=1 rare
 load              0..   String     -      ---  READ_FILE pairs=1 rare
 include           0..   String     -      ---  READ_FILE pairs=1 rare
 

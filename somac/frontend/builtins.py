@@ -121,11 +121,6 @@ class Builtin(Frozen):
     runs_in_compiler: bool = False
 
     @property
-    def yields_to_handlers(self) -> bool:
-        """Whether a call without a lambda always goes to a handler of the same name, if any."""
-        return self.late or self.lambda_only or not self.supported
-
-    @property
     def format(self) -> str | None:
         """The type of the result, if that is a String in a canonical form, such as a Date."""
         return self.returns if self.returns in FORMATS else None

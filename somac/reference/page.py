@@ -28,9 +28,9 @@ This page lists the builtin functions, each with a tested example and its result
 
 `xs |> f(a)` is `f(xs, a)`. A builtin takes precedence over a handler of the same name, except
 for these, which a handler or variable may shadow: {late}.
-A handler may also be named {rare}, unless a call may be meant for the builtin: one in
-that handler or in another cell, with other arguments, or with a file name or an address.
-`soma check` then warns.
+A handler may also have one of these names: {rare}.
+That builtin keeps its name, with a warning, if it is called in that handler, in another cell
+or with a number of arguments that the handler does not take.
 The deprecated builtins take precedence too: {deprecated}.
 
 The examples run in a handler of this cell, with the variable `rows`:
@@ -54,7 +54,7 @@ def page() -> str:
         if not entries()[builtin.name].is_deprecated:
             families.setdefault(builtin.family, []).append(builtin)
     late = ", ".join(f"`{name}`" for name, one in BUILTINS.items() if one.late)
-    rare = " or ".join(f"`{name}`" for name, builtin in BUILTINS.items() if builtin.rare)
+    rare = ", ".join(f"`{name}`" for name, builtin in BUILTINS.items() if builtin.rare)
     deprecated = ", ".join(
         f"`{name}`"
         for name, entry in entries().items()

@@ -28,7 +28,7 @@ from .members import POSITIONAL_INDEX
 from .model import Type
 from .operators import compared_enums, time_function
 from .orders import KEYED, has_typed_items, named_fields
-from .program_types import ProgramTypes
+from .program_types import ProgramTypes, infer
 from .signatures import Signatures
 
 LOST_TYPE = "A467"
@@ -44,8 +44,9 @@ _WITHOUT_CONVERSION = {
 """What happens to a value that lacks a conversion. The other conversions change no result."""
 
 
-def lost_types(types: ProgramTypes) -> list[Trap]:
+def lost_types(program: Program) -> list[Trap]:
     """Return a warning for each operation whose result depends on a type that was lost."""
+    types = infer(program.sequential or program)  # a type that is lost stays lost across a step
     return _Search(types).run() if types.are_enforced else []
 
 

@@ -251,4 +251,4 @@ def step_takes_a_failure_for_its_result(patch):
 
 @bug(None, "sort_by(xs, \"key\")', '$') of String", first=3, trial=GenericTrial)
 def generic_helper_silently_sorts_otherwise(patch):
-    patch.setattr(type_errors, "lost_types", lambda types: [])
+    patch.setattr(type_errors, "lost_types", lambda program: [])

@@ -4,6 +4,7 @@ import pytest
 from typed_programs import loaded, running
 
 from somac.check import check
+from somac.cli import run_command
 from somac.formatter import format_text
 from somac.manifest import Manifest
 
@@ -57,7 +58,7 @@ def test_a_block_or_a_pattern_after_a_name_is_no_record(body):
     assert running(PAYMENT % body).call("A", "run", ["1234"]) == "1234"
 
 
-@pytest.mark.parametrize("name", ["load", "include"])
+@pytest.mark.parametrize("name", ["load", "include", "render", "subscribe", "word_count"])
 @pytest.mark.parametrize("call", ['%s("a")', '"a" |> %s()', '%s(id: "a")'])
 def test_a_handler_may_have_the_name_of_a_rare_builtin(name, call):
     text = f'cell A {{ on {name}(id: String) {{ "row {{id}}" }} on run() {{ {call % name} }} }}'
@@ -73,18 +74,32 @@ def test_a_test_may_call_a_handler_named_subscribe():
     "text",
     [
         'cell A { on load(id: String) { id } on run(path: String) { load(path, "key", 1) } }',
-        'cell A { on load(id: String) { id } on run(path: String) { load("{path}.txt") } }',
         "cell A { on load(path: String) { load(path) } on run(path: String) { A.load(path) } }",
         "cell B { on load(id: String) { id } } cell A { on run(path: String) { load(path) } }",
     ],
 )
 def test_a_program_that_uses_the_builtin_keeps_it(text, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    for name in ("page", "page.txt"):
-        (tmp_path / name).write_text("the file")
-    assert "A304" in codes(text)
+    (tmp_path / "page").write_text("the file")
+    assert codes(text).count("A304") == 1
     assert running(text).call("A", "run", ["page"]) == "the file"
 
 
 def test_an_older_edition_keeps_the_builtin():
     assert "A304" in codes('cell A { on load(id: String) { id } on run() { load("a") } }', "2027")
+
+
+def test_an_upgrade_does_not_silently_redirect_a_call(tmp_path, capsys):
+    main, manifest = tmp_path / "app.cell", tmp_path / "soma.toml"
+    main.write_text('cell A { on load(id: String) { id } on run() { load("page.html") } }')
+    manifest.write_text('[package]\nname = "app"\nedition = "2027"\n')
+    run_command(["fix", str(main)])
+    assert "calls the handler here" in "".join(capsys.readouterr())
+    assert "2027" in manifest.read_text()
+
+
+def test_a_constant_keeps_the_builtin():
+    text = """const WORDS = word_count("a a")
+    cell B { on word_count(text: String) { 0 } }
+    cell A { on run() { WORDS } }"""
+    assert running(text).call("A", "run", []) == {"a": 2}

@@ -9,7 +9,7 @@ from untyped_results import untyped_results
 from somac.check import check
 from somac.cli import run_command
 from somac.frontend.diagnostics import Severity
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import Manifest
 
 PROGRAM = """cell type Level { variants { Low, High } }
@@ -159,3 +159,14 @@ def test_the_examples_and_starters_lose_types_only_for_known_reasons():
             if program is not None and program.has.sound_inference:
                 places |= untyped_results(program).keys()
     assert {"http_request"} <= places <= REMAINING.keys()
+
+
+def test_a_type_that_is_lost_before_a_step_is_reported_after_it():
+    flow = """workflow flow(id: String, lines: List<Line>) {
+        let rows = _all(lines)
+        let pairs = enumerate(lines)
+        step waiting: sleep 1h
+        print(sort_by(rows, "sku"))
+        print(pairs |> map(pair => pair[0]))
+    }"""
+    assert sorted(warning.code for warning in reported("1", flow)) == ["A467", "A468"]

@@ -8,7 +8,7 @@ from collections import defaultdict
 
 from somac.frontend import nodes as n
 from somac.frontend.ast_walk import children, walk
-from somac.frontend.load import load
+from somac.load import load
 from somac.resolve.callgraph import call_graph
 from somac.typecheck import infer
 from somac.typecheck.context import quoted

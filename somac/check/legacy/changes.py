@@ -9,7 +9,7 @@ from somart.core.base.editions import LATEST
 
 from ...frontend import nodes as n
 from ...frontend.builtin_types import formatted_types, has_int_keys
-from ...frontend.builtins import Effect
+from ...frontend.builtins import BUILTINS, Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.name_expansion import LENIENT
 from ...frontend.shorthands import is_optional_access
@@ -19,6 +19,7 @@ from ...typecheck import infer
 from ...typecheck.conversions import Action
 from ...typecheck.model import JSON_STRING, Type
 from ..context import CheckContext
+from ..traps.calls import hidden_handler
 from ..traps.findings import BuiltinUse, builtin_uses, insert, quiet, trap
 from ..types.type_errors import dynamic_traps
 from .external_calls import changes_to_tests, check_job_responses
@@ -50,6 +51,8 @@ def silent_changes(context: CheckContext) -> Iterator[Diagnostic]:
         for use in builtin_uses(context, body):
             if use.name in ("to_csv", "write_csv") and use.args and _may_have_unit(use):
                 yield _change("writes `()` as an empty cell", use.node)
+            elif use.name in BUILTINS and BUILTINS[use.name].rare and hidden_handler(use):
+                yield _change("calls the handler here, and not the builtin", use.node)
         for node in context.resolution.nodes(body):
             if isinstance(node, n.Record) and node.name not in context.program.variants:
                 yield _change("stores and sends this record without `_type`", node)

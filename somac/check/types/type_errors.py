@@ -46,7 +46,7 @@ def with_type_errors(found: Sequence[Diagnostic], context: CheckContext) -> list
             result[advised[line]] = replace(found[advised[line]], code=code, kind="type")
     if not context.program.has.trap_errors:
         reported.update(advised)
-    traps = [trap for trap in context.types.traps if trap.message] + lost_types(context.types)
+    traps = [trap for trap in context.types.traps if trap.message] + lost_types(context.program)
     return result + [_diagnostic(trap) for trap in traps if _line(trap.node.site) not in reported]
 
 

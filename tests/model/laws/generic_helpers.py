@@ -7,7 +7,7 @@ from random import Random
 from somac.check import check
 from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App
 from somart.core.backends.sqlite.engine import StandaloneEngine
