@@ -22,6 +22,7 @@ from somart.core.model.workflow_spec import DONE, UNDO_FLAG
 from ..frontend import nodes as n
 from ..frontend.ast_walk import bound_names, rewrite, walk
 from ..frontend.source import Span
+from ..typecheck import model as t
 from . import syntax as s
 from .control_flow import (
     Boundary,
@@ -89,7 +90,7 @@ class Point:
 
     @property
     def flag_variable(self) -> Variable:
-        return Variable(self.flag, self.node, s.BOOL)
+        return Variable(self.flag, self.node, s.BOOL, t.BOOL)
 
     @property
     def scope(self) -> Scope:
@@ -278,7 +279,7 @@ class Outline:
         code: Code = (*rest.code, rest.loop)
         if jumps:
             once = n.For("_", n.ListLit((n.Int(0),)), s.block(rewrite(body, noting).statements))
-            self._added[span, goes_on] = Variable(goes_on, rest.loop, s.BOOL)
+            self._added[span, goes_on] = Variable(goes_on, rest.loop, s.BOOL, t.BOOL)
             lines: s.Lines = [s.let(goes_on, n.Bool(True)), once, s.when(goes_on, [rest.loop])]
             code = self._placer.statements(lines, span).items
         return self._continued(rest.outer._replace(code=(*code, *rest.outer.code)))

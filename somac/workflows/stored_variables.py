@@ -40,7 +40,7 @@ class Variable(NamedTuple):
     name: str
     node: n.Node
     stored: n.TypeRef
-    kind: t.Type = t.ANY
+    kind: t.Type
     var: Var | None = None
     may_lack: bool = False
 
@@ -100,13 +100,11 @@ class StoredVariables:
         if variable.name in self.untyped:
             return ANY
         known = self._at[boundary.span].get(variable.var) if boundary and variable.var else None
-        kind, stored = self._kind_at(variable, boundary), variable.stored
-        if _is_reassigned(variable):
-            is_optional = stored.optional or _may_be_absent(kind)
-        else:
-            is_optional = stored.optional and (not known or known.dynamic or _may_be_absent(known))
-        if variable.kind is not t.ANY or _is_reassigned(variable):
-            stored = self._first_to_hold(kind, stored)
+        kind = self._kind_at(variable, boundary)
+        is_optional = variable.stored.optional or _may_be_absent(kind)
+        if known and not _is_reassigned(variable) and not _may_be_absent(known):
+            is_optional = False  # it has been tested
+        stored = self._first_to_hold(kind, variable.stored)
         return optional(stored, is_optional or variable.may_lack)
 
     def checked_type(self, variable: Variable, boundary: n.Node) -> n.TypeRef | None:

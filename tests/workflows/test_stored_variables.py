@@ -121,6 +121,7 @@ def test_a_value_is_stored_without_a_declared_type(value, stored):
         ("let x = 1  x += 2", "Int"),
         ("let x = 1  x = x + decimal(0.5)", "Decimal"),
         ("let x = 1  if xs.len > 0 { x = () }", "Int?"),
+        ("let y = 1  y = ()  let x = y", "Int?"),
         ("let x = 1.5  if xs.len > 0 { x = 2 }", "Any"),
         ("let x = order()  x = { ...x, total: 2 }", "Order"),
         ("let x = order()  x = any", "Order?"),
@@ -155,6 +156,12 @@ def test_a_test_of_a_variable_holds_after_a_step(before, after):
 def test_the_status_of_a_try_can_be_read_before_each_step_of_a_loop():
     body = "let o = try { order() }  print(o.status)  step a: sleep 1h  print(n, o.value)"
     assert lowered(f"for n in xs {{ {body} }}", "")[1] == []
+
+
+def test_the_item_of_a_loop_is_stored_as_the_list_now_has_it():
+    source = PROGRAM.format("xs = [first(xs)]  for x in xs { step a: sleep 1h  print(x) }", "")
+    (workflow,) = load_text(source, edition="2028").program.workflows
+    assert workflow.spec.steps[0].variables["x"] == "Int?"
 
 
 def test_a_parameter_can_be_declared_again():
