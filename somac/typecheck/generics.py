@@ -19,7 +19,8 @@ from .model import Type
 
 def bound_types(context: BodyContext, callee: Body, args: Sequence[n.Expr]) -> dict[str, Type]:
     """Return the types that the arguments of a call give the type parameters."""
-    return _bind(context, callee, args)[0].types
+    binding = _bind(context, callee, args)[0]
+    return binding.keys | binding.types
 
 
 def _bind(
@@ -52,6 +53,11 @@ def generic_result(context: BodyContext, callee: Body, args: Sequence[n.Expr]) -
     return binding.applied(generic.type(handler.response or handler.returns))
 
 
+def key_variable(ref: n.TypeRef | None) -> str | None:
+    """Return the `K` of `Map<K, V>`, if that is a type parameter."""
+    return ref.args[0].variable if ref and ref.name == "Map" and len(ref.args) == 2 else None
+
+
 def variables(generic: Declarations, declared: Type) -> set[str]:
     """Return the type parameters in a type, however deep inside."""
     pending, records, names = [declared], set(), set()
@@ -73,11 +79,14 @@ class _Binding:
         self._generic, self._callers = generic, callers
         self._matched: set[tuple[str, str]] = set()  # records may be recursive
         self.types: dict[str, Type] = {}
+        self.keys: dict[str, Type] = {}  # the `K` of `Map<K, V>`, which no result's type uses
         self.conflict = ""
 
     def match(self, declared: Type, given: Type) -> None:
         if given.kind == "Never" or (given.kind == "Unit" and declared.absence):
             return
+        if given.key is not None and (name := key_variable(declared.ref)):
+            self.keys[name] = given.key
         if declared.kind == "Variable":
             self._bind(declared.name, given.present if declared.absence else given)
         elif names := variables(self._generic, declared):

@@ -23,7 +23,7 @@ from .conversions import Action
 from .declarations import Declarations
 from .exact_rules import exact_type
 from .findings import FIELD, UNTYPED_WIRE, NodeFacts, Trap
-from .generics import bound_types
+from .generics import bound_types, key_variable
 from .members import POSITIONAL_INDEX
 from .model import Type
 from .operators import compared_enums, time_function
@@ -58,6 +58,8 @@ class _BoundDeclarations(Declarations):
         super().__init__(program)
 
     def type(self, ref: n.TypeRef | None) -> Type:
+        if (key := self._bound.get(key_variable(ref) or "")) and key.kind == "Int":
+            return super().type(ref)._replace(key=t.INT)
         if ref is None or not ref.variable or ref.variable not in self._bound:
             return super().type(ref)
         kind = self._bound[ref.variable]
@@ -76,15 +78,19 @@ class _ExactChecker(BodyChecker):
         context = self.context
         self.all_facts[context.facts] = None
         kind = super().infer(node)
-        callee = context.resolution.callee(context.body, node)
-        exact = None
-        if isinstance(node, n.Call) and callee and _is_generic(callee):
-            result = self._search.instance(callee, bound_types(context, callee, node.args))
-            exact = None if context.declarations.result_ref(callee) else result
+        exact = self._generic_result(node) if isinstance(node, n.Call | n.Later | n.Emit) else None
         if t.has_untyped_part(kind):
             kind = exact or exact_type(context, node) or kind
         context.facts.types[id(node)] = kind
         return kind
+
+    def _generic_result(self, node: n.Call | n.Later | n.Emit) -> Type | None:
+        """Check the generic handlers that a node runs, and return an undeclared result's type."""
+        context, result = self.context, None
+        for callee in _generic_callees(context, node):
+            result = self._search.instance(callee, bound_types(context, callee, node.args))
+            result = None if context.declarations.result_ref(callee) else result
+        return result
 
 
 class _Search:
@@ -102,7 +108,7 @@ class _Search:
         signatures, refined = self._signatures, set[int]()
         for body in (body for group in signatures.graph.components() for body in group):
             callees = signatures.graph.callees(body)
-            is_affected = any(id(x.root) in refined or _is_generic(x) for x in callees)
+            is_affected = any(id(callee.root) in refined for callee in callees)
             if not body.native and (is_affected or self._loses_a_type(body)):
                 result = self._check(body, signatures)
                 if str(result) != str(signatures.result(body)):
@@ -113,6 +119,8 @@ class _Search:
     def _loses_a_type(self, body: Body) -> bool:
         context = BodyContext(self._types.signatures, body, self._types.facts)
         for node in context.resolution.nodes(body):
+            if _generic_callees(context, node):
+                return True
             kind = context.type(node)
             if kind.kind == "Lambda" and kind.name:  # it is stored, and not applied on the spot
                 return True
@@ -177,6 +185,17 @@ class _Search:
             is_restored = body.handler is not None and body.handler.response is not None
             return not (is_restored or id(body.root) in types.signatures.sending)
         return not any(UNTYPED_WIRE in types.facts.traps.get(id(x), ()) for x in walk(body.root))
+
+
+def _generic_callees(context: BodyContext, node: n.Node) -> list[Body]:
+    """Return the generic handlers that a call, a `later` or an `emit` runs."""
+    resolution, body = context.resolution, context.body
+    callees = [resolution.callee(body, node)]
+    if isinstance(node, n.Emit):
+        callees = list(resolution.receivers(body.cell, node.name))
+    elif isinstance(node, n.Later):
+        callees = [resolution.handler(body.cell, node.name)]
+    return [callee for callee in callees if callee and _is_generic(callee)]
 
 
 def _is_generic(body: Body) -> bool:

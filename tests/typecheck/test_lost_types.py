@@ -82,6 +82,7 @@ def test_each_operation_that_depends_on_a_type_is_reported(body, effect):
     ("helpers", "body"),
     [
         ("on _by<T>(rows: List<T>, key: String) { sort_by(rows, key) }", "_by(lines, name)"),
+        ('on _by<T>(rows: List<T>) { print(sort_by(rows, "sku")) }', "later _by(lines)"),
         ('on _by<T>(page: Page<T>) { sort_by(page.items, "sku") }', "_by({ items: lines })"),
         ('on _by<T>(m: Map<String, T>) { max_by(m.values, "sku") }', "_by({ a: lines[0] })"),
         (
@@ -170,3 +171,9 @@ def test_a_type_that_is_lost_before_a_step_is_reported_after_it():
         print(pairs |> map(pair => pair[0]))
     }"""
     assert sorted(warning.code for warning in reported("1", flow)) == ["A467", "A468"]
+
+
+def test_int_keys_that_a_type_parameter_hides_are_reported():
+    [warning] = reported("_keys(ids)", "on _keys<K, V>(entries: Map<K, V>) { entries.keys }")
+    assert warning.message.startswith("`entries` is listed with String keys")
+    assert "K is Int" in warning.message
