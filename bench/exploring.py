@@ -20,7 +20,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from somac.explore.explorer import ProgramExplorer
 from somac.explore.search import SearchBudget
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import load_manifest
 from somac.verify.data_rules import with_rules
 

@@ -27,7 +27,7 @@ from processes import Server, server, wait_for
 from serving import free_port
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, StandaloneEngine
 

@@ -14,7 +14,7 @@ from statistics import median
 import trio
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import load_manifest
 from somart.core.context.call_context import SYSTEM
 from somart.core.http.access_log import ServerLog

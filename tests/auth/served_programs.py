@@ -11,7 +11,7 @@ import trio
 
 from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST

@@ -9,7 +9,7 @@ from openapi_spec_validator import validate
 from served_programs import Served
 
 from somac.check.http.routes import route_errors
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import parse_manifest
 from somart.core.http.openapi import mounted_at
 

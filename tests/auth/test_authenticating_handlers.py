@@ -15,7 +15,7 @@ from trio.testing import MemoryReceiveStream, MockClock, wait_all_tasks_blocked
 from somac.check import check
 from somac.codegen import generate
 from somac.frontend.diagnostics import Severity
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest, parse_manifest
 from somart.asgi import AsgiApp
 from somart.core.http.message import Request

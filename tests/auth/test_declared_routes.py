@@ -9,7 +9,7 @@ from served_programs import Served
 
 from somac.check import check
 from somac.formatter import format_text
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.client import _request
 from somart.core.base.editions import LATEST

@@ -7,7 +7,7 @@ from served_programs import Served
 
 from somac.check import check
 from somac.frontend.builtins import BUILTINS
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
 from somart.core.errors import SomaError

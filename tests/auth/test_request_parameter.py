@@ -10,7 +10,7 @@ from served_programs import Served
 
 from somac.check import check
 from somac.cli import run_command
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest, ServeSection
 from somart.core.base.editions import LATEST
 from somart.core.http.access_log import ServerLog

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from somac.autofix import Edit, apply_edits, find_fixes
 from somac.check import check
 from somac.cli.commands import invoke
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
 

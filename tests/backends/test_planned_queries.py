@@ -12,7 +12,7 @@ from test_store_conformance import BACKENDS, host_of
 
 from somac.check.storage.query_costs import cost_verdicts
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.reports.query_plans import plans
 from somac.typecheck import infer

@@ -6,7 +6,7 @@ import pytest
 from engine_hosts import on_postgres, run
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
 from somart.postgres.store.reader import PostgresReader

@@ -13,7 +13,7 @@ from remote_database import RemoteDatabase
 from remote_store import Network, RemoteStore
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError
 from somart.core.base.editions import LATEST

@@ -15,7 +15,7 @@ from engine_hosts import embedded, of_three, on_disk, on_etcd, on_postgres, remo
 from etcd_apps import until
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base import limits
 from somart.core.base.editions import LATEST

@@ -13,7 +13,7 @@ from somac.autofix import apply_edits, token_fixes
 from somac.check import check
 from somac.frontend.diagnostics import Diagnostic, Severity
 from somac.frontend.foreign_syntax import hints
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import SomaError
 from somart.core.base.editions import LATEST

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
-from somac.frontend.load import load_text
+from somac.load import load_text
 
 from somac.check import check
 from somac.check.codes import CODES, CodeInfo

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from somac.check import check
 from somac.frontend import limits
-from somac.frontend.load import load, load_text
+from somac.load import load, load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
 

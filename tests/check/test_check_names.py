@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from somac.check import check
 from somac.frontend.builtins import BUILTINS
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
 

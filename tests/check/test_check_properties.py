@@ -16,7 +16,7 @@ from somac.check.storage.slot_properties import (
     property_table,
 )
 from somac.frontend.diagnostics import Severity
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
 

@@ -3,7 +3,7 @@
 import pytest
 from checked_programs import app_of, errors, findings
 
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.reports.describe import describe
 from somart.core.base.editions import LATEST
 from somart.core.errors import SomaError

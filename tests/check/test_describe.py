@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.reports.describe import describe, props_text
 from somart.core.base.editions import LATEST
 

@@ -8,7 +8,7 @@ import pytest
 
 from somac.check.codes import CODES, PAGE
 from somac.frontend import limits
-from somac.frontend.load import load_text
+from somac.load import load_text
 
 LIMITS = {
     "E020": "BRACKET_DEPTH BLOCK_DEPTH COMMENT_DEPTH NESTING PREFIX_OPERATORS LOOP_DEPTH"

@@ -5,9 +5,9 @@ from checked_programs import app_of, errors
 from module_printer import print_module
 
 from somac.formatter import format_text
-from somac.frontend.load import load_text
 from somac.frontend.parser import parse
 from somac.frontend.source import Source
+from somac.load import load_text
 from somart import SomaError
 from somart.core.base.editions import LATEST
 

@@ -20,7 +20,7 @@ from foreign_programs import (
 )
 
 from somac.frontend.foreign_syntax import Hint, code_only, hints
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somart.core.base.editions import LATEST
 
 HABITS = Path(__file__).parent / "habits.txt"

@@ -1,7 +1,7 @@
 """A handler that takes precedence over a builtin does so in every phase."""
 
 from somac.check import check
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 
 

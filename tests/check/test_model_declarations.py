@@ -3,8 +3,8 @@
 import pytest
 
 from somac.check import check
-from somac.frontend.load import load_text
 from somac.frontend.printer import params_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
 

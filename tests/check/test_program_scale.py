@@ -10,7 +10,7 @@ from somac.cli import run_command
 from somac.deploy import deployment_spec
 from somac.docgen.program_page import program_page
 from somac.formatter import format_text
-from somac.frontend.load import load, load_text
+from somac.load import load, load_text
 from somac.manifest import Manifest
 from somart.core.schema.scale_changes import scale_changes
 

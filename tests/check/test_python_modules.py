@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from somac.check import check
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import Manifest
 from somac.resolve.python_modules import own_files
 

@@ -7,7 +7,7 @@ import pytest
 from somac.check import check
 from somac.cli.commands import invoke
 from somac.frontend.diagnostics import Severity
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 
 MACHINES = "state ticket { open -> closed } state invoice { unpaid -> paid }"

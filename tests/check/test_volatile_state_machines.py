@@ -6,7 +6,7 @@ from checked_programs import findings
 from somac.check.state_machines.volatile_state_machines import volatile_machines
 from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST

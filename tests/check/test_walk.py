@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from somac.frontend import nodes as n
 from somac.frontend.ast_walk import child_fields, children, walk
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somart.core.base.editions import LATEST
 
 LEAVES = st.integers(0, 99).map(n.Int) | st.sampled_from(["a", "b"]).map(n.Name)

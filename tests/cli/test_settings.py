@@ -12,7 +12,7 @@ from somac.codegen.in_memory import load_in_memory
 from somac.deploy import KINDS, deployment_spec, files_for, on_postgres
 from somac.docgen.program_page import program_page
 from somac.eval_compiler import Rejected, compile_code
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.asgi import AsgiApp
 from somart.core.base.log_escaping import SECRETS

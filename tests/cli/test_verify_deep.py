@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from somac.explore import ExplorationMonitor, SearchBudget, explore
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 
 COUNTER = """cell Counter {

@@ -8,7 +8,7 @@ from core_network import cluster
 from msgspec import structs
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import SomaError
 from somart.cluster.eventual.shard_search import ShardQuery

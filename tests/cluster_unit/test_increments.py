@@ -11,7 +11,7 @@ from cluster_cells import ManualClock
 from shells import Bystander
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
 from somart.cluster.engine import ClusterEngine

@@ -19,7 +19,7 @@ from random_pipelines import FORMS, Query, program_text
 from somac.check.handlers.native_handlers import native_errors
 from somac.codegen import generate
 from somac.codegen.package import format_module
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import Manifest
 
 ROOT = Path(__file__).resolve().parents[2]

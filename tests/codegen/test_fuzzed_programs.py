@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError, StandaloneEngine, std
 

@@ -9,7 +9,7 @@ import pytest
 
 from somac.codegen import generate
 from somac.codegen.package import format_module
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import Manifest
 
 FOLDER = Path(__file__).parent / "golden"

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
 from somart.core.jobs.timers import schedule_of

@@ -1,7 +1,7 @@
 """Lines that templates write map to their declaration, lowered lines to their statement."""
 
 from somac.codegen import generate
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import Manifest
 
 SOURCE = """cell Shop {

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from somac.codegen import may_change
-from somac.frontend.load import load
 from somac.frontend.program import handlers_of
+from somac.load import load
 
 CELLS = """
 cell Shop {{

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import Manifest
 from somart import App, SomaError, StandaloneEngine
 

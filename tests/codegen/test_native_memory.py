@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from somac.codegen import generate, load_in_memory, native_handlers
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App
 from somart.core.base.editions import LATEST

@@ -12,7 +12,7 @@ import pytest
 from somac.check import check
 from somac.codegen import generate
 from somac.codegen.package import format_module
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import load_manifest
 
 SHORT, LONG = 500, 2000  # lines

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from somac.codegen import generate
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
 

@@ -18,7 +18,7 @@ from somac.check.passes import check
 from somac.cli import run_command
 from somac.cli.new import starters
 from somac.frontend.diagnostics import Diagnostic, Severity
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import parse_manifest
 from somac.reference.entries import entries
 

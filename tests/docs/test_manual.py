@@ -15,7 +15,7 @@ from somac.check.passes import check
 from somac.check.traps.synonyms import DEPRECATED
 from somac.frontend import limits as compiler
 from somac.frontend.diagnostics import Severity
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import parse_manifest
 from somac.reference.entries import entries
 from somart.core.base import limits as runtime

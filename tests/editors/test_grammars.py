@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from somac.frontend.load import load
+from somac.load import load
 
 ROOT = Path(__file__).parents[2]
 TREE_SITTER = ROOT / "editors" / "tree-sitter-soma"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import ProgramSpec
 from somart.core.base.editions import LATEST

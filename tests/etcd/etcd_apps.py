@@ -16,7 +16,7 @@ import trio
 from shells import Bystander
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, Cell, ProgramSpec
 from somart.cell_tests.runner import _TestRunner

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import parse_manifest
 from somart.core.model.program_spec import EtcdSpec, ManifestSpec
 from somart.core.node.options import make_parser, options_of

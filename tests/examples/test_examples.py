@@ -84,8 +84,8 @@ def test_its_own_tests_pass(name: str, capsys: pytest.CaptureFixture[str]) -> No
 def test_state_machines_are_used_by_the_handlers(name: str) -> None:
     """Every state but the initial one is the target of some literal transition."""
     from somac.frontend import nodes as n
-    from somac.frontend.load import load
     from somac.frontend.program import sections
+    from somac.load import load
 
     program = load(app(name)).program
     assert program is not None
@@ -98,8 +98,8 @@ def test_state_machines_are_used_by_the_handlers(name: str) -> None:
 def test_an_executed_trade_is_never_cancelled() -> None:
     """The sound reading of [verify.after.executed] never = ["cancelled"], on the graph."""
     from somac.frontend import nodes as n
-    from somac.frontend.load import load
     from somac.frontend.program import sections
+    from somac.load import load
 
     program = load(app("pricing")).program
     assert program is not None

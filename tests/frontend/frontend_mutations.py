@@ -8,7 +8,7 @@ from pathlib import Path
 from somac.frontend import limits
 from somac.frontend.diagnostic_renderer import render, to_json
 from somac.frontend.lexer import scan
-from somac.frontend.load import LoadResult, load_text
+from somac.load import LoadResult, load_text
 from somart.core.base.editions import LATEST
 
 ROOT = Path(__file__).parents[2]

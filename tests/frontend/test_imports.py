@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from somac.frontend.load import LoadResult, load, load_text
+from somac.load import LoadResult, load, load_text
 
 
 def write(folder: Path, files: dict[str, str]) -> None:

@@ -5,10 +5,10 @@ import pytest
 from somac.check import check
 from somac.frontend import nodes as n
 from somac.frontend.ast_walk import walk
-from somac.frontend.load import load_text
 from somac.frontend.parser import parse
 from somac.frontend.printer import expr_text
 from somac.frontend.source import Source
+from somac.load import load_text
 from somac.manifest import Manifest
 
 PROGRAM = """cell A {

@@ -10,7 +10,7 @@ import trio
 from serve_cells import Harness, run, serving
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import SomaError, StandaloneEngine
 from somart.core.base.editions import LATEST

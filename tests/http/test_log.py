@@ -13,7 +13,7 @@ import trio
 from serve_cells import Shop, run, serving
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App
 from somart.core.backends.sqlite.engine import wall_clock

@@ -11,7 +11,7 @@ from openapi_spec_validator import validate
 from serve_cells import run, serving
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest, ServeSection
 from somart import ProgramSpec
 from somart.core.base.editions import LATEST

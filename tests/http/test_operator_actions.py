@@ -12,7 +12,7 @@ import pytest
 from serve_cells import Client, Harness, run, serving
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.http.application import SiteOptions
 from somart.core.http.auth.api_keys import new_key

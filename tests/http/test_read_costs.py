@@ -10,7 +10,7 @@ import pytest
 from serve_cells import run, serving
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest, ServeSection
 from somart import App, SomaError
 from somart.core.base.editions import LATEST

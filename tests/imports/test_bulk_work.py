@@ -8,7 +8,7 @@ import pytest
 from node_processes import NodeProcess, wait_until
 
 from somac.explore import SearchBudget, explore
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 
 pytestmark = pytest.mark.slow

@@ -9,8 +9,8 @@ import pytest
 
 from somac.check import check
 from somac.cli.commands import invoke
-from somac.frontend.load import load_text
 from somac.linter import json_report, lint
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
 

@@ -8,9 +8,9 @@ from module_printer import print_module
 
 from somac.data.migration_check import compare
 from somac.formatter import format_text
-from somac.frontend.load import load_text
 from somac.frontend.parser import parse
 from somac.frontend.source import Source
+from somac.load import load_text
 from somac.lsp.outline import outline
 from somart.core.base.editions import LATEST
 from somart.core.bus.program_fingerprint import difference, digests_of

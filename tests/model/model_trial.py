@@ -20,7 +20,7 @@ from scenario_generator import Scenario, generate_scenario
 from somac.check import check as check_program
 from somac.codegen import generate, load_in_memory
 from somac.frontend.diagnostics import Severity
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base import limits
 from somart.sim.failure_minimizer import ddmin

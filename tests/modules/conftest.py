@@ -7,7 +7,7 @@ import pytest
 
 from somac.check import check
 from somac.cli.commands import invoke
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import load_manifest
 
 MANIFEST = '[package]\nname = "app"\nedition = "2028"\nentry = "main.cell"\n'

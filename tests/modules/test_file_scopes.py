@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from somac.frontend.load import load
+from somac.load import load
 from somac.lsp.indexer import build_symbol_index
 
 pytestmark = pytest.mark.slow

@@ -6,8 +6,8 @@ import pytest
 
 from somac.cli import module_cache
 from somac.frontend.ast_dump import dump
-from somac.frontend.load import load
 from somac.frontend.parser import parse
+from somac.load import load
 
 pytestmark = pytest.mark.slow
 

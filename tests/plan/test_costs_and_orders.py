@@ -8,8 +8,8 @@ from somac.check import check
 from somac.check.storage.query_costs import cost_verdicts
 from somac.cli.check import check_outcome
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
 from somac.frontend.text_edits import apply_edits
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.plan.program_plans import plans_of
 from somac.reports.query_plans import plans_text

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from somac.check import check
-from somac.frontend.load import load_text
 from somac.frontend.program import Program
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.plan.program_plans import plans_of
 from somac.reports.query_plans import plans, plans_text

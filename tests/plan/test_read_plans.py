@@ -2,7 +2,7 @@
 
 import pytest
 
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.reports.query_plans import plans_json, plans_text
 
 PROGRAM = """cell type Row { next: String }

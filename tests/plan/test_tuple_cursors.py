@@ -6,7 +6,7 @@ import operator
 import pytest
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, StandaloneEngine
 from somart.core.values import Variant

@@ -10,7 +10,7 @@ from rule_backends import BACKENDS
 from schema_programs import compiled
 
 from somac.check.storage.query_costs import cost_verdicts
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somart import App, SomaError
 from somart.core.context.call_context import PYTHON, SYSTEM, Identity, call_scope
 from somart.core.storage.rows import TableEntry

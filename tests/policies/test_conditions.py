@@ -8,7 +8,7 @@ from test_policy_warnings import reported
 
 from somac.check import check
 from somac.frontend.absent_callers import has_policy_copy
-from somac.frontend.load import load
+from somac.load import load
 from somac.lsp.documents import analyze_document
 from somac.manifest import Manifest
 from somart.cell_tests.runner import run_tests

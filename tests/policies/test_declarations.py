@@ -5,7 +5,7 @@ import pytest
 from somac.check import check
 from somac.check.storage.shard_routing import routings
 from somac.frontend.diagnostics import Severity
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 
 PAGE = "on page() [bounded] { docs.values |> take(5) }"

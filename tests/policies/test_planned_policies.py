@@ -7,7 +7,7 @@ import trio
 
 from somac.check import check
 from somac.check.storage.query_costs import cost_verdicts
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.reports.query_plans import plans_text
 from somart.core.context.call_context import SYSTEM, Identity, call_scope

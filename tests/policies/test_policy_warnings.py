@@ -8,8 +8,8 @@ from test_declarations import OWN, loaded
 from somac.check import check
 from somac.check.storage.shard_routing import routings
 from somac.formatter import format_text
-from somac.frontend.load import load_text
 from somac.frontend.text_edits import apply_edits
+from somac.load import load_text
 from somac.manifest import Manifest
 
 

@@ -10,7 +10,7 @@ import psycopg
 import trio
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError
 from somart.core.base.editions import LATEST

@@ -17,7 +17,7 @@ from etcd_apps import until
 from postgres_server import PostgresServer, needs_postgres
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError
 from somart.core.base.editions import LATEST

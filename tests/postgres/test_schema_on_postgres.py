@@ -6,7 +6,7 @@ import psycopg
 import pytest
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import SomaError
 from somart.embedded import open_app

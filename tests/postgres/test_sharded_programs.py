@@ -13,7 +13,7 @@ from sharded_nodes import node, run, sql
 
 from somac.check.storage.shard_routing import ALL, NONE, ONE, routings
 from somac.cli import run_command
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somart.core.txn.cell import Cell
 from somart.postgres.sharded.reader import ShardedReader
 

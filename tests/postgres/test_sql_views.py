@@ -12,7 +12,7 @@ import trio
 from postgres_server import PASSWORD, USER, database_name, url_of, wait_until
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.executor.app import App
 from somart.core.node.database_url import DatabaseUrl

@@ -22,8 +22,8 @@ from typed_rule_programs import CHANGES, SEPARATE_THEMES, TYPED_PARAMETERS, gene
 from somac.check.passes import trap_errors
 from somac.explore import SearchBudget
 from somac.explore.explorer import ProgramExplorer
-from somac.frontend.load import load_text
 from somac.frontend.printer import param_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.prove import terms as t
 from somac.prove import values as v

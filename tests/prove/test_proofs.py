@@ -9,7 +9,7 @@ from textwrap import dedent
 import pytest
 
 from somac.cli.compile_pipeline import read
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest, load_manifest
 from somac.prove import assumptions, induction, prove
 from somac.prove.program_proofs import ProgramProofs
@@ -400,7 +400,7 @@ def test_the_symbolic_search_finds_an_exact_amount():
 def test_proofs_need_no_z3_without_properties_and_ignore_the_hash_seed():
     script = dedent(f"""
         import sys
-        from somac.frontend.load import load, load_text
+        from somac.load import load, load_text
         from somac.manifest import Manifest
         from somac.prove import prove
         assert prove(load_text("cell A {{ on f() {{ 1 }} }}").program, Manifest()) == {{}}

@@ -8,7 +8,7 @@ import pytest
 from real_node import RealNode
 
 from somac.cli.compile_pipeline import read
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.prove import prove, prover, workers
 from somac.prove.solver import Solver, SolverError

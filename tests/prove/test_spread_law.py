@@ -3,7 +3,7 @@
 import pytest
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.prove import prove
 from somart import App, StandaloneEngine

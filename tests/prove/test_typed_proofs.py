@@ -9,7 +9,7 @@ from somac.explore import SearchBudget
 from somac.explore.explorer import ProgramExplorer
 from somac.explore.replay import broken_after
 from somac.frontend.diagnostics import Severity
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.prove import prove
 

@@ -5,7 +5,7 @@ import pytest
 from somac.check import check
 from somac.explore import SearchBudget, explore
 from somac.frontend.diagnostics import Severity
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.prove.prover import Effort
 from somac.prove.verdicts import ProgramModel, Verdicts

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.executor.app import App

@@ -19,7 +19,7 @@ from somac.cli.commands import invoke
 from somac.codegen import generate, load_in_memory
 from somac.frontend.builtins import Effect
 from somac.frontend.editions import edition_of
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import Manifest
 from somac.resolve.effects import effects_of
 from somart.core.backends.sqlite.engine import StandaloneEngine

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from somac.check import check
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
 from somac.frontend.program import Program
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.termination import TerminationChecker

@@ -12,7 +12,7 @@ from somac.explore.slicing import STATES, Slicer
 from somac.frontend.builtins import BUILTINS, Builtin, Effect
 from somac.frontend.diagnostics import Severity
 from somac.frontend.editions import under_edition
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.prove.context import Context
 from somac.resolve import resolve

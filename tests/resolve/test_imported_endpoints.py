@@ -6,7 +6,7 @@ from somac.check import check
 from somac.codegen.api_comments import api_comments
 from somac.docgen.program_page import program_page
 from somac.frontend.diagnostics import Severity
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 
 PROFILES = """cell type Profile { name: String }

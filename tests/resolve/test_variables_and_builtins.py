@@ -5,7 +5,7 @@ import pytest
 from somac.check import check
 from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST

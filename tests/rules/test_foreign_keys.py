@@ -9,7 +9,7 @@ from soundness_trial import RandomRun
 
 from somac.check import check
 from somac.formatter import format_text
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.prove import prove
 from somac.prove.solver import Solver

@@ -9,7 +9,7 @@ import trio
 from rule_backends import BACKENDS
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import SomaError
 from somart.core.base import limits

@@ -5,7 +5,7 @@ import trio
 from schema_programs import compiled
 from test_foreign_keys import rows_read
 
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.prove import prove
 from somart import App, SomaError

@@ -6,7 +6,7 @@ from rule_backends import BACKENDS
 
 from somac.check import check
 from somac.formatter import format_text
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 
 SHOP = """cell type Bill { id: Int, customer: String, amount: Int, paid: Bool }

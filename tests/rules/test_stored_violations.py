@@ -10,7 +10,7 @@ from rule_backends import BACKENDS
 from schema_programs import changed, started
 
 from somac.cli.commands import invoke
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.prove import prove
 from somart import SomaError

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import pytest
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
 from somart.core.txn.program import ProgramSpec

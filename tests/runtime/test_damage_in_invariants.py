@@ -7,7 +7,7 @@ import pytest
 
 from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError, StandaloneEngine
 from somart.core.base.editions import LATEST

@@ -12,7 +12,7 @@ import trio
 import trio.testing
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError
 from somart.core.base.editions import LATEST

@@ -10,7 +10,7 @@ import trio.testing
 from restartable_apps import compiled
 
 from somac.check import check
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, StandaloneEngine
 from somart.core.base.editions import LATEST

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine

@@ -10,8 +10,8 @@ from somac.cli.commands import invoke
 from somac.codegen import generate, load_in_memory
 from somac.formatter import format_text
 from somac.frontend import nodes as n
-from somac.frontend.load import load_text
 from somac.frontend.program import sections
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.reports.describe import describe
 from somart import App, SomaError

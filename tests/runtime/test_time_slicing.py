@@ -13,7 +13,7 @@ import trio
 import trio.testing
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import Manifest
 from somart import App, SomaError, StandaloneEngine
 from somart.core.base import limits

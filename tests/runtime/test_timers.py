@@ -58,7 +58,7 @@ def test_timers_are_declared_in_source_order() -> None:
 
 def test_a_failed_tick_is_reported_with_its_location() -> None:
     from somac.codegen import generate, load_in_memory
-    from somac.frontend.load import load_text
+    from somac.load import load_text
     from somac.manifest import Manifest
 
     loaded = load_text(

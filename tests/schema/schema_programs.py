@@ -6,7 +6,7 @@ from functools import cache
 
 from somac.check.storage.former_names import former_name_errors
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST

@@ -6,9 +6,9 @@ from schema_programs import changed, compiled, started
 
 from somac.check import check
 from somac.formatter import format_text
-from somac.frontend.load import load_text
 from somac.frontend.parser import parse
 from somac.frontend.source import Source
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST

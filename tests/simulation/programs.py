@@ -7,7 +7,7 @@ from pathlib import Path
 
 from somac.cli.simulate import entry_points
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import load_manifest
 from somart.core.txn.program import ProgramSpec
 from somart.sim.random_clients import EntryPoint

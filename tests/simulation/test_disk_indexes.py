@@ -13,7 +13,7 @@ from scripted import Stage
 from strong_clients import SHORT_LOG
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.cluster.data_preflight import DataPreflight
 from somart.cluster.engine import ClusterEngine

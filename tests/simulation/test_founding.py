@@ -15,7 +15,7 @@ from scripted import Stage
 
 from somac.codegen import generate, load_in_memory
 from somac.deploy import deployment_spec, files_for
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.cluster.membership.seed_survey import undecided_seeds
 from somart.core.base.editions import LATEST

@@ -17,7 +17,7 @@ from remote_store import Network, RemoteStore
 from scripted import Stage
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App
 from somart.core.base import limits

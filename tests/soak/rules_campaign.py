@@ -17,7 +17,7 @@ from somac.explore.actions import ActionGenerator
 from somac.explore.explorer import ProgramExplorer
 from somac.explore.input_values import ValueGenerator, hints_of
 from somac.explore.search import SearchBudget
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
 from somart.core.base.editions import LATEST

@@ -12,7 +12,7 @@ import pytest
 from kill_campaign import PROGRAMS, audit_ledger
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
 

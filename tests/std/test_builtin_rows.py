@@ -7,8 +7,8 @@ import pytest
 from somac.codegen import generate, load_in_memory
 from somac.frontend.builtins import BUILTINS, Effect, Items, items_of, parse_row
 from somac.frontend.constant_evaluator import NotConstant, evaluate
-from somac.frontend.load import load_text
 from somac.frontend.program import handlers_of
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App
 from somart.core.model import row_expression

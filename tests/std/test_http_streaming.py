@@ -11,7 +11,7 @@ import trio.testing
 from test_http_in_jobs import attempt_of, no_proxy, provider, serving  # noqa: F401
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError, std
 from somart.core.base import limits

@@ -9,8 +9,8 @@ from typed_programs import loaded, mypy_findings, rejections, responses, running
 from somac.check import check
 from somac.codegen import generate
 from somac.frontend.diagnostics import Severity
-from somac.frontend.load import load
 from somac.frontend.text_edits import apply_edits
+from somac.load import load
 from somac.manifest import Manifest
 from somac.typecheck import infer
 from somart.core.errors import SomaError

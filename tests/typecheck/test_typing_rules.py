@@ -6,7 +6,7 @@ import pytest
 from typed_programs import loaded
 
 from somac.frontend import nodes as n
-from somac.frontend.load import load
+from somac.load import load
 from somac.typecheck import infer
 from somart.core.base.editions import LATEST
 

@@ -1,11 +1,11 @@
 """Spreads, defaults, named arguments, nested strings, aliases, generics and guards on cells."""
 
 import pytest
-from somac.frontend.load import load_text
 from typed_programs import loaded, responses
 
 from somac.check import check
 from somac.formatter import format_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.resolve.access_control import AccessPolicy, access_of
 

@@ -14,7 +14,7 @@ from somac.check import check
 from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
 from somac.frontend.diagnostics import Severity
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.asgi import AsgiApp
 from somart.core.backends.sqlite.engine import StandaloneEngine

@@ -8,7 +8,7 @@ from wire_programs import Service
 
 from somac.check import check
 from somac.codegen import generate
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 
 CONSTANTS = [

@@ -13,7 +13,7 @@ from served_programs import Served
 
 from somac.cli.compile_cache import load_compiled
 from somac.cli.handler_selection import choose_call
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somart.core.validation.dispatcher import Dispatcher, Principal
 from somart.core.values.json_codec import to_json
 from somart.embedded import open_app

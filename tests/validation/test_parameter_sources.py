@@ -6,7 +6,7 @@ import pytest
 from wire_programs import diagnostics, invalid_fields, service
 
 from somac.codegen.generate import generate
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart import client
 from somart.core.base.editions import LATEST

@@ -6,7 +6,7 @@ from functools import cache
 from served_programs import Served
 
 from somac.check import check
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
 

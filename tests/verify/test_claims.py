@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from verify_programs import PARCEL, PARCEL_TOML, report_on
 
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import Manifest, load_manifest
 from somac.verify import verify
 

@@ -7,8 +7,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from verify_programs import about, report_on
 
-from somac.frontend.load import load_text
 from somac.frontend.program import handlers_of
+from somac.load import load_text
 from somac.verify.constant_propagation import VALUES_MAX, ConstantPropagation
 from somart.core.base.editions import LATEST
 

@@ -6,7 +6,7 @@ import pytest
 from verify_programs import about, lines, machine, report_on
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.verify import verify
 from somart import App, SomaError

@@ -5,8 +5,8 @@ import pytest
 from somac.explore import SearchBudget, explore
 from somac.explore.slicing import Slicer
 from somac.frontend import nodes as n
-from somac.frontend.load import load_text
 from somac.frontend.program import sections
+from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
 

@@ -18,8 +18,8 @@ from verify_programs import manifest_of
 
 from somac.codegen import generate, load_in_memory
 from somac.frontend import nodes as n
-from somac.frontend.load import load_text
 from somac.frontend.program import Program, sections
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.report import VerifyReport, status_of

@@ -6,7 +6,7 @@ import pytest
 from verify_programs import machine, manifest_of, report_on
 
 from somac.frontend.diagnostics import Diagnostic
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import parse_manifest
 from somac.verify import verify
 from somac.verify.properties import COMPARED_MAX

@@ -8,7 +8,7 @@ import pytest
 from verify_programs import manifest_of
 
 from somac.codegen.counterexample_tests import emitted_tests, skipped_counterexamples
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.reports.liveness_verdicts import with_liveness
 from somac.verify import verify
 from somac.verify.report import VerifyReport, status_of, verdict_of

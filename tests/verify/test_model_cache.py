@@ -14,7 +14,7 @@ from verify_programs import manifest_of
 
 import somac
 import somart
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.verify import precomputed_models, verify
 from somac.verify.json_report import json_report
 from somac.verify.model_cache import ModelCache

@@ -16,8 +16,8 @@ from pathlib import Path
 import pytest
 
 from somac.frontend import nodes as n
-from somac.frontend.load import load, load_text
 from somac.frontend.program import Program, sections
+from somac.load import load, load_text
 from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.state_graph import MachineGraph

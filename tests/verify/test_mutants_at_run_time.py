@@ -17,8 +17,8 @@ from test_mutants import NAMES, Arrows, mutants, original
 from verify_reference import holds_in
 
 from somac.codegen import generate, load_in_memory
-from somac.frontend.load import load_text
 from somac.frontend.program import Program
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.ctl import parse

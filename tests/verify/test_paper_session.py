@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import load_manifest
 from somac.verify import verify
 from somac.verify.report import VerifyReport

@@ -15,7 +15,7 @@ from somac.explore import SearchBudget, explore
 from somac.explore.counterexample_report import TracedFinding
 from somac.explore.explorer import ProgramExplorer
 from somac.explore.replay import broken_after
-from somac.frontend.load import load, load_text
+from somac.load import load, load_text
 from somac.manifest import Manifest, load_manifest
 from somac.reports.verdicts import with_blocked_entities
 from somac.verify import verify

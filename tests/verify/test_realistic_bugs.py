@@ -11,9 +11,9 @@ from somac.explore import PriorResults, SearchBudget, explore, progress
 from somac.explore.explorer import ProgramExplorer
 from somac.explore.replay import broken_after
 from somac.explore.search_schedule import ALONE
-from somac.frontend.load import load
 from somac.frontend.nodes import DataRule
 from somac.frontend.program import sections
+from somac.load import load
 from somac.manifest import load_manifest
 
 ROOT = Path(__file__).parents[2]

@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from verify_programs import manifest_of
 
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.verify import replica_liveness_model, verify
 from somac.verify.ctl import parse
 from somac.verify.kripke import Kripke

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from verify_programs import lines, manifest_of, report_on
 
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.verify import verify
 from somac.verify.json_report import json_report
 from somac.verify.report import VerifyReport

@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from verify_programs import manifest_of, report_on
 
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.verify import replica_instantiation, replica_model, replica_safety, verify
 from somac.verify.kripke import Kripke
 from somac.verify.replica_liveness import CONVERGE

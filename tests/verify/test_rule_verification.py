@@ -8,7 +8,7 @@ import pytest
 
 from somac.explore import SearchBudget, explore
 from somac.explore.guided_search import GuidedSearch
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.prove import program_proofs
 from somac.prove.solver import Solver

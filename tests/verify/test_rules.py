@@ -6,7 +6,7 @@ import pytest
 
 from somac.explore import ExplorationResult, SearchBudget, explore
 from somac.explore.pytest_emitter import emitted_tests
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import load_manifest
 
 CASES = Path(__file__).parent / "rules"

@@ -4,7 +4,7 @@ import pytest
 
 from somac.explore import PriorResults, SearchBudget, explore
 from somac.explore.results import Lead
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest
 from somac.prove.bounded_search import committing_calls
 from somac.prove.verdicts import ProgramModel

@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from somac.frontend.load import load_text
 from somac.frontend.program import Program
+from somac.load import load_text
 from somac.verify.composition import composition_blocks, protocol_blocks
 from somac.verify.distribution import distribution_block
 from somac.verify.report import CheckResult

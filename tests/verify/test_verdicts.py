@@ -14,7 +14,7 @@ import pytest
 from somac.cli.commands import invoke
 from somac.cli.verify import Wanted, verify_files
 from somac.explore import SearchBudget, explore
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import load_manifest
 from somac.prove.program_proofs import ProgramProofs
 from somac.prove.results import Obstacle, Proof

@@ -17,8 +17,8 @@ from somac.cli.verify_summary import (
     summary_from_json,
     summary_from_report,
 )
-from somac.frontend.load import load_text
 from somac.frontend.source import Source, Span
+from somac.load import load_text
 from somac.manifest import load_manifest
 from somac.verify import verify
 from somac.verify.finding_messages import entity_noun, summarize_report

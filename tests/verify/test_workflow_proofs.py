@@ -6,7 +6,7 @@ from verify_programs import manifest_of
 from somac.check import check
 from somac.cli.commands import invoke
 from somac.frontend.diagnostics import Severity
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.prove.verdicts import Effort, ProgramModel, Verdicts
 from somac.reports import liveness_verdicts
 from somac.verify import verify

@@ -20,7 +20,7 @@ from somac import codegen
 from somac.check import check
 from somac.explore import SearchBudget
 from somac.frontend.diagnostics import Severity
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.plan.verdicts import Growth
 from somac.reports.liveness_verdicts import with_liveness
 from somac.reports.verdicts import with_verdicts

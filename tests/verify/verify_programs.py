@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from somac.frontend.load import load_text
+from somac.load import load_text
 from somac.manifest import Manifest, parse_manifest
 from somac.verify import verify
 from somac.verify.report import VerifyReport

@@ -22,7 +22,7 @@ from postgres_server import PostgresServer
 from somac.check import check
 from somac.cli import run_command
 from somac.cli.compile_pipeline import CompilationUnit, compile_in_memory
-from somac.frontend.load import load
+from somac.load import load
 from somac.manifest import load_manifest
 from somart.core.http.auth.api_keys import new_key
 
