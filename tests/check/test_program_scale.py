@@ -123,7 +123,7 @@ def test_what_stays_on_a_node_is_reported_unless_it_is_declared(part):
 @pytest.mark.parametrize(
     "body",
     [
-        f"{LOCAL_ROWS} on add() {{ rows.set(next_id(), 1) }}",
+        f"{LOCAL_ROWS} on add(id: Int) {{ rows.set(id, 1) }}",
         "memory { cache: Map<Int, Int> [ephemeral] }",
         "on double(n: Int) { n * 2 }",
     ],
@@ -190,3 +190,17 @@ def test_the_section_is_formatted_and_documented():
     text = f"{SCALE}\n\ncell Shop {{\n    on f() {{ 1 }}\n}}\n"
     assert format_text(text.replace(", ", "  ")).text == text
     assert SCALE in program_page(load_text(text, edition="2028").program, "shop").markdown
+
+
+@pytest.mark.parametrize("part", ["job queue", "next_id() counter"])
+def test_a_local_slot_does_not_hide_the_ids_or_jobs_of_its_cell(part):
+    (warning,) = unshared(f"{SHOP} cell Other {{ {LOCAL_ROWS} {UNSHARED[part]} }}")
+    assert f"its own {part} of cell 'Other'" in warning.message
+    assert [edit.text for edit in warning.edits] == [" [local]"]
+
+
+@pytest.mark.parametrize("level", ["eventual", "causal"])
+def test_the_fix_never_weakens_the_consistency_of_a_cell(level):
+    (warning,) = unshared(f"{SHOP.replace('strong', level)} cell Other {{ {ROWS} }}")
+    assert not warning.edits
+    assert "cannot choose its consistency" in warning.fix

@@ -52,14 +52,12 @@ def unshared_parts(program: Program, cell: n.Cell) -> tuple[str, ...]:
         for timer in written.sections
         if isinstance(timer, n.Every | n.After)
     ]
-    # The ids and jobs of local rows belong on the disk that has the rows.
-    if not any(has >= {"persistent", "local"} for has in properties.values()) or parts:
-        operations = effects_of(program).in_bodies(all_bodies(cell))
-        parts += [
-            part
-            for effect, part in _BY_EFFECT.items()
-            if any(operation.effects & effect for operation in operations)
-        ]
+    operations = effects_of(program).in_bodies(all_bodies(cell))
+    parts += [
+        part
+        for effect, part in _BY_EFFECT.items()
+        if any(operation.effects & effect for operation in operations)
+    ]
     return tuple(parts)
 
 
@@ -67,38 +65,49 @@ def _schedule(timer: n.Every | n.After) -> str:
     return " ".join(timer.span.source.text[timer.span.start : timer.body.span.start].split())
 
 
-def cluster_scale(program: Program, manifest: Manifest) -> str | None:
-    """Return the `scale` section that would share a cell, or None if there is only one node.
+def cluster_scale(program: Program, manifest: Manifest) -> tuple[str, bool] | None:
+    """Return the `scale` section that would share a cell, and whether it is `strong`.
 
-    It is that of a `strong` cell if there is one, because a cluster cannot gain a Raft log.
+    It is that of a `strong` cell if there is one. Return None if the program has only one node.
     """
     scaled = [(cell, scale) for cell in program.all_cells if (scale := scale_of(cell)) is not None]
     if manifest.cluster.etcd is None:
         scaled = [(cell, scale) for cell, scale in scaled if int(scale.get("replicas", 1)) > 1]
     if not scaled:
         return None
-    _, scale = max(scaled, key=lambda pair: consistency_of(pair[0]) == "strong")
+    model, scale = max(scaled, key=lambda pair: consistency_of(pair[0]) == "strong")
     entries = ", ".join(f"{key}: {scale[key]}" for key in _INHERITED if key in scale)
-    return f"scale {{ {entries or 'replicas: 1'} }}"
+    return f"scale {{ {entries or 'replicas: 1'} }}", consistency_of(model) == "strong"
 
 
 def check_unshared_cells(context: CheckContext) -> Iterator[Diagnostic]:
     """Warn about each cell that would differ from node to node."""
     program = context.program
-    scale = cluster_scale(program, context.manifest) if context.warns else None
-    if scale is None:
+    shared = cluster_scale(program, context.manifest) if context.warns else None
+    if shared is None:
         return
     for cell in program.all_cells:
         if parts := unshared_parts(program, cell):
             message = (
                 f"in a cluster, each node has its own {', '.join(parts)} of cell '{cell.name}'"
             )
-            fix = (
-                f"share it with `{scale}` in the cell or at the top level of the main file, or"
-                f" declare it `cell {cell.name} [local]`"
-            )
-            edit = _declared_local(cell) if opts_out(cell) else _appended(cell, scale)
-            yield replace(warning("W171", message, cell, fix), span=cell.name_span, edits=(edit,))
+            fix, edits = _remedy(cell, *shared)
+            yield replace(warning("W171", message, cell, fix), span=cell.name_span, edits=edits)
+
+
+def _remedy(cell: n.Cell, scale: str, is_strong: bool) -> tuple[str, tuple[Edit, ...]]:
+    """Return the advice and the edits. A weaker consistency is never chosen for the user."""
+    local = f"declare it `cell {cell.name} [local]`"
+    fix = f"share it with `{scale}` in the cell or at the top level of the main file, or {local}"
+    if not is_strong:
+        fix = (
+            f"{local}, or give it a `scale` section. `soma fix` cannot choose its consistency:"
+            " only `strong` keeps its transactions serializable, and an existing cluster needs a"
+            " restore to gain its first `strong` cell"
+        )
+    if opts_out(cell):
+        return fix, (_declared_local(cell),)
+    return fix, (_appended(cell, scale),) if is_strong else ()
 
 
 def _declared_local(cell: n.Cell) -> Edit:
