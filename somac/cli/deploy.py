@@ -19,6 +19,7 @@ def deploy(kind: str, path: str, out: str | None, force: bool, postgres: bool = 
         deployment_spec,
         files_for,
         on_postgres,
+        with_existing_volume,
         write_generated,
     )
 
@@ -44,7 +45,7 @@ def deploy(kind: str, path: str, out: str | None, force: bool, postgres: bool = 
     kept = 0
     try:
         folder.mkdir(parents=True, exist_ok=True)
-        for name, text in files_for(kind, facts).items():
+        for name, text in files_for(kind, with_existing_volume(facts, folder)).items():
             outcome = write_generated(folder / name, text, force)
             print_stdout(f"{outcome.value:9} {folder / name}")
             kept += outcome is WriteOutcome.KEPT

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from .manifests import KINDS, WriteOutcome, files_for, write_generated
+from .manifests import KINDS, WriteOutcome, files_for, with_existing_volume, write_generated
 from .settings import DeploymentSpec, deployment_spec, on_postgres
 
 __all__ = [
@@ -12,5 +12,6 @@ __all__ = [
     "deployment_spec",
     "files_for",
     "on_postgres",
+    "with_existing_volume",
     "write_generated",
 ]

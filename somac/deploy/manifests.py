@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from enum import Enum
 from hashlib import sha256
 from pathlib import Path
@@ -89,3 +89,13 @@ def is_unmodified(text: str) -> bool:
 
 def _digest(text: str) -> str:
     return sha256(text.encode()).hexdigest()[:16]
+
+
+def with_existing_volume(facts: DeploymentSpec, folder: Path) -> DeploymentSpec:
+    """Keep the first volume of the `compose.yaml` in `folder`, whatever `replicas` is now."""
+    try:
+        text = (folder / "compose.yaml").read_text("utf-8", "replace")
+    except (FileNotFoundError, NotADirectoryError):
+        return facts
+    mounted = re.search(r'^ +volumes: \["([\w.-]+):/data"\]', text, re.MULTILINE)
+    return replace(facts, first_volume=mounted[1]) if mounted else facts

@@ -67,6 +67,8 @@ class DeploymentSpec:
     """Whether `soma.toml` names the seeds."""
     spare_nodes: int = 0
     """How many nodes of an embedded cluster can be down while all data stays available."""
+    first_volume: str = ""
+    """The Compose volume that an earlier deployment gave its first node, which has its data."""
     postgres: bool = False
     encrypted: bool = False
     """Whether nodes on PostgreSQL need a key file."""
@@ -139,8 +141,8 @@ def deployment_spec(program: Program, manifest: Manifest, stem: str, source: str
 
     Raises ValueError if there is no room for the ports that follow `[serve] port`.
     """
-    scales = [scale for cell in program.all_cells if (scale := scale_of(cell)) is not None]
-    scales.append({key: entry.value for key, entry in program_entries(program).items()})
+    of_cells = [scale for cell in program.all_cells if (scale := scale_of(cell)) is not None]
+    scales = [*of_cells, {key: entry.value for key, entry in program_entries(program).items()}]
     about = manifest.package
     name = about.name if about.declared else stem
     description = about.description.strip() or f"{project_name(name)}, a Soma program"
@@ -161,7 +163,7 @@ def deployment_spec(program: Program, manifest: Manifest, stem: str, source: str
         settings=_settings(program, manifest),
         can_cluster=backend_conflict(program, manifest, "cluster") is None,
         has_seeds=bool(manifest.cluster.seeds),
-        spare_nodes=_spare_nodes(scales, manifest),
+        spare_nodes=_spare_nodes(of_cells, manifest),
     )
     highest = MAX_PORT - BUS_OFFSET * spec.replicas  # Compose publishes two ports for each node
     if spec.port > highest:

@@ -158,3 +158,30 @@ def test_a_unit_of_a_cluster_requires_seeds(tmp_path):
     assert required not in generate(tmp_path, "systemd", "replicas: 1")
     declared = '[cluster]\nseeds = ["127.0.0.1:8080"]\n'
     assert required not in generate(tmp_path, "systemd", STRONG, manifest=declared)
+
+
+@pytest.mark.parametrize(("before", "after"), [(1, 3), (3, 1), (3, 5)])
+def test_the_first_compose_node_keeps_its_volume_when_replicas_change(tmp_path, before, after):
+    def volumes(replicas):
+        file = yaml.safe_load(generate(tmp_path, "compose", f"replicas: {replicas}"))
+        mounts = [service["volumes"][0].partition(":")[0] for service in file["services"].values()]
+        assert mounts == list(file["volumes"])
+        assert len(mounts) == replicas
+        return mounts
+
+    old = volumes(before)
+    assert volumes(after)[: len(old)] == old[:after]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("ready", "is_applied"), [(3, True), (2, False)])
+def test_the_kubernetes_rollout_begins_only_if_all_pods_are_ready(tmp_path, ready, is_applied):
+    lines = generate(tmp_path, "kubernetes", STRONG).splitlines()
+    first = next(at for at, line in enumerate(lines) if "kubectl wait" in line)
+    kubectl = f"""kubectl() {{
+        case "$*" in wait*readyReplicas}}={ready}\\ *) ;; wait*) return 1 ;; *) echo "$1" ;; esac
+    }}"""
+    script = "\n".join([kubectl, *(line.removeprefix("#") for line in lines[first : first + 2])])
+    done = subprocess.run(["sh", "-c", script], capture_output=True, text=True)
+    assert done.stdout.split() == (["apply", "rollout"] if is_applied else [])
+    assert (done.returncode == 0) == is_applied
