@@ -27,6 +27,7 @@ from somart.core.jobs import dispatcher
 from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.storage.interface import ALL
 from somart.core.storage.rows import TableEntry
+from somart.core.txn.job_order import JobSequencer
 from somart.core.txn.job_ranks import POSITION
 from somart.core.txn.transaction import CURRENT
 from somart.sim.trio_scheduler import deterministic_scheduling
@@ -48,6 +49,7 @@ cell A {
     on delayed(key: String, id: String) { later closed(id) [by key, in 1min] }
     on several(key: String, id: String) { later closed(id) [by key, at_once 3] }
     on elsewhere(key: String, id: String) { B.forward(key, id) }
+    on fan(keys: List<String>, id: String) { for key in keys { later closed(key + id) [by key] } }
     on stop(id: String) { cancel closed(id) }
     on opened(id: String) [outside] { http_post("", id) }
     on closed(id: String) [outside] { http_post("", id) }
@@ -168,6 +170,50 @@ def test_order_survives_concurrent_clients_skewed_clocks_and_crashes(receiver, s
             assert receiver.of(key) == [id for id in committed if id.startswith(key)]
 
     on_stateless_nodes(script, seed, skew=20_000)
+
+
+def counters_of(nodes):
+    rows = nodes.database.snapshot().scan("#attempts", ALL)
+    return {key: entry for key, entry in rows if key.startswith("o ")}
+
+
+def test_each_key_has_its_own_counter_which_expires(receiver):
+    async def script(nodes):
+        app = nodes.apps["a"]
+        await app.operator_actions.pause(app.cells["A"], QUEUE, "A.closed", "operator", on=False)
+        await nodes.call("a", "fan", [f"a{number}" for number in range(100)], "")
+        earlier = {key: entry.value for key, entry in counters_of(nodes).items()}
+        await nodes.call("b", "fan", [f"b{number}" for number in range(100)], "")
+        counters = counters_of(nodes)
+        assert len(counters) == 200
+        assert {key: counters[key].value for key in earlier} == earlier
+        latest = nodes.database.clock() + limits.ORDER_RETENTION_MS + 1
+        assert all(0 < entry.expires <= latest for entry in counters.values())
+
+    on_stateless_nodes(script)
+
+
+def test_a_transaction_with_too_many_keys_keeps_its_place(receiver, monkeypatch):
+    monkeypatch.setattr(limits, "ORDER_COUNTERS", 2)
+    monkeypatch.setattr(JobSequencer, "_last_stored", lambda *_: [])  # as on a lagging replica
+    stage = Stage(program("scale { replicas: 3, consistency: strong }"), 3, seed=4)
+    receiver.seconds = 5
+
+    async def script(stage):
+        await stage.until(lambda: all(len(stage.voters(m)) == 3 for m in stage.up))
+        for machine, skew in zip(stage.machines, (4_000, 0, -4_000), strict=True):
+            machine.clock.jump(skew)
+        await stage.wait(10_000)
+        turns = [(0, "k"), (0, "kxy"), (1, "k"), (2, "kxy")]
+        for number, (at, keys) in enumerate(turns):
+            await stage.ask(stage.machines[at], "fan", list(keys), str(number))
+        app = stage.member(stage.machines[2]).app
+        rows = app.engine.hints().keys(app.attempt_tables[app.outboxes[app.cells["A"]]], ALL)
+        assert sum(key.startswith("o ") for key in rows) == 2
+        await stage.until(lambda: len(receiver.of("k")) == 4, 120_000)
+
+    stage.direct(script)
+    assert receiver.of("k") == ["k0", "k1", "k2", "k3"]
 
 
 def test_only_retries_priorities_and_delays_change_the_order(receiver):

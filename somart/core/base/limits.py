@@ -544,8 +544,13 @@ exceeds the time in which an idle node on PostgreSQL hears of the job.
 KEY_TURN_MS = 1_000
 """How long one node starts the jobs of a concurrency key, before the next node does."""
 
-ORDER_COUNTERS = 1_024
-"""Rows that number the jobs of all concurrency keys. Commits that use the same row take turns."""
+ORDER_COUNTERS = 2_000
+"""Counters of concurrency keys that one transaction writes. With more keys it writes a single one
+that all keys read, so that the counters do not halve the jobs that fit into `STRONG_ROWS`.
+"""
+
+ORDER_RETENTION_MS = 600_000
+"""How long a key's counter outlives its last number. Clocks must differ by less than this."""
 
 ORDER_SCAN_ROWS = 1_000
 """Jobs that are searched for the one ahead of a job, in an outbox that has no index."""

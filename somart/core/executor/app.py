@@ -286,7 +286,7 @@ class App:
     def _declare_attempt_tables(self) -> None:
         """An attempt commits together with its job, so it is stored where that is."""
         sealed = any(outbox.rules.encrypted for outbox in self.outboxes.values())
-        # Only the rows of rate limits expire, each at its own time.
+        # Only rate limits and sequence counters expire, each row at its own time.
         rules = SlotRules(
             self.persistent, encrypted=sealed, ttl=limits.RATE_RETENTION_MS, transient=True
         )

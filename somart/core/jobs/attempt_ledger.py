@@ -5,7 +5,7 @@ A row's key begins with its kind:
 * `a`: an attempt, written before its work begins and deleted with its outcome.
 * `s`: one of the `at_once` slots of a concurrency key, which an attempt occupies.
 * `l`: the recent starts under a rate limit.
-* `o`: the last sequence number of some concurrency keys (`txn/job_order.py`).
+* `o`: the last sequence number of a concurrency key (`txn/job_order.py`).
 * `r`: a runner, which is one process's registration and lease.
 * `p`: the retry state of a job whose own row must not be written, as its memory is merged.
 """

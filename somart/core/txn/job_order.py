@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from functools import partial
-from zlib import crc32
 
 from ..base import limits
 from ..storage.fetching import gather
@@ -24,7 +23,12 @@ from .owner import StorageHost
 from .transaction import Transaction, fetched
 
 COUNTER = "o"
-"""The kind of row in a table of attempts that holds the last sequence number of some keys."""
+"""The kind of row in a table of attempts that holds the last sequence number of an order key."""
+_ANY_KEY = f"{COUNTER} *"
+"""The counter of the transactions that have too many keys to write a counter for each.
+
+A remote store does without it: it has no limit on rows, and would lock this one for each hot key.
+"""
 
 
 class PositionReader:
@@ -84,21 +88,25 @@ class JobSequencer(LoopExtension):
         if not jobs:
             return
         counters = self._counters_of(transaction, jobs)
-        reads = [partial(transaction.base.get, *row) for row in counters]
+        shared = list(dict.fromkeys((table, _ANY_KEY) for table, _ in counters if not table.remote))
+        reads = [partial(transaction.base.get, *row) for row in (*counters, *shared)]
         counted = [entry.value for entry in await fetched(gather, reads) if entry is not None]
-        now = self._app.engine.clock() * PER_MILLISECOND
-        self._last = max(self._last, now, *counted, *self._last_stored(transaction, jobs))
+        now = self._app.engine.clock()
+        stored = self._last_stored(transaction, jobs)
+        self._last = max(self._last, now * PER_MILLISECOND, *counted, *stored)
         for (outbox, key), job in jobs.items():
             self._last += 1
             transaction.write(outbox, key, job_entry(key, replace(job, sequence=self._last)))
-        for row in counters:
-            transaction.write(*row, TableEntry(self._last))
+        # A counter is needed only until every clock has passed its number.
+        expires = self._last // PER_MILLISECOND + limits.ORDER_RETENTION_MS
+        for table, key in shared if shared and len(counters) > limits.ORDER_COUNTERS else counters:
+            transaction.write(table, key, TableEntry(self._last, now, expires))
 
     def _counters_of(self, transaction: Transaction, jobs: Mapping[RowKey, Job]) -> list[RowKey]:
         if transaction.final:  # a conflict at a counter would repeat its external effect
             return []
         rows = (
-            (self._app.attempt_tables[outbox], _counter_key(job))
+            (self._app.attempt_tables[outbox], f"{COUNTER} {job.order_key}")
             for (outbox, _), job in jobs.items()
             if job.policy.at_once == 1 and (outbox.strong or outbox.remote)
         )
@@ -111,8 +119,3 @@ class JobSequencer(LoopExtension):
         ends = {order_end(job.order_key) for job in jobs.values()}
         rows = filter(None, map(positions.last_before, sorted(ends)))
         return [entry.value["sequence"] for row in rows if (entry := reader.get(*row))]
-
-
-def _counter_key(job: Job) -> str:
-    """Keys share a fixed number of rows, so none has to expire by a clock."""
-    return f"{COUNTER} {crc32(job.order_key.encode()) % limits.ORDER_COUNTERS}"
