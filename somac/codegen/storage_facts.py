@@ -10,7 +10,7 @@ from somart.core.storage.value_codec import encode
 from ..frontend import nodes as n
 from ..frontend.program import Program, sections
 from ..resolve.constant_values import NotConstant, default_of
-from ..resolve.id_flow import id_sources
+from ..resolve.id_flow import id_sources, seeded_id_tables
 from ..resolve.jobs import job_calls
 from ..resolve.runtime_types import runtime_type
 from ..resolve.stored_names import Named, stored_name, stored_names
@@ -20,15 +20,16 @@ from .type_facts import type_facts
 def storage_facts(program: Program) -> dict[str, object]:
     """Return the arguments of `StorageFacts` that are not empty."""
     payloads = {name: _payload(info.decl) for name, info in program.variants.items()}
-    found = {
+    facts = {
         "former_names": dict(_former_names(program)),
         "field_defaults": dict(_defaults(program)),
         "payloads": {name: fields for name, fields in payloads.items() if fields},
         "enqueued": sorted(set(_enqueued(program))),
         "id_sources": id_sources(program),
+        "seeded_id_tables": seeded_id_tables(program),
         **type_facts(program),
     }
-    return {name: value for name, value in found.items() if value}
+    return {name: value for name, value in facts.items() if value}
 
 
 def _former_names(program: Program) -> Iterator[tuple[str, str]]:

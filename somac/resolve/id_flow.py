@@ -17,6 +17,7 @@ from ..frontend.program import Program, sections
 from .bodies import Body
 from .callgraph import call_graph
 from .effects import effects_of
+from .routes import START_HOOKS
 from .stored_names import stored_names
 
 Origins = set[tuple[str, str]]
@@ -34,6 +35,12 @@ def id_sources(program: Program) -> dict[str, dict[str, str]]:
         return {}
     found = _IdFlow(program).tables()
     return {table: dict(sorted(origins)) for table, origins in sorted(found.items()) if origins}
+
+
+def seeded_id_tables(program: Program) -> list[str]:
+    """Return the tables whose keys are ids, and which a start hook may write."""
+    keyed = {table for table in id_sources(program) if not table.endswith(IN_VALUES)}
+    return sorted(keyed & _IdFlow(program).seeded()) if keyed else []
 
 
 class _IdFlow:
@@ -65,6 +72,10 @@ class _IdFlow:
         for table in [table for table, origins in found.items() if origins]:
             found.pop(table + IN_VALUES, None)
         return found
+
+    def seeded(self) -> set[str]:
+        hooks = (body for body in self._bodies if body.name in START_HOOKS and not body.params)
+        return {table for body in self._graph.reachable(hooks) for table, _ in self._keys(body)}
 
     def _assignments(self, body: Body) -> Iterator[tuple[tuple[int, str], n.Node]]:
         """Yield each variable, parameter or result that a body supplies, with the expression."""

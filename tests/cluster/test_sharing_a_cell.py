@@ -165,6 +165,62 @@ def test_conflicting_rows_wait_for_the_operator(conflict, versions, tmp_path, ca
         assert [len(node.get("/known")["emails"]) for node in nodes] == [2, 2]
 
 
+SALES = """
+TOP
+cell Sales {
+    memory {
+        products: Map<Int, String> [persistent]
+        orders: Map<Int, Int> [persistent]
+        revenue: Map<String, Int> [persistent]
+        buyers: Map<String, Bool> [persistent]
+    }
+    on init() { if products.len == 0 { stock("tea") } }
+    on stock(name: String) [POST "/stock", public] { products.set(next_id(), name) }
+    on order() [POST "/order", public] { orders.set(next_id(), 999) }
+    on pay(name: String) [POST "/pay", public] {
+        revenue.set("total", (revenue["total"] ?? 0) + 999)
+        buyers.set(name, true)
+    }
+    on buyer_names() [GET "/buyers", public] { buyers.keys }
+}
+cell Base {
+    memory { notes: Map<Int, Int> [persistent] }
+    scale { replicas: 3, consistency: strong }
+}
+"""
+
+
+@pytest.fixture(scope="module")
+def sales(tmp_path_factory):
+    tops = ("", "scale { replicas: 3, consistency: strong }")
+    return [build(SALES.replace("TOP", top), tmp_path_factory.mktemp("sales")) for top in tops]
+
+
+def test_equal_rows_under_one_id_conflict(sales, tmp_path, capsys):
+    own, shared = sales
+    with Cluster(own, tmp_path) as cluster:
+        nodes = cluster.of(2)
+        for node in nodes:
+            post(node, "order")
+        restart(nodes, shared)
+        (held,) = [node for node in nodes if warnings_of(node, capsys)]
+        assert "1 of them conflict with the cluster's in Sales.orders." in held.log
+        assert (held.data / "set-aside-1").exists()
+
+
+def test_other_equal_rows_are_reported_but_block_nothing(sales, tmp_path, capsys):
+    own, shared = sales
+    with Cluster(own, tmp_path) as cluster:
+        nodes = cluster.of(2)
+        for node in nodes:
+            post(node, "pay", name=node.name)
+        restart(nodes, shared)
+        (later,) = [node for node in nodes if warnings_of(node, capsys)]
+        assert "except for 2 that the cluster already had" in warnings_of(later, capsys)
+        assert (later.data / "set-aside-1").exists()
+        assert [node.get("/buyers") for node in nodes] == [["n1", "n2"]] * 2
+
+
 def test_the_two_versions_do_not_connect(versions, tmp_path):
     own, shared = versions("strong")
     with Cluster(own, tmp_path) as cluster:

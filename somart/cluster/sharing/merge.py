@@ -1,7 +1,9 @@
 """Writes the rows that a member has set aside to the shared tables: all of them, or none.
 
 Nodes have drawn the same ids for different things. If order 1 of this node conflicts with the
-cluster's, its state, its lines and its jobs must not attach to the other order either.
+cluster's, its state, its lines and its jobs must not attach to the other order either. That
+holds even if the two orders are equal. Other equal rows may be one fact, like those that `init`
+seeds, or two, like each node's revenue: they do not block the merge, but the operator is told.
 """
 
 from __future__ import annotations
@@ -11,7 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 import trio
 
@@ -46,8 +48,16 @@ _TURN = "merging"
 _PROGRESS = "#merged_rows"
 
 
+class _Progress(NamedTuple):
+    """How many rows were handled, and of those, skipped as conflicting or as already present."""
+
+    done: int = 0
+    conflicting: int = 0
+    coinciding: int = 0
+
+
 def declare_progress(engine: ClusterEngine) -> TableHandle:
-    """Return the node's own table of merged and skipped rows, by folder. Call it before `open`."""
+    """Return the node's own table of each folder's `_Progress`. Call it before `open`."""
     return engine.table(_PROGRESS, SlotRules(persistent=True))
 
 
@@ -63,6 +73,8 @@ class RowMerge:
             getattr(cell, decl.attribute) for cell in cells for decl in cell.soma_slots.values()
         )
         self._slots = [getattr(slot, "local", slot) for slot in slots]
+        storage = app.spec.storage
+        self._keyed_by_ids = storage.id_sources.keys() - storage.seeded_id_tables
         tables = filter(None, map(engine.local.known, record.rows))
         self._tables = sorted(
             tables, key=lambda table: OUTBOX in table.name
@@ -83,11 +95,11 @@ class RowMerge:
                     return await self._finish_with_conflicts(conflicts)
             record.state = "merging"
             self._ledger.save()
-            start = skipped = 0
+            start, progress = 0, _Progress()
             for rows in self._batches(archive):
-                skipped = await self._in_turn(partial(self._write, rows, start))
+                progress = await self._in_turn(partial(self._write, rows, start))
                 start += len(rows)
-        return await self._finish(skipped)
+        return await self._finish(progress)
 
     def _batches(self, archive: Database) -> Iterator[Rows]:
         rows = ((table, *item) for table in self._tables for item in archive.load(table))
@@ -125,7 +137,7 @@ class RowMerge:
         if table.name not in self._row_tables or self._has_expired(entry):
             return False
         if not table.log and (theirs := transaction.get(table, key)) is not None:
-            return not equal(theirs.value, entry.value)
+            return table.name in self._keyed_by_ids or not equal(theirs.value, entry.value)
         slots = (slot for slot in self._slots if table in (slot.table, slot.log))
         try:
             for unique in (unique for slot in slots for unique in slot.unique):
@@ -139,12 +151,12 @@ class RowMerge:
     def _has_expired(self, entry: TableEntry) -> bool:
         return 0 < entry.expires <= self._engine.clock()
 
-    def _write(self, rows: Rows, start: int) -> int:
-        """Write the rows from position `start`, and return how many were skipped so far."""
-        transaction, progress = CURRENT.get(), declare_progress(self._engine)
-        done, skipped = (transaction.get(progress, self._record.folder) or TableEntry([0, 0])).value
-        if done > start:
-            return int(skipped)
+    def _write(self, rows: Rows, start: int) -> _Progress:
+        """Write the rows from position `start`, and return the progress so far."""
+        transaction, marker = CURRENT.get(), (declare_progress(self._engine), self._record.folder)
+        before = _Progress(*(transaction.get(*marker) or TableEntry([])).value)
+        if before.done > start:
+            return before
         # All reads come first, because one that must wait repeats this step.
         fitting = [row for row in rows if not self._is_conflict(*row)]
         missing = [row for row in fitting if row[0].log or transaction.get(*row[:2]) is None]
@@ -154,9 +166,19 @@ class RowMerge:
                 transaction.write(
                     table, self._app.engine.record_key(table) if table.log else key, copy
                 )
-        skipped += len(rows) - len(fitting)
-        transaction.write(progress, self._record.folder, TableEntry([start + len(rows), skipped]))
-        return int(skipped)
+        coinciding = self._count_live(fitting) - self._count_live(missing)
+        progress = _Progress(
+            start + len(rows),
+            before.conflicting + len(rows) - len(fitting),
+            before.coinciding + coinciding,
+        )
+        transaction.write(*marker, TableEntry(list(progress)))
+        return progress
+
+    def _count_live(self, rows: Rows) -> int:
+        """Count the program's own rows, without expired ones and those that describe them."""
+        own = (entry for table, _, entry in rows if table.name in self._row_tables)
+        return sum(not self._has_expired(entry) for entry in own)
 
     async def _finish_with_conflicts(self, conflicts: list[str]) -> str:
         await self._in_turn(lambda: None, is_last=True)
@@ -170,18 +192,19 @@ class RowMerge:
         self._ledger.save()
         return ""
 
-    async def _finish(self, skipped: int) -> str:
+    async def _finish(self, progress: _Progress) -> str:
         rules = self._app.rules
         forget = (lambda: None) if rules is None else lambda: rules.forget_unenforced(CURRENT.get())
         await self._in_turn(forget, is_last=True)  # so that the rules are validated again
         record = self._record
         record.state, record.warning = "merged", ""
         originals = f"They are also in '{self._folder}', which --data can open, until you delete it"
-        if skipped:
-            record.warning = (
-                f"{self._summary} were merged, except for {skipped} that conflict with the "
-                f"cluster's. {originals}"
-            )
+        reasons = (
+            (progress.conflicting, "that conflict with the cluster's"),
+            (progress.coinciding, "that the cluster already had with the same key and value"),
+        )
+        if skipped := " and ".join(f"{count} {reason}" for count, reason in reasons if count):
+            record.warning = f"{self._summary} were merged, except for {skipped}. {originals}"
         elif not all(table.strong for table in self._tables):
             record.warning = (
                 f"{self._summary} were merged, but another node's row with the same key may "

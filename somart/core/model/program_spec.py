@@ -591,6 +591,7 @@ class StorageFacts:
       the number of arguments.
     * `id_sources`: by table, the cells whose `next_id` gives its keys, each with a handler that
       draws them.
+    * `seeded_id_tables`: those of these tables that `init` may write.
     * `constrained`: the types of the fields that have constraints, by `Record.field`.
     * `wire_names`: by `Type.Variant`.
     * `patches`: the records whose fields may be absent.
@@ -611,6 +612,7 @@ class StorageFacts:
     formats: tuple[str, ...] = ()
     strict_types: bool = False
     unchecked_sums: tuple[str, ...] = ()
+    seeded_id_tables: tuple[str, ...] = ()
     wire: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
 
     @property
