@@ -22,7 +22,7 @@ from ..standalone.backend import load_data
 from ..standalone.backup import BackupError
 from ..standalone.bus_host import BusHost, BusMember, OperatorServices
 from .bootstrap import ClusterNode
-from .join_checks import BootError, validate_program, with_seeds_to_ask
+from .join_checks import BootError, has_peers, validate_program, with_seeds_to_ask
 from .log_purge import await_replication, purge_before_stop, purge_logs
 from .member_deploy import MemberDeploy
 from .member_links import MemberLinks
@@ -57,6 +57,7 @@ class ClusterBackend:
         self._begins_anew = False
         self._running = trio.CancelScope()
         self._app: App | None = None
+        self._has_peers: bool
         member = self._member = self._create_member()
         try:
             self._own_data = OwnData(self._spec, self._options, member.engine)
@@ -75,6 +76,7 @@ class ClusterBackend:
             if self._options.cluster.join:
                 validate_program(self._spec, self._options)
             restore_recovery_backup(self._options.data, self._log.line)
+            self._has_peers = has_peers(self._spec, self._options)
             cluster = with_seeds_to_ask(self._spec, self._options)
             self._options = replace(self._options, cluster=cluster)
             stop = self._context.stopper.request
@@ -95,7 +97,7 @@ class ClusterBackend:
 
     async def prepare(self, app: App) -> str:
         self._app, member, host = app, self._member, self._host
-        line = await host.listen(is_required=True)
+        line = await host.listen(is_member=True, has_peers=self._has_peers)
         member.attach(host.addresses, app.events)
         backup = partial(member_backup, self._spec, member)
         hello = member.hello(host.addresses)

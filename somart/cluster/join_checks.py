@@ -27,6 +27,13 @@ class BootError(Exception):
     """The node cannot start as a cluster member. The message is for the user."""
 
 
+def has_peers(spec: ProgramSpec, options: ServeOptions) -> bool:
+    """Return whether a node has seeds or other members, or finds them through etcd."""
+    if options.cluster.join or options.cluster.own_seed or options.etcd is not None:
+        return True
+    return DataPreflight(spec, options.data, counted=False).member
+
+
 def with_seeds_to_ask(spec: ProgramSpec, options: ServeOptions) -> ClusterOptions:
     """Return options with which a first seed tries to join the others, unless it has data.
 

@@ -53,7 +53,7 @@ class StandaloneBackend:
         return str(self.store.database_path or self._context.options.data / "soma.db")
 
     async def prepare(self, app: App) -> str:
-        line = await self._host.listen(is_required=False)
+        line = await self._host.listen()
         self._context.log.node = self.name
         command = partial(self._run_command, app)
         self._host.open(app, OperatorServices(self.status_source().status, command, self._backup))

@@ -19,7 +19,7 @@ from ..core.node.data_commands import run_data_command
 from ..core.node.options import DEFAULT_HOST, MAX_PORT
 from ..core.node.single_node import NodeAddresses
 from ..core.protocols.wire.clocks import SystemClock
-from ..core.protocols.wire.cluster_options import BUS_OFFSET
+from ..core.protocols.wire.cluster_options import BUS_OFFSET, join_address
 from ..core.protocols.wire.handshake import Hello
 from ..core.protocols.wire.messages import DATA_COMMANDS, Command, Done, Status
 from ..core.protocols.wire.transport_security import bus_security_of, check_bus_security
@@ -31,6 +31,11 @@ if TYPE_CHECKING:
     from ..core.http.application import Site
     from ..core.http.dashboard.routes import Dashboard
     from ..core.node.backend_interface import NodeContext
+
+_TO_BE_JOINED = (
+    "before other machines can join, give all nodes --cluster-secret-file FILE, or --tls-cert, "
+    "--tls-key and --tls-ca"
+)
 
 
 class OperatorServices(NamedTuple):
@@ -66,8 +71,12 @@ class BusHost:
         """The name by which linked programs know this node."""
         return self._context.options.node_id or self.addresses.bus or self.addresses.http
 
-    async def listen(self, is_required: bool) -> str:
-        """Open the port and return the banner's line. A standalone node can run without it."""
+    async def listen(self, is_member: bool = False, has_peers: bool = False) -> str:
+        """Open the port and return the banner's line. Raises StartupError.
+
+        Only a cluster member needs the port. An unprotected bus stays on loopback, which is an
+        error if the node has peers.
+        """
         options = self._context.options
         cluster = options.cluster
         port = 0 if options.port == 0 else self._context.http_port + BUS_OFFSET
@@ -75,19 +84,23 @@ class BusHost:
             return f"bus: off, {port} is not a valid port"
         has_tls = cluster.tls is not None
         unsafe = check_bus_security(options.host, cluster.secret, has_tls, cluster.insecure)
-        if unsafe is not None and is_required:
+        if unsafe is not None and has_peers:
             raise StartupError(unsafe)
         try:
             host = options.host if unsafe is None else DEFAULT_HOST
             self._listeners = await self._context.listen(port, host)
         except StartupError as error:
-            if is_required:
+            if is_member:
                 raise
             return f"bus: off, {error}"
         port = port_of(self._listeners)
-        self.addresses = self.addresses._replace(bus=advertised_address(options, port))
-        limited = "" if unsafe is None else " loopback only: no secret or TLS is configured"
-        return f"bus: listening on :{port}{limited}"
+        address, line = advertised_address(options, port), f"bus: listening on :{port}"
+        if unsafe is not None:
+            line += " loopback only: no secret or TLS is configured"
+            if is_member:  # a local node that joins must be able to dial it
+                address, line = join_address(host, port), f"{line}; {_TO_BE_JOINED}"
+        self.addresses = self.addresses._replace(bus=address)
+        return line
 
     def open(self, app: App, services: OperatorServices, member: BusMember | None = None) -> None:
         """Create the bus, and the app's links to other programs."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import subprocess
 import sys
 from collections.abc import Callable
@@ -109,15 +110,37 @@ def somac(*words: str) -> subprocess.CompletedProcess[str]:
 @pytest.mark.usefixtures("own_network")
 def test_an_unprotected_bus_listens_only_on_loopback(cluster: MakeCluster, tmp_path: Path) -> None:
     nodes = cluster("eventual")
-    node = nodes.add()
+    node = nodes.add(options=("--host", "0.0.0.0", "--advertise", "127.0.0.2"))
+    advertised = ("127.0.0.2", node.port + 2)
+    node.start()
+    node.wait_ready()
+    assert "loopback only: no secret or TLS is configured; before other machines can" in node.log
+    assert [member["address"] for member in node.status()["members"]] == [node.bus]
+    with pytest.raises(ConnectionRefusedError):
+        socket.create_connection(advertised)
+    node.stop()
+    for allowed in (("--insecure",), ("--cluster-secret-file", secret(tmp_path, "ours"))):
+        node.start(*allowed)
+        node.wait_ready()
+        assert node.status()["members"][0]["address"] == f"127.0.0.2:{node.port + 2}"
+        socket.create_connection(advertised).close()
+        node.stop()
+
+
+@pytest.mark.usefixtures("own_network")
+@pytest.mark.parametrize("peers", ["members", "seeds"])
+def test_a_node_with_peers_does_not_start_unprotected(cluster: MakeCluster, peers: str) -> None:
+    nodes = cluster("eventual")
+    if peers == "members":
+        node = nodes.of(2)[0]
+        node.stop()
+    else:
+        node = nodes.add()
+        node.environment = {"SOMA_SEEDS": f"{node.bus},{nodes.add().bus}"}
     node.start("--host", "0.0.0.0")
     assert node.process is not None
     assert node.process.wait(timeout=60) == 1
     assert "the bus on 0.0.0.0 would accept unauthenticated connections" in node.log
-    for allowed in (("--insecure",), ("--cluster-secret-file", secret(tmp_path, "ours"))):
-        node.start("--host", "0.0.0.0", *allowed)
-        node.wait_ready()
-        node.stop()
 
 
 def test_remote_clients_cannot_see_the_cluster_status(

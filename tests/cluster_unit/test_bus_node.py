@@ -176,10 +176,12 @@ def test_a_secret_admits_authenticated_peers(tmp_path: Path) -> None:
             watcher.line("watching ")
 
 
-def test_a_program_for_several_nodes_does_not_start_unprotected(tmp_path: Path) -> None:
+@pytest.mark.usefixtures("own_network")
+def test_a_node_with_seeds_does_not_start_unprotected(tmp_path: Path) -> None:
     scaled = PROGRAM.replace("memory", "scale { replicas: 3 consistency: eventual }\n    memory")
     (tmp_path / "app.cell").write_text(scaled)
     words = [sys.executable, "-m", "somac", "serve", "app.cell", "-p", "0", "--host", "0.0.0.0"]
+    words += ["--join", "127.0.0.1:9000"]
     done = forked.run(words, cwd=tmp_path, capture_output=True, text=True, timeout=WAIT_SECONDS)
     assert done.returncode == 1
     assert "error: the bus on 0.0.0.0 would accept unauthenticated connections" in done.stderr
