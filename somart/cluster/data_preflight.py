@@ -12,14 +12,25 @@ from typing import TYPE_CHECKING
 import apsw
 
 from ..core.backends.placement import ADDED_FIELDS, SCHEMA, placements_of, strong_tables_of
-from ..core.backends.sqlite.closed_directory import closed_directory, open_exclusively
-from ..core.backends.sqlite.member_directory import MEMBERS, RAFT_META, catalogue, other_members
+from ..core.backends.sqlite.closed_directory import (
+    ClosedDirectory,
+    closed_directory,
+    open_exclusively,
+)
+from ..core.backends.sqlite.member_directory import (
+    MEMBERS,
+    RAFT_META,
+    catalogue,
+    other_members,
+    reject_unapplied_log,
+)
 from ..core.base.timer_ticks import DUE, TICKS
 from ..core.model.migration_spec import MIGRATIONS
 from ..core.protocols.wire.messages import MemberState
 from ..core.schema.model import KEY, decode_record, schema_of
 from ..core.schema.scale_changes import scale_changes
 from .membership.member_table import JOINING
+from .node_assembly import voter_count
 
 if TYPE_CHECKING:
     from ..core.txn.program import ProgramSpec
@@ -92,11 +103,24 @@ class DataPreflight:
         with closed_directory(self._file.parent) as directory:
             stored, members = directory.string(SCHEMA, KEY), directory.members
             # Restored data has the old schema until the first start of its new cluster completes.
-            log_fits = bool(directory.count(RAFT_META)) == bool(strong_tables_of(spec))
+            log_fits = _log_fits(directory, spec)
         if not (stored and members) or (members == 1 and log_fits):
             return []
         changes = scale_changes(decode_record(stored).schemas[0], schema_of(spec))
-        return [f"{one.text}: {one.remedy}" for one in changes if one.breaks(members)]
+        return [f"{change.text}: {change.remedy}" for change in changes if change.breaks(members)]
+
+    def needs_new_cluster(self, spec: ProgramSpec) -> bool:
+        """Return whether a lone member has a Raft log but no strong cell, or the reverse.
+
+        Raises SomaError if its tables lack some writes of that log.
+        """
+        if self.member or not self.has_cluster:
+            return False
+        with closed_directory(self._file.parent) as directory:
+            if _log_fits(directory, spec):
+                return False
+            reject_unapplied_log(directory.connection, self._file.parent)
+        return True
 
     def forget_cluster(self) -> None:
         """Delete the cluster metadata and keep the data.
@@ -122,6 +146,10 @@ class DataPreflight:
             return open_exclusively(self._file)
         except apsw.Error as error:
             raise OSError(f"cannot open '{self._file}': {error}") from error
+
+
+def _log_fits(directory: ClosedDirectory, spec: ProgramSpec) -> bool:
+    return bool(directory.count(RAFT_META)) == bool(voter_count(spec))
 
 
 def _count(connection: apsw.Connection, table: str) -> int:

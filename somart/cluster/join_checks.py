@@ -60,6 +60,16 @@ def prepare(spec: ProgramSpec, options: ServeOptions, log: Callable[[str], None]
         brought.forget_cluster()
     if options.etcd is None:
         _validate_scale(spec, brought, log)
+        _end_outdated_cluster(spec, brought)
+
+
+def _end_outdated_cluster(spec: ProgramSpec, data: DataPreflight) -> None:
+    """Let a lone member found a new cluster with its data, since one cannot gain or lose Raft."""
+    try:
+        if data.needs_new_cluster(spec):
+            data.forget_cluster()
+    except SomaError as error:
+        raise BootError(f"{error}. Do that with the program's previous `scale`") from error
 
 
 def _validate_scale(spec: ProgramSpec, data: DataPreflight, log: Callable[[str], None]) -> None:

@@ -88,14 +88,17 @@ def _of_cell(path: str, before: Scale | None, after: Scale | None) -> Iterator[S
 
 
 def _of_raft_log(old: Schema, new: Schema) -> Iterator[ScaleChange]:
-    """A cluster has a Raft log from its creation to its end, or never (design/consensus.md)."""
+    """A cluster has a Raft log from its creation to its end, or never (design/consensus.md).
+
+    The cluster of a lone member ends when its program has no `scale` left.
+    """
     before, after = (
-        [path for path, scale in one.scales.items() if scale.consistency == STRONG]
-        for one in (old, new)
+        [path for path, scale in schema.scales.items() if scale.consistency == STRONG]
+        for schema in (old, new)
     )
     if old.scales and after and not before:
         text = f"'{after[0]}' is the first strong cell: the running cluster has no Raft log for it"
         yield ScaleChange(text, members=1)
     elif before and not after:
         text = f"'{before[0]}' was the last strong cell: a cluster cannot give up its Raft log"
-        yield ScaleChange(text, members=1)
+        yield ScaleChange(text, members=1 if new.scales else SEVERAL)
