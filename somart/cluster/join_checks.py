@@ -14,6 +14,7 @@ from ..core.errors import SomaError
 from ..core.node.single_node import REMOVE_SEEDS, replicas_of
 from .data_preflight import DataPreflight
 from .eventual.standalone_import import quarantine_database
+from .seed_probe import seeds_in_a_cluster
 
 if TYPE_CHECKING:
     from ..core.node.options import ServeOptions
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from ..core.txn.program import ProgramSpec
 
 _CHOICES = "use --merge to add it to the cluster, or --discard-local to archive it"
+_DISCARD = "use --discard-local to archive it"
 
 
 class BootError(Exception):
@@ -37,14 +39,25 @@ def has_peers(spec: ProgramSpec, options: ServeOptions) -> bool:
 def with_seeds_to_ask(spec: ProgramSpec, options: ServeOptions) -> ClusterOptions:
     """Return options with which a first seed tries to join the others, unless it has data.
 
-    Standalone or restored data is meant to found a cluster. `other_seeds` remains only if it asks.
+    Standalone or restored data founds a cluster, unless a seed replies that it has one.
+    `other_seeds` remains only if the node waits for all replies. Raises BootError.
     """
     cluster, folder = options.cluster, options.data
     if not cluster.other_seeds:
         return cluster
-    if DataPreflight(spec, folder, counted=False).has_cluster or DataPreflight(spec, folder).total:
+    if DataPreflight(spec, folder, counted=False).has_cluster:
         return replace(cluster, other_seeds=())
-    return replace(cluster, join=cluster.other_seeds, local_data="ask")
+    brought = DataPreflight(spec, folder)
+    if not brought.total:
+        return replace(cluster, join=cluster.other_seeds, local_data="ask")
+    members = seeds_in_a_cluster(cluster)
+    if members and cluster.local_data == "ask":
+        raise BootError(
+            f"a cluster is running at {', '.join(members)}, and this node has existing data, "
+            f"{brought}: {_DISCARD if brought.strong else _CHOICES}. To found a new cluster with "
+            "this data, first stop all nodes of that one and empty their data directories"
+        )
+    return replace(cluster, join=cluster.other_seeds if members else (), other_seeds=())
 
 
 def prepare(spec: ProgramSpec, options: ServeOptions, log: Callable[[str], None]) -> None:
@@ -107,8 +120,8 @@ def _validate_data(spec: ProgramSpec, options: ServeOptions, log: Callable[[str]
         raise BootError(f"this node has existing data, {brought}: {_CHOICES}")
     if brought.strong:
         raise BootError(
-            f"this node has existing data, {brought}, and strong memory cannot be merged: use "
-            "--discard-local to archive it"
+            f"this node has existing data, {brought}, and strong memory cannot be merged: "
+            f"{_DISCARD}"
         )
     if brought.total:
         log(f"cluster: merging this node's existing data, {brought}")

@@ -129,7 +129,10 @@ def test_the_way_out_founds_a_cluster_that_needs_no_seed_again(deployed):
         assert first.status()["cluster"] == name
 
 
-def test_restored_data_founds_a_cluster_without_the_other_seeds(deployed, tmp_path):
+@pytest.mark.parametrize("is_second_running", [False, True])
+def test_restored_data_founds_a_cluster_without_the_other_seeds(
+    deployed, tmp_path, is_second_running
+):
     with deployed("compose") as cluster:
         first, original = cluster.nodes[0], cluster.add()
         original.start()
@@ -139,8 +142,36 @@ def test_restored_data_founds_a_cluster_without_the_other_seeds(deployed, tmp_pa
         assert run_command(["backup", address_of(original), "-o", backup]) == 0
         original.kill()
         assert run_command(["restore", backup, "--data", str(first.data)]) == 0
+        if is_second_running:
+            cluster.nodes[1].start()
+            until(lambda: "cannot link" in cluster.nodes[1].log, "the empty seed is dialling")
         first.start()
         until(lambda: has_the_sale(first), "the restored node serves")
+
+
+@pytest.mark.parametrize(
+    ("consistency", "choice"), [("strong", "--discard-local"), ("eventual", "--merge")]
+)
+def test_restored_data_founds_no_second_cluster(deployed, tmp_path, consistency, choice):
+    with deployed("compose", consistency) as cluster:
+        first, second, _ = cluster.nodes
+        for node in cluster.nodes:
+            node.start()
+        for node in cluster.nodes:
+            node.wait_ready()
+        sell(first)
+        backup = str(tmp_path / "backup")
+        assert run_command(["backup", address_of(first), "-o", backup]) == 0
+        first.kill()
+        first.wipe()
+        assert run_command(["restore", backup, "--data", str(first.data)]) == 0
+        first.start()
+        assert first.process.wait(60) == 1
+        assert f"a cluster is running at {address_of(second)}" in first.log
+        assert f"use {choice}" in first.log
+        first.start(choice)
+        until(lambda: has_the_sale(first), "the restored node has joined")
+        assert first.status()["cluster"] == second.status()["cluster"]
 
 
 def test_two_nodes_that_each_list_themselves_first_found_one_cluster(deployed):

@@ -1,0 +1,65 @@
+"""Reads the status of the other seeds before a node with data of its own founds a cluster.
+
+Such a node cannot dial them as a joining node does, because a member would admit it with its data.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+import trio
+
+from ..core.bus.channel import Channel, LinkError, dial
+from ..core.protocols.wire.cluster_config import ClusterConfig
+from ..core.protocols.wire.cluster_options import ClusterOptions, bus_address_for
+from ..core.protocols.wire.handshake import Hello
+from ..core.protocols.wire.messages import Message, Status
+from ..core.protocols.wire.transport_security import BusSecurity, bus_security_of
+
+
+def seeds_in_a_cluster(cluster: ClusterOptions) -> list[str]:
+    """Return the other seeds that reply, within the time of a handshake, that they have a cluster.
+
+    It blocks, like the other checks that precede the opening of the data directory.
+    """
+    with ThreadPoolExecutor(1) as thread:  # the caller's thread already runs an event loop
+        return thread.submit(trio.run, _probe_all, cluster).result()
+
+
+async def _probe_all(cluster: ClusterOptions) -> list[str]:
+    protection, members = bus_security_of(cluster), set[str]()
+
+    async def probe(seed: str) -> None:
+        async def receive(batch: Sequence[tuple[Message, int]]) -> None:
+            if any(isinstance(reply, Status) and _has_cluster(reply) for reply, _ in batch):
+                members.add(seed)
+
+        with suppress(LinkError):
+            channel = await _connect(seed, protection, cluster.config)
+            await channel.run(receive)
+
+    with trio.move_on_after(cluster.config.handshake_ms / 1000):
+        async with trio.open_nursery() as nursery:
+            for seed in cluster.other_seeds:
+                nursery.start_soon(probe, seed)
+    return [seed for seed in cluster.other_seeds if seed in members]
+
+
+async def _connect(seed: str, protection: BusSecurity, config: ClusterConfig) -> Channel:
+    """Connect to the bus of a seed, which may be an HTTP address. Raises LinkError."""
+    me = Hello("status", "first seed")
+    try:
+        return await dial(seed, me, protection, config, lambda _peer: None)
+    except LinkError as error:
+        if not error.speaks_http or (bus := bus_address_for(seed)) is None:
+            raise
+    return await dial(bus, me, protection, config, lambda _peer: None)
+
+
+def _has_cluster(reply: Status) -> bool:
+    """A cluster that an early release has founded may have no name."""
+    status = json.loads(reply.json)
+    return bool(status.get("cluster")) or len(status["members"]) > 1
