@@ -12,7 +12,8 @@ from ..check.names.ambiguous_names import ambiguous_calls
 from ..check.names.interpolations import literal_interpolations
 from ..codegen.effect_analysis import EffectAnalysis
 from ..codegen.routines import Routine, Routines
-from ..codegen.type_inference import FLOAT, INT, INTS, SpecializedTypes, TypeInference
+from ..codegen.specialization import SpecializedTypes
+from ..codegen.type_inference import FLOAT, INT, INTS, TypeInference
 from ..frontend import nodes as n
 from ..frontend.editions import negates_all
 from ..frontend.program import Program

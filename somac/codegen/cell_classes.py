@@ -46,8 +46,9 @@ from .py_expr import RETURN, PyExpr
 from .routines import Routine
 from .rules import RuleLowering
 from .scenario_lowering import ScenarioLowering
+from .specialization import specialized_types
 from .type_facts import declared_param
-from .type_inference import PYTHON_TYPES, TypeInference, specialized_types
+from .type_inference import PYTHON_TYPES, TypeInference
 from .unused_variables import mark_unused
 
 _DECLARATION = re.compile(r"(?:on|workflow)\s+(\w+)")

@@ -1,14 +1,16 @@
-"""Type inference: proves the types of expressions so that lowering can use Python's operators.
+"""The types by which lowering selects Python's operators, and annotates variables.
 
-The analysis is flow-insensitive, with one type per variable, and is a fixpoint over the whole
-program. Before edition 2028, declared types are not enforced on calls within a program, so a
-parameter's type is unknown unless it has been checked. Since then, the types of `somac.typecheck`
-hold at run time, and fill the gaps. `NAT` is a non-negative Int.
+Where the checker's type of an expression is certain (see `checked_types.py`), it decides. The rules
+here run where it is not, and for what the checker does not record:
+
+* that an Int is not negative (`NAT`), and the items of a List that is built in the program;
+* that a value is a plain `dict` with certain keys, a variant, a lambda or `()`;
+* one type for all values of a variable or a result, which is a fixpoint over the whole program.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import NamedTuple
 
 from ..frontend import nodes as n
@@ -16,13 +18,10 @@ from ..frontend.ast_walk import walk
 from ..frontend.builtins import BUILTINS, HIGHER_ORDER, Items, items_of
 from ..frontend.operators import BOOLEAN_OPERATORS
 from ..frontend.slot_operations import OPERATIONS
-from ..resolve.call_syntax import calls
-from ..resolve.jobs import job_calls
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, VariantCall
 from ..resolve.scopes import Var
-from ..typecheck import infer
 from ..typecheck.conversions import Action
-from ..typecheck.model import Type
+from .checked_types import WITHOUT_DETAIL, CheckedTypes, refined
 from .collection_types import (
     ANY,
     BOOL,
@@ -97,14 +96,11 @@ class TypeInference:
     def __init__(self, routines: Routines, effects: EffectAnalysis, validated: bool = True) -> None:
         """`validated` says that the arguments of requests are checked against their types."""
         self.routines = routines
-        self.types = infer(routines.program)
-        self.enforced = validated and self.types.are_enforced
-        # Markup passes for a String, but is no `str`.
-        has_markup = any(call.name == "markup" for one in routines for call in calls(one.nodes))
-        self._provable = {INT, FLOAT, BOOL, LIST} | (set() if has_markup else {STRING})
+        self.checked = CheckedTypes(routines, validated)
+        self.types = self.checked.types
         self.effects = effects
         self.variables: dict[Var, str] = {}
-        self.assumed = dict(self._checked_parameters()) if validated else {}
+        self.assumed = dict(self.checked.parameters())
         self._known: dict[int, str] = {}
         self._applied: dict[int, LambdaApplication] = {}
         self._changed = True
@@ -114,54 +110,6 @@ class TypeInference:
             for routine in routines:
                 self.visit(routine)
         self._known.clear()
-
-    # --- declared types ---
-
-    def trusts(self, routine: Routine) -> bool:
-        """Return whether a routine's values have their checked types. Tests may break them."""
-        return self.enforced and routine.cell.kind != "test" and not routine.native
-
-    def proved(self, routine: Routine, node: n.Node) -> str:
-        """Return the type that the checker guarantees for a node before its conversion, or ANY."""
-        if not self.trusts(routine) or id(node) in self.types.facts.narrowed:
-            return ANY
-        conversion = self.types.conversion(node)
-        return ANY if conversion is not None else self._exactly(self.types.of(node))
-
-    def _exactly(self, found: Type) -> str:
-        is_exact = not (found.absence or found.inexact)
-        return found.kind if is_exact and found.kind in self._provable else ANY
-
-    def _checked_parameters(self) -> Iterator[tuple[Var, str]]:
-        for routine in self.routines:
-            if routine.handler is not None and not routine.native:
-                variables = (v for v in routine.scopes.function.variables if v.origin == "param")
-                declared = self.types.declarations.accepted(routine.handler)
-                if self.trusts(routine) or self._is_only_requested(routine):
-                    yield from zip(variables, map(self._exactly, declared), strict=True)
-
-    def _is_only_requested(self, routine: Routine) -> bool:
-        """Return whether a route is called only from outside, where its arguments are validated.
-
-        In older editions, `soma run` validates only for a handler that changes something.
-        """
-        if not (routine.handler and routine.handler.routes and routine.changes):
-            return False
-        jobs = job_calls(self.routines.program)
-        deferred = (body for job in jobs for body in (job.callee, job.done, job.failed) if body)
-        callers = self.routines.graph.callers(routine.source)
-        is_well_typed = self.routines.program.has.type_errors and not self.types.mismatches
-        return (
-            is_well_typed
-            and all(edge.caller.is_test for edge in callers)
-            and all(body.root is not routine.body for body in deferred)
-        )
-
-    def _converted(self, routine: Routine, node: n.Node, found: str) -> str:
-        conversion = self.types.conversion(node)
-        if conversion is None:
-            return self.proved(routine, node) if found == ANY else found
-        return BOOL if conversion.action is Action.CONDITION else ANY
 
     # --- variables and results ---
 
@@ -316,12 +264,24 @@ class TypeInference:
     # --- expressions ---
 
     def expr(self, routine: Routine, node: n.Node) -> str:
-        found = self._known.get(id(node))
-        if found is None:
-            rule = _RULES.get(type(node))
-            found = rule(self, routine, node) if rule else ANY
-            found = self._known[id(node)] = self._converted(routine, node, found)
-        return found
+        """Return the type of an expression after its conversion."""
+        kind = self._known.get(id(node))
+        if kind is None:
+            kind = self._known[id(node)] = self._decide(routine, node)
+        return kind
+
+    def _decide(self, routine: Routine, node: n.Node) -> str:
+        if (conversion := self.types.conversion(node)) is not None:
+            return BOOL if conversion.action is Action.CONDITION else ANY
+        checked = self.checked.of(routine, node)
+        if checked in WITHOUT_DETAIL:
+            return checked
+        return refined(checked, self.by_rule(routine, node))
+
+    def by_rule(self, routine: Routine, node: n.Node) -> str:
+        """Return the type that follows from an expression's operands, without any declaration."""
+        rule = _RULES.get(type(node))
+        return rule(self, routine, node) if rule else ANY
 
     def forget(self) -> None:
         """Clear the cached expression types, after the types of variables have changed."""
@@ -352,7 +312,7 @@ class TypeInference:
         if node.op == "??":
             if left == UNIT:
                 return right
-            if self.trusts(routine):
+            if self.checked.trusts(routine):
                 return join(left, right)
             return left if left not in (ANY, NONE, VARIANT) else join(left, right)
         return arithmetic(node.op, left, right)
@@ -478,71 +438,6 @@ def arithmetic(op: str, left: str, right: str) -> str:
     return join(left, right) if op == "+" and left == right and left in (STRING, LIST) else ANY
 
 
-class SpecializedTypes(TypeInference):
-    """The types within one handler, assuming that its arguments have their declared types."""
-
-    def __init__(self, base: TypeInference, routine: Routine, assumed: dict[Var, str]) -> None:
-        self.routines = base.routines
-        self.types, self.enforced, self._provable = base.types, base.enforced, base._provable
-        self.effects = base.effects
-        self.variables = {}
-        self.assumed = assumed
-        self.routine = routine
-        self.result = NONE
-        self._known = {}
-        self._applied = {}
-        self._changed = True
-        while self._changed:
-            self._changed = False
-            self._known.clear()
-            self.visit(routine)
-        self._known.clear()
-
-    def _result(self, routine: Routine, kind: str) -> None:
-        joined = join(self.result, kind)
-        if not same(joined, self.result):
-            self.result = joined
-            self._changed = True
-
-    def called(self, routine: Routine, node: n.Call) -> str:
-        target = self.routines.call(routine, node)
-        if isinstance(target, HandlerCall) and self.routines.of(target.body.root) is self.routine:
-            kinds = [self.expr(routine, a) for a in node.args]
-            if NONE in kinds or self.fits(kinds):
-                return self.result
-        return super().called(routine, node)
-
-    def fits(self, kinds: list[str]) -> bool:
-        """Return whether arguments of these types may be passed to the specialization unchecked."""
-        wanted = list(self.assumed.values())
-        return len(kinds) == len(wanted) and all(
-            have == want or (want == INT and have in INTS)
-            for have, want in zip(kinds, wanted, strict=True)
-        )
-
-
-def specialized_types(kinds: TypeInference, routine: Routine) -> SpecializedTypes | None:
-    """Infer types for the specialization of a handler that loops or recurses, or return None."""
-    handler = routine.handler
-    if handler is None or routine.native or not handler.params or kinds.trusts(routine):
-        return None
-    declared = {"Int": INT, "Float": FLOAT, "String": STRING, "Bool": BOOL}
-    wanted = [None if p.type.optional else declared.get(p.type.name) for p in handler.params]
-    variables = [v for v in routine.scopes.function.variables if v.origin == "param"]
-    if None in wanted or not _is_hot(routine):
-        return None
-    assumed = {v: kind for v, kind in zip(variables, wanted, strict=True) if kind is not None}
-    return SpecializedTypes(kinds, routine, assumed)
-
-
-def _is_hot(routine: Routine) -> bool:
-    return any(
-        isinstance(node, n.For | n.While)
-        or (isinstance(node, n.Call) and node.name == routine.name)
-        for node in routine.nodes
-    )
-
-
 def _catches_all(pattern: n.Pattern) -> bool:
     return isinstance(pattern, n.Wildcard | n.Binding)
 
@@ -593,9 +488,7 @@ __all__ = [
     "STRING",
     "UNIT",
     "VARIANT",
-    "SpecializedTypes",
     "TypeInference",
     "arithmetic",
     "join",
-    "specialized_types",
 ]

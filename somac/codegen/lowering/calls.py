@@ -23,7 +23,7 @@ from ..py_expr import (
 )
 from ..record_pipelines import RecordPipeline
 from ..routines import Routine
-from ..type_inference import SpecializedTypes
+from ..specialization import SpecializedTypes
 from ..typed_values import as_argument
 from .cell_operations import context_call
 from .constructors import variant

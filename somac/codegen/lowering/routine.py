@@ -11,6 +11,7 @@ from ...resolve.bodies import Body
 from ...resolve.name_resolution import BuiltinCall, HandlerCall
 from ...resolve.scopes import Var
 from .. import type_inference as k
+from ..checked_types import refined
 from ..py_expr import (
     DROP,
     RETURN,
@@ -73,8 +74,9 @@ class RoutineLowering(Lowering):
             return ex
         if how is not None:
             return converted(ex, how, self.routine.name, self.use)
-        if ex.kind == k.ANY:
-            return ex._replace(kind=self.kinds.proved(self.routine, node))
+        kind = refined(self.kinds.checked.of(self.routine, node), ex.kind)
+        if kind != ex.kind:
+            return ex._replace(kind=kind)
         return ex._replace(static=k.PYTHON_TYPES[ex.kind]) if is_evident(node, ex) else ex
 
     def _unconverted(self, node: n.Node) -> PyExpr:

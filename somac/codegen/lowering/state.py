@@ -51,7 +51,7 @@ class Lowering(ABC):
         self.effects = module.effects
         self.kinds = module.kinds
         self.types = module.kinds.types
-        self.trusted = module.kinds.trusts(routine)
+        self.trusted = module.kinds.checked.trusts(routine)
         self.statics = module.parameters.annotations(routine)  # the types that mypy knows
         self.routine = routine
         self.out = writer

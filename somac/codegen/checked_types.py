@@ -1,0 +1,87 @@
+"""Decides which of the checker's types are certain at run time, so that code may rely on them.
+
+They are certain since edition 2028, where conversions enforce them, unless `[serve] types` is
+"loose" or the program has type errors. Tests may break them, and `[native]` handlers have others.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ..frontend import nodes as n
+from ..resolve.call_syntax import calls
+from ..resolve.jobs import job_calls
+from ..resolve.scopes import Var
+from ..typecheck import infer
+from ..typecheck.model import Type
+from .collection_types import ANY, BOOL, FLOAT, INT, LIST, NAT, NONE, STRING
+from .routines import Routine, Routines
+
+WITHOUT_DETAIL = frozenset({FLOAT, STRING, BOOL})
+"""The checked types to which the generator has nothing to add."""
+
+
+def refined(checked: str, derived: str) -> str:
+    """Return the checked type, with the sign or the items of the type that the generator derived.
+
+    NONE is kept, because a fixpoint that started from Int could never arrive at NAT.
+    """
+    adds_detail = derived in (checked, NONE) or (checked, derived) == (INT, NAT)
+    return derived if checked == ANY or adds_detail else checked
+
+
+class CheckedTypes:
+    """The checker's types as the generator names them. An uncertain type is ANY."""
+
+    def __init__(self, routines: Routines, validated: bool) -> None:
+        """`validated` says that the arguments of requests are checked against their types."""
+        self.types = infer(routines.program)
+        self._routines, self._validated = routines, validated
+        self._enforced = validated and self.types.are_enforced
+        # Markup passes for a String, but is no `str`.
+        names = {call.name for routine in routines for call in calls(routine.nodes)}
+        self._provable = {INT, FLOAT, BOOL, LIST} | (set() if "markup" in names else {STRING})
+
+    def trusts(self, routine: Routine) -> bool:
+        """Return whether a routine's values have their checked types."""
+        return self._enforced and routine.cell.kind != "test" and not routine.native
+
+    def of(self, routine: Routine, node: n.Node) -> str:
+        """Return the type of an expression that needs no conversion.
+
+        A value that is present only because of an earlier test may have been deleted since.
+        """
+        if not self.trusts(routine) or id(node) in self.types.facts.narrowed:
+            return ANY
+        return self._exactly(self.types.of(node))
+
+    def parameters(self) -> Iterator[tuple[Var, str]]:
+        """Yield each parameter whose arguments are checked, with its type."""
+        for routine in self._routines if self._validated else ():
+            if routine.handler is not None and not routine.native:
+                variables = (v for v in routine.scopes.function.variables if v.origin == "param")
+                declared = self.types.declarations.accepted(routine.handler)
+                if self.trusts(routine) or self._is_only_requested(routine):
+                    yield from zip(variables, map(self._exactly, declared), strict=True)
+
+    def _exactly(self, checked: Type) -> str:
+        is_exact = not (checked.absence or checked.inexact)
+        return checked.kind if is_exact and checked.kind in self._provable else ANY
+
+    def _is_only_requested(self, routine: Routine) -> bool:
+        """Return whether a route is called only from outside, where its arguments are validated.
+
+        In older editions, `soma run` validates only for a handler that changes something.
+        """
+        if not (routine.handler and routine.handler.routes and routine.changes):
+            return False
+        program = self._routines.program
+        jobs = job_calls(program)
+        deferred = (body for job in jobs for body in (job.callee, job.done, job.failed) if body)
+        callers = self._routines.graph.callers(routine.source)
+        is_well_typed = program.has.type_errors and not self.types.mismatches
+        return (
+            is_well_typed
+            and all(edge.caller.is_test for edge in callers)
+            and all(body.root is not routine.body for body in deferred)
+        )
