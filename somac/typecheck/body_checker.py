@@ -238,7 +238,7 @@ class BodyChecker:
             wanted = self.context.declarations.type(node.type)
             self._annotated[self.context.scopes.var(node)] = wanted
             self.context.expect(node.value, wanted, f"variable '{node.name}'")
-            found = wanted
+            found = self.as_declared(wanted, found)
         var = self._write(node, found)
         if var is not None and found.kind == "Bool":
             self.narrowing.name_condition(var, node.value)
@@ -269,9 +269,14 @@ class BodyChecker:
             how = Conversion(Action.CHECK, wanted, f"variable '{node.name}'")
             context.coerce(node, found, how)
             context.fits(value if node.op == "=" else node, found, how)
-            found = wanted if found.absence or found.kind in ("Unit", "Any") else wanted.present
+            may_be_absent = found.absence or found.kind in ("Unit", "Any")
+            found = self.as_declared(wanted if may_be_absent else wanted.present, found)
         self._write(node, found)
         return t.UNIT
+
+    def as_declared(self, declared: Type, value: Type) -> Type:
+        """Return the type of a variable that has a declared type and is given a `value`."""
+        return declared
 
     def _assigned_variable(self, node: n.Assign) -> tuple[Type, Type | None]:
         """Return the type of a variable before an assignment, and its declared type."""

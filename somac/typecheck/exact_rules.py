@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from ..frontend import nodes as n
+from ..frontend.limits import TYPE_SIZE
+from ..resolve.call_syntax import literal_string
 from . import model as t
 from .builtin_calls import Call
 from .context import BodyContext
@@ -18,6 +20,11 @@ from .model import Absence, Type
 def exact_type(context: BodyContext, node: n.Node) -> Type | None:
     """Return the type of an expression whose operands are typed, or None if no rule knows more."""
     match node:
+        case n.If() | n.Match():
+            return _branches(context, node)
+        case n.ListLit(items) if items:
+            item, kind = _union(map(context.type, items)), context.type(node)
+            return item and t.list_of(item)._replace(parts=kind.parts, filled=True)
         case n.Call(name, args) if name in _BUILTINS and args:
             is_builtin = context.resolution.builtin(context.body, node) is not None
             return _BUILTINS[name](Call(context, node, name, args)) if is_builtin else None
@@ -32,6 +39,27 @@ def exact_type(context: BodyContext, node: n.Node) -> Type | None:
         case n.Propagate(value) if context.type(value).members:
             return t.join_all(_unwrapped(context, one) for one in context.type(value).options)
     return None
+
+
+def _union(types: Iterable[Type]) -> Type | None:
+    """Return a union without a limit on its members, or None if one is untyped or all are huge."""
+    kinds = list(types)
+    joined = t.join_all(kinds)
+    if joined.kind != "Any" or any(kind.kind == "Any" for kind in kinds):
+        return None if joined.dynamic else joined
+    present = (kind for kind in kinds if kind.kind not in ("Unit", "Never"))
+    members = {str(member.present): member.present for kind in present for member in kind.options}
+    size = sum(member.size for member in members.values())
+    union = Type("Union", members=tuple(members.values()), declared=True, size=size)
+    return union if size <= TYPE_SIZE else None
+
+
+def _branches(context: BodyContext, node: n.If | n.Match) -> Type | None:
+    """Return the type of the branches. Beside a Map with Int keys, `{}` is such a Map too."""
+    kinds = [kind for leaf, kind in context.results(node) if leaf is not node]
+    if any(kind.key for kind in kinds):
+        return _union(kind for kind in kinds if kind.fields != {})
+    return _union(kinds) if context.type(node).kind == "Any" else None
 
 
 def _any_field(context: BodyContext, record: Type) -> Type | None:
@@ -60,6 +88,19 @@ def _values(context: BodyContext, maps: Iterable[Type]) -> Type:
 def _with(call: Call) -> Type:
     added = map(call.context.type, call.args[2::2])
     return t.map_of(t.join_all([_values(call.context, [call.type(0)]), *added]))
+
+
+def _large_record(call: Call) -> Type | None:
+    """Return the type of a literal that exceeds `TYPE_SIZE`, with its largest fields untyped."""
+    names = [literal_string(key) for key in call.args[::2]]
+    if None in names or len(call.args) % 2 or call.context.type(call.node).kind != "Map":
+        return None
+    fields = dict(zip(map(str, names), map(call.context.type, call.args[1::2]), strict=True))
+    for name in sorted(fields, key=lambda name: -fields[name].size):
+        fields[name] = t.ANY
+        if (record := t.shape(fields)).fields:
+            return record
+    return None
 
 
 def _map(call: Call) -> Type | None:
@@ -105,7 +146,7 @@ def _list(call: Call) -> Type | None:
 
 _BUILTINS: dict[str, Callable[[Call], Type | None]] = {
     "with": _with,
-    "map": _map,
+    "map": lambda call: _large_record(call) or _map(call),
     "merge": _merge,
     "without": lambda call: t.map_of(_values(call.context, [call.type(0)])),
     "pluck": lambda call: t.list_of(_any_field(call.context, call.item) or t.ANY),

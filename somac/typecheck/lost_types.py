@@ -5,16 +5,20 @@
 A body that loses a type is checked again with exact types: those of `exact_rules.py`, those of
 each call of a stored lambda, and for a generic handler those of each call's arguments. Where the
 generated code would then be another, the program gets a warning and keeps its meaning.
+
+A second search follows values and lambdas through declarations such as `Any` and `List<Map>`. It is
+separate because code with those may read fields that only some of its values have.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from copy import copy
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
 from ..frontend.program import Program
+from ..frontend.source import Span
 from ..resolve.bodies import Body
 from . import model as t
 from .body_checker import BodyChecker
@@ -22,17 +26,17 @@ from .context import BodyContext, quoted
 from .conversions import Action
 from .declarations import Declarations
 from .exact_rules import exact_type
-from .findings import FIELD, UNTYPED_WIRE, NodeFacts, Trap
+from .findings import FIELD, RESETTING_PATCH, UNTYPED_WIRE, NodeFacts, Trap
 from .generics import bound_types, key_variable
 from .members import POSITIONAL_INDEX
 from .model import Type
 from .operators import compared_enums, time_function
 from .orders import KEYED, has_typed_items, named_fields
 from .program_types import ProgramTypes, infer
-from .signatures import Signatures
 
 LOST_TYPE = "A467"
 
+_CALLS_MAX = 64  # lists of argument types for which one handler is checked
 _UNNAMED = "is sent without its wire names"
 _WITHOUT_CONVERSION = {
     Action.INT_KEYS: "is listed with String keys",
@@ -47,7 +51,12 @@ _WITHOUT_CONVERSION = {
 def lost_types(program: Program) -> list[Trap]:
     """Return a warning for each operation whose result depends on a type that was lost."""
     types = infer(program.sequential or program)  # a type that is lost stays lost across a step
-    return _Search(types).run() if types.are_enforced else []
+    if not types.are_enforced:
+        return []
+    warnings = _Search(types).run()
+    for node, warning in _ValueSearch(types).run().items():
+        warnings.setdefault(node, warning)
+    return list(warnings.values())
 
 
 class _BoundDeclarations(Declarations):
@@ -78,19 +87,75 @@ class _ExactChecker(BodyChecker):
         context = self.context
         self.all_facts[context.facts] = None
         kind = super().infer(node)
-        exact = self._generic_result(node) if isinstance(node, n.Call | n.Later | n.Emit) else None
-        if t.has_untyped_part(kind):
+        exact = self._call_result(node) if isinstance(node, n.Call | n.Later | n.Emit) else None
+        if t.has_untyped_part(kind) or kind.members:
             kind = exact or exact_type(context, node) or kind
         context.facts.types[id(node)] = kind
         return kind
 
-    def _generic_result(self, node: n.Call | n.Later | n.Emit) -> Type | None:
+    def _call_result(self, node: n.Call | n.Later | n.Emit) -> Type | None:
         """Check the generic handlers that a node runs, and return an undeclared result's type."""
         context, result = self.context, None
-        for callee in _generic_callees(context, node):
+        for callee in self._search.callees(context, node):
             result = self._search.instance(callee, bound_types(context, callee, node.args))
             result = None if context.declarations.result_ref(callee) else result
         return result
+
+
+class _ValueChecker(_ExactChecker):
+    """Gives a vaguely declared variable, parameter or result the type of its value."""
+
+    def __init__(
+        self, context: BodyContext, search: _ValueSearch, arguments: Sequence[Type], depth: int
+    ) -> None:
+        super().__init__(context, search)
+        self._values, self._arguments = search, arguments
+        self._depth = depth  # that of the caller, so that one limit bounds a chain of calls
+        self._returned_values: list[Type] = []
+
+    def run(self) -> Type:
+        declared = super().run()
+        self.flow.reachable = True  # for the lambdas that it returns
+        value = _passed(t.join_all(self._returned_values))
+        return declared if self._response else self.as_declared(declared, value)
+
+    def as_declared(self, declared: Type, value: Type) -> Type:
+        is_vague = t.has_untyped_part(declared) or declared.kind == "Lambda"
+        return value if is_vague and not value.dynamic else declared
+
+    def _parameters(self, handler: n.Handler) -> dict[str, Type]:
+        declared = super()._parameters(handler)
+        given = zip(declared.items(), self._arguments, strict=False)
+        return declared | {name: self.as_declared(kind, value) for (name, kind), value in given}
+
+    def _check_result(self, node: n.Node) -> None:
+        super()._check_result(node)
+        self._returned_values.append(self.context.type(node))
+
+    def infer(self, node: n.Node) -> Type:
+        kind = super().infer(node)
+        if isinstance(node, n.Lambda):
+            self._values.creators[kind.name] = self
+        return kind
+
+    def call_lambda(self, function: Type, argument: Type, tests: bool) -> Type:
+        creator = self._values.creators.get(function.name, self)
+        if creator is self or function.name in self._closures:
+            return super().call_lambda(function, argument, tests)
+        return _passed(creator.call_lambda(function, _passed(argument), tests))
+
+    def _call_result(self, node: n.Call | n.Later | n.Emit) -> Type | None:
+        context, result = self.context, None
+        for callee in self._values.callees(context, node):
+            arguments = [_passed(context.type(argument)) for argument in node.args]
+            bound = bound_types(context, callee, node.args) if _is_generic(callee) else {}
+            result = self._values.call(callee, bound, arguments, self._depth + 1)
+        return result if isinstance(node, n.Call) else None
+
+
+def _passed(kind: Type) -> Type:
+    """Return the type that a value has in another body. A lambda keeps its identity."""
+    return kind if kind.kind == "Lambda" else t.detached(kind)
 
 
 class _Search:
@@ -104,28 +169,36 @@ class _Search:
         self._active: set[int] = set()
         self._warnings: dict[int, Trap] = {}
 
-    def run(self) -> list[Trap]:
+    def run(self) -> dict[int, Trap]:
+        """Return the warnings by the id of their node."""
         signatures, refined = self._signatures, set[int]()
         for body in (body for group in signatures.graph.components() for body in group):
             callees = signatures.graph.callees(body)
             is_affected = any(id(callee.root) in refined for callee in callees)
             if not body.native and (is_affected or self._loses_a_type(body)):
-                result = self._check(body, signatures)
-                if str(result) != str(signatures.result(body)):
+                result = self._check(self._checker(BodyContext(signatures, body, NodeFacts())))
+                if _shown(result) != _shown(signatures.result(body)):
                     signatures.results[id(body.root)] = result
                     refined.add(id(body.root))
-        return list(self._warnings.values())
+        return self._warnings
+
+    def _checker(self, context: BodyContext) -> _ExactChecker:
+        return _ExactChecker(context, self)
+
+    def callees(self, context: BodyContext, node: n.Node) -> list[Body]:
+        """Return the handlers that a node runs and that are checked for each call."""
+        return list(filter(_is_generic, _callees(context, node)))
 
     def _loses_a_type(self, body: Body) -> bool:
         context = BodyContext(self._types.signatures, body, self._types.facts)
         for node in context.resolution.nodes(body):
-            if _generic_callees(context, node):
+            if self.callees(context, node):
                 return True
             kind = context.type(node)
             if kind.kind == "Lambda" and kind.name:  # it is stored, and not applied on the spot
                 return True
-            exact = exact_type(context, node) if t.has_untyped_part(kind) else None
-            if exact is not None and str(exact) != str(kind):
+            exact = exact_type(context, node) if t.has_untyped_part(kind) or kind.members else None
+            if exact is not None and _shown(exact) != _shown(kind):
                 return True
         return False
 
@@ -133,37 +206,39 @@ class _Search:
         """Check a generic handler for the types of one call, and return the type of its result."""
         key = id(callee.root), str(sorted((name, str(kind)) for name, kind in bound.items()))
         if key not in self._instances and id(callee.root) not in self._active:
-            signatures = copy(self._signatures)
-            signatures.declarations = _BoundDeclarations(signatures.program, bound)
             self._active.add(id(callee.root))
-            self._instances[key] = self._check(callee, signatures, bound)
+            self._instances[key] = self._check(self._checker(self._context(callee, bound)), bound)
             self._active.remove(id(callee.root))
         return self._instances.get(key)
 
-    def _check(
-        self, body: Body, signatures: Signatures, bound: Mapping[str, Type] | None = None
-    ) -> Type:
-        context = BodyContext(signatures, body, NodeFacts())
-        checker = _ExactChecker(context, self)
-        result = checker.run()
-        if body.is_test:  # it only shows how generic handlers are called
-            return result
-        cause, fix = _explanation(body, bound)
-        for node, effect in self._differences(context, checker):
+    def _context(self, callee: Body, bound: Mapping[str, Type]) -> BodyContext:
+        signatures = copy(self._signatures)
+        if bound:
+            signatures.declarations = _BoundDeclarations(signatures.program, bound)
+        return BodyContext(signatures, callee, NodeFacts())
+
+    def _check(self, checker: _ExactChecker, bound: Mapping[str, Type] | None = None) -> Type:
+        result, body = checker.run(), checker.context.body
+        if not body.is_test:  # a test only shows how generic handlers are called
+            self._report(checker, *_explanation(body, bound))
+        return result
+
+    def _report(self, checker: _ExactChecker, cause: str, fix: str) -> None:
+        for node, effect in self._differences(checker):
             trap = Trap(LOST_TYPE, node, t.ANY, f"{effect}, because {cause}", fix)
             self._warnings.setdefault(id(node), trap)
         for facts in checker.all_facts:
             for key, traps in facts.traps.items():
                 if POSITIONAL_INDEX in traps.keys() - self._types.facts.traps.get(key, {}).keys():
                     self._warnings[key] = traps[POSITIONAL_INDEX]._replace(edits=())
-        return result
 
-    def _differences(
-        self, context: BodyContext, checker: _ExactChecker
-    ) -> Iterator[tuple[n.Node, str]]:
+    def _missing_fields(self, context: BodyContext) -> dict[Span, str]:
+        return {x.span: x.message for x in context.mismatches if x.kind == FIELD}
+
+    def _differences(self, checker: _ExactChecker) -> Iterator[tuple[n.Node, str]]:
         """Yield each node that exact types would compile differently, and what it does now."""
-        body, compiled = context.body, self._types.facts
-        misspelt = {x.span: x.message for x in context.mismatches if x.kind == FIELD}
+        context, compiled = checker.context, self._types.facts
+        body, misspelt = context.body, self._missing_fields(context)
         reports_names = self._reports_wire_names(body)
         for node in walk(body.root):
             if node.site in misspelt:
@@ -187,15 +262,92 @@ class _Search:
         return not any(UNTYPED_WIRE in types.facts.traps.get(id(x), ()) for x in walk(body.root))
 
 
-def _generic_callees(context: BodyContext, node: n.Node) -> list[Body]:
-    """Return the generic handlers that a call, a `later` or an `emit` runs."""
+class _ValueSearch(_Search):
+    """Follows values through vague declarations. `creators` has the checker of each lambda."""
+
+    def __init__(self, types: ProgramTypes) -> None:
+        super().__init__(types)
+        self.creators: dict[str, _ValueChecker] = {}
+        self._checkers: list[_ExactChecker] = []
+        self._calls: dict[int, dict[tuple[object, ...], Type]] = {}
+        self._reported = {code for traps in types.facts.traps.values() for code in traps}
+
+    def run(self) -> dict[int, Trap]:
+        super().run()
+        cause = "its type was lost in a declaration such as `Any` or `Map`, or in a lambda"
+        fix = "declare the type, as in `rows: List<Row>`, and call a handler in place of a lambda"
+        for checker in self._checkers:  # only now have all calls of its lambdas been seen
+            if not checker.context.body.is_test:
+                self._report(checker, cause, fix)
+        return self._warnings
+
+    def _checker(self, context: BodyContext) -> _ExactChecker:
+        return _ValueChecker(context, self, (), 0)
+
+    def _check(self, checker: _ExactChecker, bound: Mapping[str, Type] | None = None) -> Type:
+        self._checkers.append(checker)
+        return checker.run()
+
+    def callees(self, context: BodyContext, node: n.Node) -> list[Body]:
+        if context.body.is_test:  # its literals stand for untyped data
+            return []
+        accepted = self._types.declarations.accepted
+        return [
+            callee
+            for callee in _callees(context, node)
+            if callee.handler and not callee.native
+            if any(map(t.has_untyped_part, accepted(callee.handler)))
+        ]
+
+    def _loses_a_type(self, body: Body) -> bool:
+        declarations, nodes = self._types.declarations, self._signatures.graph.resolution.nodes(
+            body
+        )
+        refs = [declarations.result_ref(body), *(x.type for x in nodes if isinstance(x, n.Let))]
+        is_vague = any(t.has_untyped_part(declarations.type(ref)) for ref in refs if ref)
+        return not body.is_test and (is_vague or super()._loses_a_type(body))
+
+    def call(
+        self, callee: Body, bound: Mapping[str, Type], arguments: Sequence[Type], depth: int
+    ) -> Type | None:
+        """Check a handler for the arguments of one call, and return the type of its result."""
+        root, calls = id(callee.root), self._calls.setdefault(id(callee.root), {})
+        key = tuple((_shown(kind), self.creators.get(kind.name)) for kind in arguments)
+        if key not in calls and root not in self._active and len(calls) < _CALLS_MAX:
+            self._active.add(root)
+            context = self._context(callee, bound)
+            calls[key] = self._check(_ValueChecker(context, self, arguments, depth))
+            self._active.remove(root)
+        return calls.get(key)
+
+    def _missing_fields(self, context: BodyContext) -> dict[Span, str]:
+        return {}
+
+    def _reports_wire_names(self, body: Body) -> bool:
+        return UNTYPED_WIRE not in self._reported and super()._reports_wire_names(body)
+
+    def _differences(self, checker: _ExactChecker) -> Iterator[tuple[n.Node, str]]:
+        """Leave out a lost patch if it has been reported where it was passed."""
+        is_reported = RESETTING_PATCH in self._reported
+        for node, effect in super()._differences(checker):
+            if not (is_reported and effect.endswith(_WITHOUT_CONVERSION[Action.PATCH])):
+                yield node, effect
+
+
+def _shown(kind: Type) -> tuple[str, str, str]:
+    """Return what tells two types apart here: the text, the items of a tuple and the lambda."""
+    return str(kind), str(kind.element), kind.name
+
+
+def _callees(context: BodyContext, node: n.Node) -> list[Body]:
+    """Return the handlers that a call, a `later` or an `emit` runs."""
     resolution, body = context.resolution, context.body
     callees = [resolution.callee(body, node)]
     if isinstance(node, n.Emit):
         callees = list(resolution.receivers(body.cell, node.name))
     elif isinstance(node, n.Later):
         callees = [resolution.handler(body.cell, node.name)]
-    return [callee for callee in callees if callee and _is_generic(callee)]
+    return [callee for callee in callees if callee]
 
 
 def _is_generic(body: Body) -> bool:

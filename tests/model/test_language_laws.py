@@ -1,8 +1,8 @@
-"""A body means the same under every entry point, and a helper the same when it is generic."""
+"""A body means the same under every entry point, and a helper the same when it hides a type."""
 
 import pytest
 from laws.entry_points import ENDINGS, EntryPointTrial
-from laws.generic_helpers import GenericTrial
+from laws.generic_helpers import FORMS, GenericTrial
 from laws.value_types import TYPES
 
 pytestmark = pytest.mark.slow
@@ -20,10 +20,17 @@ def test_a_failure_stores_nothing_and_a_success_everything():
 
 @pytest.mark.parametrize("seed", range(len(TYPES)))
 def test_making_a_helper_generic_changes_no_result_unless_check_reports_it(seed):
-    assert GenericTrial(seed).mismatch() == ""
+    assert GenericTrial(seed).mismatch("generic") == ""
 
 
-def test_most_generic_helpers_are_compared_and_not_excused():
+@pytest.mark.parametrize("form", sorted(FORMS.keys() - {"generic"}))
+@pytest.mark.parametrize("seed", range(len(TYPES)))
+def test_hiding_a_type_changes_no_result_unless_check_reports_it(seed, form):
+    assert GenericTrial(seed).mismatch(form) == ""
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_most_helpers_are_compared_and_not_excused(form):
     trial = GenericTrial(list(TYPES).index("String"))
-    compared = trial.results(is_generic=True).keys() & trial.results(is_generic=False).keys()
+    compared = trial.results(FORMS[form]).keys() & trial.results().keys()
     assert len(compared) > len(trial.helpers) / 2

@@ -9,6 +9,7 @@ from untyped_results import untyped_results
 from somac.check import check
 from somac.cli import run_command
 from somac.frontend.diagnostics import Severity
+from somac.frontend.limits import TYPE_SIZE, UNION_MEMBERS
 from somac.load import load
 from somac.manifest import Manifest
 
@@ -177,3 +178,77 @@ def test_int_keys_that_a_type_parameter_hides_are_reported():
     [warning] = reported("_keys(ids)", "on _keys<K, V>(entries: Map<K, V>) { entries.keys }")
     assert warning.message.startswith("`entries` is listed with String keys")
     assert "K is Int" in warning.message
+
+
+APPLY = "on _apply(f: Any, rows: List<Line>) { rows |> map(f) }"
+
+
+@pytest.mark.parametrize(
+    ("helpers", "body", "effect"),
+    [
+        (APPLY, "_apply(line => line.at + 1d, lines)", "`+` takes a time"),
+        (APPLY, 'sort_by(_apply(line => line, lines), "sku")', "`sort_by` treats"),
+        ("on _f(f: Any, x: Shop) { f(x) }", "_f(x => to_json(x), shops[0])", "wire names"),
+        ("on _due() { line => line.at + 1d }", "lines |> map(_due())", "`+` takes a time"),
+        ('on _f(rows: List<Map>) { sort_by(rows, "sku") }', "_f(lines)", "`sort_by` treats"),
+        ('on _f(rows: List) { agg(rows, "shop", "count") }', "later _f(lines)", "`agg` treats"),
+        ("on _f(row: Map) { row.at + 1d }", "_f(lines[0])", "`+` takes a time"),
+        ("on _f(rows: Map) { rows.keys }", "_f(ids)", "String keys"),
+        ("on _f(x: Line) -> Map { x }", "_f(lines[0]).at + 1d", "`+` takes a time"),
+        ("", 'let rows: List = []\nrows = lines\nsort_by(rows, "sku")', "`sort_by` treats"),
+        ("", 'let all = if name == "" { ids } else { ({}) }\nall.keys', "String keys"),
+    ],
+)
+def test_a_value_is_followed_through_declarations_and_lambdas(helpers, body, effect):
+    [warning] = reported(body, helpers)
+    assert warning.code == "A467"
+    assert effect in warning.message
+
+
+@pytest.mark.parametrize(
+    ("helpers", "body"),
+    [
+        (APPLY, "_apply(line => line.shop + 1, lines)"),
+        ("on _f(row: Map) { row.discount ?? 0 }", "_f(lines[0])"),
+        ('on _f(rows: List<Map>) { sort_by(rows, "sku") }', "_f(from_json(name))"),
+        ("on _f(x: Any, n: Int) { if n > 0 { _f([x], n - 1) } else { x } }", "_f(lines, 3)"),
+    ],
+)
+def test_an_untyped_declaration_that_changes_nothing_is_not_reported(helpers, body):
+    assert reported(body, helpers) == []
+
+
+def test_wire_names_that_a_declaration_loses_are_reported_once():
+    warnings = reported("_f(shops[0])", "on _f(shop: Map) { to_json(shop) }")
+    assert [warning.code for warning in warnings] == ["A463"]
+
+
+@pytest.mark.parametrize(
+    "rows",
+    [
+        "[" + ", ".join(f"{{ sku: name, f{n}: 1 }}" for n in range(UNION_MEMBERS + 1)) + "]",
+        "[{ sku: name, " + ", ".join(f"f{n}: lines" for n in range(TYPE_SIZE // 10)) + " }]",
+    ],
+    ids=["members", "size"],
+)
+def test_a_type_that_exceeds_a_limit_is_reported(rows):
+    [warning] = reported(f'sort_by({rows}, "sku")')
+    assert warning.message.startswith('`sort_by` treats "sku"')
+
+
+@pytest.mark.parametrize(
+    "rows",
+    [
+        '[{ sku: "9" }, { sku: "10", n: 1 }]',
+        'match 1 { 1 -> [{ sku: "9" }, { sku: "10" }], _ -> [{ sku: "8", n: 1 }] }',
+    ],
+)
+def test_a_union_of_records_keeps_the_order_of_a_common_field(rows):
+    text = f'cell A {{ on run() {{ let rows = {rows}\nsort_by(rows, "sku")[0].sku }} }}'
+    assert running(text).call("A", "run", []) == "10"
+
+
+def test_a_mixed_list_keeps_the_wire_names_of_its_records():
+    text = """cell type Shop [camel_case] { full_name: String }
+    cell A { on run() { to_json(reverse([Shop { full_name: "a" }, 1])) } }"""
+    assert "fullName" in running(text).call("A", "run", [])

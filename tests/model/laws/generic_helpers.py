@@ -1,4 +1,4 @@
-"""The law of generics: a type parameter in place of a type changes no result, or is reported."""
+"""The law of generics: a helper that hides a type changes no result, or is reported."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from random import Random
 from somac.check import check
 from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
+from somac.frontend.limits import UNION_MEMBERS
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App
@@ -45,6 +46,31 @@ _OF_VALUES = (
 )
 _USES = ("$", 'sort_by($, "key")', "to_json($)")
 """What the caller does with the result of a helper that only passes its rows on."""
+_TYPED = "on HELPER(xs: List<ITEM>) { BODY }"
+FORMS = {
+    "generic": "on HELPER<T>(xs: List<T>) { BODY }",
+    "untyped parameter": "on HELPER(xs: List) { BODY }",
+    "untyped variable": "on HELPER(typed: List<ITEM>) { let xs: Any = typed BODY }",
+    "untyped result": (
+        "on HELPER(typed: List<ITEM>) { let xs = HELPER_all(typed) BODY } "
+        "on HELPER_all(xs: List<ITEM>) -> List { xs }"
+    ),
+    "passed lambda": (
+        "on HELPER(typed: List<ITEM>) { HELPER_apply(xs => BODY, typed) } "
+        "on HELPER_apply(f: Any, xs: List<ITEM>) { f(xs) }"
+    ),
+    "mixed List": "on HELPER(typed: List<ITEM>) { let xs = [typed, 1][0] BODY }",
+    "union": (
+        "on HELPER(typed: List<ITEM>) { let both = match len(typed) { 0 -> { xs: typed, n: 0 }, "
+        "_ -> { xs: typed } } let xs = both.xs BODY }"
+    ),
+    "large union": (
+        "on HELPER(typed: List<ITEM>) { let all = match len(typed) { "
+        + "".join(f"{100 + n} -> {{ xs: typed, f{n}: 0 }}, " for n in range(UNION_MEMBERS))
+        + "_ -> { xs: typed } } let xs = all.xs BODY }"
+    ),
+}
+"""The ways in which a helper can get its values without declaring their type."""
 
 
 class GenericTrial:
@@ -59,15 +85,15 @@ class GenericTrial:
         self.helpers += [(self.type, body, "$") for body in _OF_VALUES]
         self.helpers += [("Row", "take(xs, 20)", use) for use in _USES]
 
-    def _source(self, numbers, is_generic):
+    def _source(self, numbers, form):
         """Return a program in which helper `i` and its caller are on line `i + 1`."""
         lines = []
         for number, (item, body, use) in enumerate(self.helpers):
-            head = "<T>(xs: List<T>)" if is_generic else f"(xs: List<{item}>)"
+            helper = form.replace("HELPER", f"_helper{number}").replace("ITEM", item)
             call = use.replace(
                 "$", f"_helper{number}({'_rows' if item == 'Row' else '_values'}(count))"
             )
-            code = f"on _helper{number}{head} {{ {body} }} on run{number}(count: Int) {{ {call} }}"
+            code = f"{helper.replace('BODY', body)} on run{number}(count: Int) {{ {call} }}"
             lines.append(code if number in numbers else "")
         rest = f"""
         on _values(count: Int) -> List<{self.type}> {{ take([{", ".join(self.values)}], count) }}
@@ -78,12 +104,12 @@ class GenericTrial:
         cell type Row {{ key: {self.type}, n: Int }}"""
         return "\n".join(["cell A { " + "\n".join(lines), rest, *DECLARATIONS])
 
-    def results(self, is_generic):
+    def results(self, form=_TYPED):
         """Return the result or the error of each helper about which `check` says nothing."""
         numbers = set(range(len(self.helpers)))
         while True:
-            program, reported = _checked(self._source(numbers, is_generic))
-            assert reported <= numbers, self._source(numbers, is_generic)
+            program, reported = _checked(self._source(numbers, form))
+            assert reported <= numbers, self._source(numbers, form)
             if not reported:
                 break
             numbers -= reported
@@ -91,13 +117,13 @@ class GenericTrial:
         app = App(spec, StandaloneEngine(None))
         return {number: [_outcome(app, number, count) for count in (2, 20)] for number in numbers}
 
-    def mismatch(self):
-        """Return the helpers whose generic form silently gives another result, or ""."""
-        typed, generic = self.results(is_generic=False), self.results(is_generic=True)
+    def mismatch(self, form):
+        """Return the helpers that silently give another result in this form, or ""."""
+        typed, hidden = self.results(), self.results(FORMS[form])
         return "".join(
-            f"{self.helpers[at]} of {self.type}: typed {typed[at]}, generic {generic[at]}\n"
-            for at in sorted(typed.keys() & generic.keys())
-            if typed[at] != generic[at]
+            f"{self.helpers[at]} of {self.type}: typed {typed[at]}, {form} {hidden[at]}\n"
+            for at in sorted(typed.keys() & hidden.keys())
+            if typed[at] != hidden[at]
         )
 
 
