@@ -12,7 +12,6 @@ from somac.frontend import nodes as n
 from somac.frontend.program import python_of
 from somac.frontend.slot_operations import OPERATIONS
 from somac.resolve import resolve
-from somac.resolve.name_resolution import HandlerCall
 
 EXAMPLES = sorted((Path(__file__).parents[2] / "examples").glob("*/*.cell"))
 WRONG = {"String": "7", "Int": '"7"', "Float": '"7"', "Bool": '"yes"', "Map": "7", "List": "7"}
@@ -60,10 +59,12 @@ class Mutations:
             yield "result", edit(body.root.statements[-1], self.wrong(declared))
 
     def arguments(self, body, node):
-        if not isinstance(node, n.Call | n.Later) or id(node) in self.resolution.scopes(body).piped:
+        if not isinstance(node, n.Call | n.Later) or (isinstance(node, n.Call) and node.piped):
             return
-        target = self.resolution.call(body, node, node.name, node.args)
-        params = target.body.handler.params if isinstance(target, HandlerCall) else ()
+        target = self.resolution.callee(body, node)
+        if isinstance(node, n.Later):
+            target = self.resolution.handler(body.cell, node.name)
+        params = target.handler.params if target else ()
         for argument, param in zip(node.args, params, strict=False):
             if self.wrong(param.type):
                 yield "argument", edit(argument, self.wrong(param.type))

@@ -42,7 +42,8 @@ def test_every_expression_form_and_every_type_is_accepted_and_runs():
     program = loaded(source(routes), "2028")
     assert [(one.message, one.span.text) for one in rejections(source(routes), "2028")] == []
     nodes = [node for cell in program.cells for node in walk(cell)]
-    removed = {n.Percent, n.ForRows}  # edition 2028 has no percentages, and loading expands rules
+    # Edition 2028 has no percentages, and loading expands rules and turns pipes into calls.
+    removed = {n.Percent, n.ForRows, n.Pipe}
     assert {*get_args(n.Expr), *get_args(n.Pattern)} - set(map(type, nodes)) == removed
     operators = {node.op for node in nodes if isinstance(node, n.Binary | n.Unary)}
     assert operators == {*"+-*/%!", *COMPARISONS, "&&", "||", "??"}
