@@ -16,6 +16,11 @@ from .builtin_calls import Call
 from .context import BodyContext
 from .model import Absence, Type
 
+NODES_WITH_RULES = frozenset(
+    {n.If, n.Match, n.ListLit, n.Call, n.Field, n.Method, n.Binary, n.Propagate}
+)
+"""The nodes for which `exact_type` may know more. A search of every body skips the others."""
+
 
 def exact_type(context: BodyContext, node: n.Node) -> Type | None:
     """Return the type of an expression whose operands are typed, or None if no rule knows more."""

@@ -25,7 +25,7 @@ from .body_checker import BodyChecker
 from .context import BodyContext, quoted
 from .conversions import Action
 from .declarations import Declarations
-from .exact_rules import exact_type
+from .exact_rules import NODES_WITH_RULES, exact_type
 from .findings import FIELD, RESETTING_PATCH, UNTYPED_WIRE, NodeFacts, Trap
 from .generics import bound_types, key_variable
 from .members import POSITIONAL_INDEX
@@ -36,6 +36,8 @@ from .program_types import ProgramTypes, infer
 
 LOST_TYPE = "A467"
 
+_Calling = n.Call | n.Later | n.Emit
+_DEFERRED = (n.Later, n.Emit)
 _CALLS_MAX = 64  # lists of argument types for which one handler is checked
 _UNNAMED = "is sent without its wire names"
 _WITHOUT_CONVERSION = {
@@ -87,13 +89,13 @@ class _ExactChecker(BodyChecker):
         context = self.context
         self.all_facts[context.facts] = None
         kind = super().infer(node)
-        exact = self._call_result(node) if isinstance(node, n.Call | n.Later | n.Emit) else None
-        if t.has_untyped_part(kind) or kind.members:
+        exact = self._call_result(node) if isinstance(node, _Calling) else None
+        if _is_inexact(kind):
             kind = exact or exact_type(context, node) or kind
         context.facts.types[id(node)] = kind
         return kind
 
-    def _call_result(self, node: n.Call | n.Later | n.Emit) -> Type | None:
+    def _call_result(self, node: _Calling) -> Type | None:
         """Check the generic handlers that a node runs, and return an undeclared result's type."""
         context, result = self.context, None
         for callee in self._search.callees(context, node):
@@ -144,7 +146,7 @@ class _ValueChecker(_ExactChecker):
             return super().call_lambda(function, argument, tests)
         return _passed(creator.call_lambda(function, _passed(argument), tests))
 
-    def _call_result(self, node: n.Call | n.Later | n.Emit) -> Type | None:
+    def _call_result(self, node: _Calling) -> Type | None:
         context, result = self.context, None
         for callee in self._values.callees(context, node):
             arguments = [_passed(context.type(argument)) for argument in node.args]
@@ -187,19 +189,24 @@ class _Search:
 
     def callees(self, context: BodyContext, node: n.Node) -> list[Body]:
         """Return the handlers that a node runs and that are checked for each call."""
-        return list(filter(_is_generic, _callees(context, node)))
+        return list(filter(self._is_rechecked, _callees(context, node)))
+
+    def _is_rechecked(self, body: Body) -> bool:
+        return _is_generic(body)
 
     def _loses_a_type(self, body: Body) -> bool:
         context = BodyContext(self._types.signatures, body, self._types.facts)
+        if any(map(self._is_rechecked, self._signatures.graph.callees(body))):
+            return True
         for node in context.resolution.nodes(body):
-            if self.callees(context, node):
+            if type(node) in _DEFERRED and self.callees(context, node):
                 return True
-            kind = context.type(node)
-            if kind.kind == "Lambda" and kind.name:  # it is stored, and not applied on the spot
+            if type(node) is n.Lambda and context.type(node).name:  # it is not applied on the spot
                 return True
-            exact = exact_type(context, node) if t.has_untyped_part(kind) or kind.members else None
-            if exact is not None and _shown(exact) != _shown(kind):
-                return True
+            if type(node) in NODES_WITH_RULES and _is_inexact(kind := context.type(node)):
+                exact = exact_type(context, node)
+                if exact is not None and _shown(exact) != _shown(kind):
+                    return True
         return False
 
     def instance(self, callee: Body, bound: Mapping[str, Type]) -> Type | None:
@@ -273,6 +280,9 @@ class _ValueSearch(_Search):
         self._reported = {code for traps in types.facts.traps.values() for code in traps}
 
     def run(self) -> dict[int, Trap]:
+        bodies = self._signatures.graph.bodies
+        if not any(self._is_rechecked(x) or self._hides_a_value(x) for x in bodies):
+            return {}
         super().run()
         cause = "its type was lost in a declaration such as `Any` or `Map`, or in a lambda"
         fix = "declare the type, as in `rows: List<Row>`, and call a handler in place of a lambda"
@@ -291,21 +301,23 @@ class _ValueSearch(_Search):
     def callees(self, context: BodyContext, node: n.Node) -> list[Body]:
         if context.body.is_test:  # its literals stand for untyped data
             return []
-        accepted = self._types.declarations.accepted
-        return [
-            callee
-            for callee in _callees(context, node)
-            if callee.handler and not callee.native
-            if any(map(t.has_untyped_part, accepted(callee.handler)))
-        ]
+        return super().callees(context, node)
+
+    def _is_rechecked(self, body: Body) -> bool:
+        if body.handler is None or body.native:
+            return False
+        return any(map(t.has_untyped_part, self._types.declarations.accepted(body.handler)))
+
+    def _hides_a_value(self, body: Body) -> bool:
+        """Return whether a body declares a variable or result vaguely, or returns a lambda."""
+        declarations = self._types.declarations
+        nodes = self._signatures.graph.resolution.nodes(body)
+        refs = [declarations.result_ref(body), *[x.type for x in nodes if isinstance(x, n.Let)]]
+        is_vague = any(t.has_untyped_part(declarations.type(ref)) for ref in refs if ref)
+        return is_vague or self._types.result(body).kind == "Lambda"
 
     def _loses_a_type(self, body: Body) -> bool:
-        declarations, nodes = self._types.declarations, self._signatures.graph.resolution.nodes(
-            body
-        )
-        refs = [declarations.result_ref(body), *(x.type for x in nodes if isinstance(x, n.Let))]
-        is_vague = any(t.has_untyped_part(declarations.type(ref)) for ref in refs if ref)
-        return not body.is_test and (is_vague or super()._loses_a_type(body))
+        return not body.is_test and (self._hides_a_value(body) or super()._loses_a_type(body))
 
     def call(
         self, callee: Body, bound: Mapping[str, Type], arguments: Sequence[Type], depth: int
@@ -332,6 +344,10 @@ class _ValueSearch(_Search):
         for node, effect in super()._differences(checker):
             if not (is_reported and effect.endswith(_WITHOUT_CONVERSION[Action.PATCH])):
                 yield node, effect
+
+
+def _is_inexact(kind: Type) -> bool:
+    return bool(kind.members) or t.has_untyped_part(kind)
 
 
 def _shown(kind: Type) -> tuple[str, str, str]:
