@@ -247,6 +247,8 @@ def test_fix_leaves_a_synonym_whose_result_could_differ(soma, text):
 @pytest.mark.parametrize("use", ["CALL", "CALL.age", "let user = CALL\nuser.age"])
 def test_a_call_that_misses_its_handler_is_one_error_which_fix_keeps(soma, name, use):
     text = f"on {name}(name: String) -> User {{ User {{ name: name }} }} @ {use}"
+    if name in ("load", "include"):  # a handler gets such a name unless a call needs the builtin
+        text = f'on page() {{ {name}("page.html", "title", 1) }} {text}'
     mistaken = text.replace("CALL", f'{name}("ann")')
     assert codes(mistaken, "2028", Severity.ERROR) == {"A436"}
     assert "deprecated" not in soma("fix", mistaken)[1]
