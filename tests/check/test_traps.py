@@ -243,17 +243,25 @@ def test_fix_leaves_a_synonym_whose_result_could_differ(soma, text):
     assert Path("main.cell").read_text() == program(text)
 
 
-@pytest.mark.parametrize("name", ["load", "include", "ln", "list", "par_word_count"])
+@pytest.mark.parametrize("name", ["ln", "list", "par_word_count"])
 @pytest.mark.parametrize("use", ["CALL", "CALL.age", "let user = CALL\nuser.age"])
 def test_a_call_that_misses_its_handler_is_one_error_which_fix_keeps(soma, name, use):
     text = f"on {name}(name: String) -> User {{ User {{ name: name }} }} @ {use}"
-    if name in ("load", "include"):  # a handler gets such a name unless a call needs the builtin
-        text = f'on page() {{ {name}("page.html", "title", 1) }} {text}'
     mistaken = text.replace("CALL", f'{name}("ann")')
     assert codes(mistaken, "2028", Severity.ERROR) == {"A436"}
     assert "deprecated" not in soma("fix", mistaken)[1]
     assert Path("main.cell").read_text() == program(mistaken)
     assert not codes(text.replace("CALL", f'A.{name}("ann")'), "2028", Severity.ERROR)
+
+
+@pytest.mark.parametrize("name", ["load", "include"])
+@pytest.mark.parametrize("use", ["CALL", "CALL.age", "let user = CALL\nuser.age"])
+def test_fix_keeps_a_call_of_a_handler_that_has_the_name_of_a_rare_builtin(soma, name, use):
+    text = f"on {name}(name: String) -> User {{ User {{ name: name }} }} @ {use}"
+    call = text.replace("CALL", f'{name}("ann")')
+    assert not codes(call, "2028", Severity.ERROR)
+    assert "deprecated" not in soma("fix", call)[1]
+    assert Path("main.cell").read_text() == program(call)
 
 
 def test_the_type_error_of_a_spread_names_no_builtin(soma):
