@@ -6,7 +6,7 @@ arguments of each call, which is safe because it has checked that the body works
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from ..frontend import nodes as n
 from ..frontend.limits import RECORD_DEPTH
@@ -19,17 +19,23 @@ from .model import Type
 
 def bound_types(context: BodyContext, callee: Body, args: Sequence[n.Expr]) -> dict[str, Type]:
     """Return the types that the arguments of a call give the type parameters."""
-    binding = _bind(context, callee, args)[0]
-    return binding.keys | binding.types
+    return _bind(context, callee, args, _ExactBinding)[0].types
+
+
+def exact_result(context: BodyContext, callee: Body, args: Sequence[n.Expr]) -> Type:
+    """Return the result type that the handler would declare if it were written for one call."""
+    assert callee.handler is not None
+    declared = context.signatures.generic.type(callee.handler.response or callee.handler.returns)
+    return _bind(context, callee, args, _ExactBinding)[0].applied(declared)
 
 
 def _bind(
-    context: BodyContext, callee: Body, args: Sequence[n.Expr]
+    context: BodyContext, callee: Body, args: Sequence[n.Expr], binding_class: type[_Binding]
 ) -> tuple[_Binding, n.Expr | None]:
     """Return the binding, and the argument that conflicts with the earlier ones, if any."""
     handler, generic = callee.handler, context.signatures.generic
     assert handler is not None
-    binding = _Binding(generic, context.declarations)
+    binding = binding_class(generic, context.declarations)
     for argument, declared in zip(args, generic.accepted(handler), strict=False):
         binding.match(declared, t.detached(context.type(argument)))
         if binding.conflict:
@@ -41,12 +47,12 @@ def generic_result(context: BodyContext, callee: Body, args: Sequence[n.Expr]) -
     """Return the declared result type with the types that the arguments give its parameters."""
     handler, generic = callee.handler, context.signatures.generic
     assert handler is not None
-    binding, conflicting = _bind(context, callee, args)
+    binding, conflicting = _bind(context, callee, args, _Binding)
     if conflicting is not None:
         fix = "pass values of one type, or declare another type parameter"
         return context.reject(conflicting, f"in '{handler.name}', {binding.conflict}", fix)
     omitted = handler.params[len(args) :]
-    for param in (one for one in omitted if one.default not in (None, n.Unit(), n.ListLit(()))):
+    for param in (x for x in omitted if x.default not in (None, n.Unit(), n.ListLit(()))):
         binding.match(generic.type(param.type), t.ANY)
     if id(callee.root) in context.signatures.unchecked:
         binding.types.clear()
@@ -58,11 +64,18 @@ def key_variable(ref: n.TypeRef | None) -> str | None:
     return ref.args[0].variable if ref and ref.name == "Map" and len(ref.args) == 2 else None
 
 
-def variables(generic: Declarations, declared: Type) -> set[str]:
-    """Return the type parameters in a type, however deep inside."""
+def has_int_key_variable(ref: n.TypeRef | None, bound: Mapping[str, Type]) -> bool:
+    """Return whether a type is a `Map<K, V>` whose `K` is bound to Int."""
+    return bound.get(key_variable(ref) or "", t.ANY).kind == "Int"
+
+
+def variables(generic: Declarations, declared: Type, with_keys: bool = False) -> set[str]:
+    """Return the type parameters in a type, however deep inside. Keys count only `with_keys`."""
     pending, records, names = [declared], set(), set()
     while pending:
         kind = pending.pop()
+        if with_keys and (key := key_variable(kind.ref)):
+            names.add(key)
         if kind.kind == "Variable":
             names.add(kind.name)
         elif kind.kind != "Record" or kind.name not in records:
@@ -79,17 +92,17 @@ class _Binding:
         self._generic, self._callers = generic, callers
         self._matched: set[tuple[str, str]] = set()  # records may be recursive
         self.types: dict[str, Type] = {}
-        self.keys: dict[str, Type] = {}  # the `K` of `Map<K, V>`, which no result's type uses
         self.conflict = ""
+
+    def _variables(self, declared: Type) -> set[str]:
+        return variables(self._generic, declared)
 
     def match(self, declared: Type, given: Type) -> None:
         if given.kind == "Never" or (given.kind == "Unit" and declared.absence):
             return
-        if given.key is not None and (name := key_variable(declared.ref)):
-            self.keys[name] = given.key
         if declared.kind == "Variable":
             self._bind(declared.name, given.present if declared.absence else given)
-        elif names := variables(self._generic, declared):
+        elif names := self._variables(declared):
             for option in given.options:
                 parts = self._parts(declared, option)
                 if parts is None:
@@ -120,7 +133,7 @@ class _Binding:
 
     def applied(self, declared: Type, records: tuple[str, ...] = ()) -> Type:
         """Return a type with its parameters replaced. `records` are those around it."""
-        if not variables(self._generic, declared):
+        if not self._variables(declared):
             return declared
         if declared.kind == "Variable":
             result = self.types.get(declared.name, t.ANY)
@@ -135,3 +148,23 @@ class _Binding:
             result = t.shape({name: self.applied(kind, inside) for name, kind in fields.items()})
         result = result._replace(omissible=declared.omissible, owner=declared.owner)
         return result.optional() if declared.absence and not result.dynamic else result
+
+
+class _ExactBinding(_Binding):
+    """Also binds the `K` of `Map<K, V>`, for `lost_types.py`.
+
+    Calls are not compiled with it, because released programs use such keys as Strings.
+    """
+
+    def _variables(self, declared: Type) -> set[str]:
+        return variables(self._generic, declared, with_keys=True)
+
+    def match(self, declared: Type, given: Type) -> None:
+        if given.key is not None and (name := key_variable(declared.ref)):
+            self.types.setdefault(name, given.key)
+        super().match(declared, given)
+
+    def applied(self, declared: Type, records: tuple[str, ...] = ()) -> Type:
+        result = super().applied(declared, records)
+        has_int_keys = has_int_key_variable(declared.ref, self.types)
+        return result._replace(key=t.INT) if has_int_keys else result

@@ -27,7 +27,7 @@ from .conversions import Action
 from .declarations import Declarations
 from .exact_rules import NODES_WITH_RULES, exact_type
 from .findings import FIELD, RESETTING_PATCH, UNTYPED_WIRE, NodeFacts, Trap
-from .generics import bound_types, key_variable
+from .generics import bound_types, exact_result, has_int_key_variable
 from .members import POSITIONAL_INDEX
 from .model import Type
 from .operators import compared_enums, time_function
@@ -43,6 +43,7 @@ _UNNAMED = "is sent without its wire names"
 _WITHOUT_CONVERSION = {
     Action.INT_KEYS: "is listed with String keys",
     Action.COMPARE: "differs from a record that only lacks its optional fields",
+    Action.COMPLETE: "keeps the duplicates that only lack a record's optional fields",
     Action.PATCH: "replaces nested records instead of merging",
     Action.LOWERCASE: "is a case-sensitive header name",
     **dict.fromkeys((Action.RENAME, Action.SIGNAL, Action.RESPOND), _UNNAMED),
@@ -69,7 +70,7 @@ class _BoundDeclarations(Declarations):
         super().__init__(program)
 
     def type(self, ref: n.TypeRef | None) -> Type:
-        if (key := self._bound.get(key_variable(ref) or "")) and key.kind == "Int":
+        if has_int_key_variable(ref, self._bound):
             return super().type(ref)._replace(key=t.INT)
         if ref is None or not ref.variable or ref.variable not in self._bound:
             return super().type(ref)
@@ -90,10 +91,21 @@ class _ExactChecker(BodyChecker):
         self.all_facts[context.facts] = None
         kind = super().infer(node)
         exact = self._call_result(node) if isinstance(node, _Calling) else None
+        if isinstance(node, n.Call) and kind.kind != "Never":
+            kind = self._declared_result(node, kind)
         if _is_inexact(kind):
             kind = exact or exact_type(context, node) or kind
         context.facts.types[id(node)] = kind
         return kind
+
+    def _declared_result(self, node: n.Call, compiled: Type) -> Type:
+        """Return the type of a call, with all type parameters of a declared result replaced."""
+        callee = self.context.resolution.callee(self.context.body, node)
+        if not (callee and callee.handler and _is_generic(callee) and callee.handler.returns):
+            return compiled
+        failures = [x for x in compiled.members if x.is_error or x.is_response]
+        exact = t.join_all([exact_result(self.context, callee, node.args), *failures])
+        return compiled if exact.dynamic else exact
 
     def _call_result(self, node: _Calling) -> Type | None:
         """Check the generic handlers that a node runs, and return an undeclared result's type."""
@@ -198,7 +210,8 @@ class _Search:
         context = BodyContext(self._types.signatures, body, self._types.facts)
         if any(map(self._is_rechecked, self._signatures.graph.callees(body))):
             return True
-        for node in context.resolution.nodes(body):
+        nodes, may_accumulate = context.resolution.nodes(body), False
+        for node in nodes:
             if type(node) in _DEFERRED and self.callees(context, node):
                 return True
             if type(node) is n.Lambda and context.type(node).name:  # it is not applied on the spot
@@ -207,7 +220,9 @@ class _Search:
                 exact = exact_type(context, node)
                 if exact is not None and _shown(exact) != _shown(kind):
                     return True
-        return False
+                may_accumulate |= exact is not None and type(node) is n.Call
+        # An accumulator's type is already lost when its last pass types the operands.
+        return may_accumulate and any(map(_is_loop, nodes))
 
     def instance(self, callee: Body, bound: Mapping[str, Type]) -> Type | None:
         """Check a generic handler for the types of one call, and return the type of its result."""
@@ -350,9 +365,13 @@ def _is_inexact(kind: Type) -> bool:
     return bool(kind.members) or t.has_untyped_part(kind)
 
 
-def _shown(kind: Type) -> tuple[str, str, str]:
-    """Return what tells two types apart here: the text, the items of a tuple and the lambda."""
-    return str(kind), str(kind.element), kind.name
+def _is_loop(node: n.Node) -> bool:
+    return isinstance(node, n.For | n.While) or (isinstance(node, n.Call) and node.name == "reduce")
+
+
+def _shown(kind: Type) -> tuple[str, str, str, str]:
+    """Return what tells two types apart here: the text, the items, the keys and the lambda."""
+    return str(kind), str(kind.element), str(kind.key), kind.name
 
 
 def _callees(context: BodyContext, node: n.Node) -> list[Body]:

@@ -18,6 +18,7 @@ cell type Line { sku: String, shop: Int, at: DateTime, level: Level }
 cell type Shop [camel_case] { shop: Int, full_name: String }
 cell type Item { sku: String, shop: Int?, at: DateTime?, level: Level? }
 cell type Page<T> { items: List<T> }
+cell type Part<T> { items: List<T>, next: Int? }
 cell A {
     memory { orders: Map<String, List<Line>> [persistent] }
     on _all<T>(rows: List<T>) { take(rows, 9) }
@@ -178,6 +179,56 @@ def test_int_keys_that_a_type_parameter_hides_are_reported():
     [warning] = reported("_keys(ids)", "on _keys<K, V>(entries: Map<K, V>) { entries.keys }")
     assert warning.message.startswith("`entries` is listed with String keys")
     assert "K is Int" in warning.message
+
+
+@pytest.mark.parametrize(
+    ("helpers", "body", "effect"),
+    [
+        (
+            "on _f<T>(items: List<T>) -> Part<T> { return { items } }",
+            'sort_by(_f(lines).items, "sku")',
+            "`sort_by` treats",
+        ),
+        ("on _f<K, V>(m: Map<K, V>) -> Map<K, V> { m }", "_f(ids).keys", "String keys"),
+        (
+            "on _f<K>(all: List<Map<K, Line>>) -> List<Map<K, Line>> { all }",
+            "_f([ids])[0].keys",
+            "String keys",
+        ),
+    ],
+)
+def test_a_type_that_a_declared_generic_result_loses_is_reported(helpers, body, effect):
+    [warning] = reported(body, helpers)
+    assert effect in warning.message
+
+
+@pytest.mark.parametrize(
+    "index",
+    [
+        'reduce(rows, {}, (all, row) => { ...all, "{row.sku}": row })',
+        'let all = {}\nfor row in rows { all = { ...all, "{row.sku}": row } }\nall',
+    ],
+)
+def test_a_type_that_an_accumulator_loses_is_reported_in_the_caller(index):
+    helper = f"on _index(rows: List<Line>) {{ {index} }}"
+    [warning] = reported('sort_by(_index(lines).values, "sku")', helper)
+    assert warning.message.startswith('`sort_by` treats "sku"')
+    assert reported("len(_index(lines).values)", helper) == []
+
+
+def test_duplicates_that_a_generic_helper_keeps_are_reported():
+    helper = "on _unique<T>(rows: List<T>) -> List<T> { distinct(rows) }"
+    item = "let item: Item = { sku: name }\n"
+    [warning] = reported(item + "_unique([item, { sku: name }])", helper)
+    assert "keeps the duplicates" in warning.message
+    assert reported(item + "_unique([item, item])", helper) == []
+
+
+@pytest.mark.parametrize("declared", ["Map", "Any"])
+def test_a_position_in_a_pair_is_reported_behind_an_untyped_parameter(declared):
+    helper = f"on _head(pair: {declared}) {{ pair[0] }}"
+    [warning] = reported("enumerate(lines) |> map(pair => _head(pair))", helper)
+    assert warning.code == "A468"
 
 
 APPLY = "on _apply(f: Any, rows: List<Line>) { rows |> map(f) }"

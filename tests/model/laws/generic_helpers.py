@@ -46,9 +46,24 @@ _OF_VALUES = (
 )
 _USES = ("$", 'sort_by($, "key")', "to_json($)")
 """What the caller does with the result of a helper that only passes its rows on."""
+_ROWS = "_rows(count)"
+_TWINS = "[_rows(count)[0], { key: _values(count)[0], n: 0 }]"
+"""One row twice: as a record, and as a literal without the optional field."""
 _TYPED = "on HELPER(xs: List<ITEM>) { BODY }"
+_SAME = " on HELPER_same(entries: Map<Int, Int>) -> Map<Int, Int> { entries }"
+"""Passes a Map with Int keys on, unless the form declares this handler itself."""
 FORMS = {
     "generic": "on HELPER<T>(xs: List<T>) { BODY }",
+    "generic record": (
+        "on HELPER(typed: List<ITEM>) { let xs = HELPER_page(typed).items BODY } "
+        "on HELPER_page<T>(items: List<T>) -> Page<T> { return { items } }"
+    ),
+    "generic keys": f"{_TYPED} on HELPER_same<K, V>(entries: Map<K, V>) -> Map<K, V> {{ entries }}",
+    "accumulator": (
+        "on HELPER(typed: List<ITEM>) { let xs = HELPER_index(typed).values BODY } "
+        "on HELPER_index(xs: List<ITEM>) { "
+        'enumerate(xs) |> reduce({}, (all, x) => { ...all, "{100 + x.index}": x.value }) }'
+    ),
     "untyped parameter": "on HELPER(xs: List) { BODY }",
     "untyped variable": "on HELPER(typed: List<ITEM>) { let xs: Any = typed BODY }",
     "untyped result": (
@@ -81,27 +96,31 @@ class GenericTrial:
         samples = rng.sample(TYPES[self.type].samples, len(TYPES[self.type].samples))
         numerals = ["9", "10"] if self.type == "String" else []  # untyped, they sort as numbers
         self.values = [expression_of(self.type, sample) for sample in numerals + samples]
-        self.helpers = [("Row", body, "$") for body in _OF_ROWS]
-        self.helpers += [(self.type, body, "$") for body in _OF_VALUES]
-        self.helpers += [("Row", "take(xs, 20)", use) for use in _USES]
+        self.helpers = [(_ROWS, "Row", body, "$") for body in _OF_ROWS]
+        self.helpers += [("_values(count)", self.type, body, "$") for body in _OF_VALUES]
+        self.helpers += [(_ROWS, "Row", "take(xs, 20)", use) for use in _USES]
+        self.helpers += [(_TWINS, "Row", "len(distinct(xs))", "$")]
+        self.helpers += [(_ROWS, "Row", "HELPER_same(_numbered()).keys", "$")]
 
     def _source(self, numbers, form):
         """Return a program in which helper `i` and its caller are on line `i + 1`."""
         lines = []
-        for number, (item, body, use) in enumerate(self.helpers):
-            helper = form.replace("HELPER", f"_helper{number}").replace("ITEM", item)
-            call = use.replace(
-                "$", f"_helper{number}({'_rows' if item == 'Row' else '_values'}(count))"
-            )
-            code = f"{helper.replace('BODY', body)} on run{number}(count: Int) {{ {call} }}"
+        for number, (argument, item, body, use) in enumerate(self.helpers):
+            helper = form if "on HELPER_same" in form else form + _SAME
+            helper = helper.replace("BODY", body).replace("ITEM", item)
+            helper = helper.replace("HELPER", f"_helper{number}")
+            call = use.replace("$", f"_helper{number}({argument})")
+            code = f"{helper} on run{number}(count: Int) {{ {call} }}"
             lines.append(code if number in numbers else "")
         rest = f"""
         on _values(count: Int) -> List<{self.type}> {{ take([{", ".join(self.values)}], count) }}
+        on _numbered() -> Map<Int, Int> {{ return {{ "10": 0, "9": 1 }} }}
         on _rows(count: Int) -> List<Row> {{
             enumerate(_values(count)) |> map((n, key) => {{ key, n }})
         }}
         }}
-        cell type Row {{ key: {self.type}, n: Int }}"""
+        cell type Row {{ key: {self.type}, n: Int, note: String? }}
+        cell type Page<T> {{ items: List<T>, next: Int? }}"""
         return "\n".join(["cell A { " + "\n".join(lines), rest, *DECLARATIONS])
 
     def results(self, form=_TYPED):
