@@ -136,7 +136,7 @@ class GenericTrial:
         app = App(spec, StandaloneEngine(None))
         return {number: [_outcome(app, number, count) for count in (2, 20)] for number in numbers}
 
-    def mismatch(self, form):
+    def mismatch(self, form="generic"):
         """Return the helpers that silently give another result in this form, or ""."""
         typed, hidden = self.results(), self.results(FORMS[form])
         return "".join(
