@@ -26,6 +26,7 @@ from .frontend.program import LIVE_KINDS, Program, slots_of
 from .frontend.settings import setting_read
 from .frontend.shorthands import without_patterns
 from .frontend.source import Source
+from .load import type_constant
 from .manifest import Manifest
 from .resolve.bodies import Body, handler_bodies
 from .resolve.call_syntax import calls
@@ -122,7 +123,8 @@ def _running_program(request: dict[str, Any]) -> tuple[Program, list[n.Module]]:
     cells = [cell for module in parsed for cell in module.cells]
     cells.sort(key=lambda cell: order.get(cell.name, len(order)))
     protocols = tuple(protocol for module in parsed for protocol in module.protocols)
-    return Program(sources[0], sources, tuple(cells), protocols, request["edition"]), parsed
+    program = Program(sources[0], sources, tuple(cells), protocols, request["edition"])
+    return replace(program, type_constant=type_constant), parsed
 
 
 def _home(program: Program, handler: n.Handler, wanted: str) -> n.Cell:

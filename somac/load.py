@@ -12,6 +12,7 @@ from somart.core.base.text_decoding import TextDecodingError, decode_text, norma
 
 from .frontend import limits
 from .frontend import nodes as n
+from .frontend.constant_types import ConstantTypes
 from .frontend.desugar import desugar
 from .frontend.diagnostics import Diagnostic, Severity
 from .frontend.editions import edition_of
@@ -96,6 +97,13 @@ def os_message(error: OSError) -> str:
     return f"{os.strerror(error.errno)} (os error {error.errno})"
 
 
+def type_constant(constant: n.Expr, program: Program) -> ConstantTypes:
+    """Return what the type checker decides for a constant."""
+    from .typecheck.checked_constant import CheckedConstant  # few programs need it
+
+    return CheckedConstant(constant, program)
+
+
 class _Loader:
     def __init__(self, unsaved: Mapping[Path, str], edition: str | None, parser: Parser) -> None:
         self.parser = parser
@@ -139,6 +147,7 @@ class _Loader:
             self.edition,
             tuple(modules),
             imports,
+            type_constant=type_constant,
         )
         program, invalid = with_program_scale(program)
         if not invalid:

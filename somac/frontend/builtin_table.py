@@ -15,7 +15,7 @@ The places say where the builtin may run besides its handler:
   yet, so the cost must be linear. A clock must be so coarse that the handler nearly always gets
   the same reading.
 * `I`: in an index, which stores scalars and Lists of them.
-* `C`: in the compiler, for a default. The result must be data, and not depend on static types.
+* `C`: in the compiler, for a default. The result must be data.
 
 The notes are the `Effect`s in capitals, and words for the other members of `Builtin`.
 """
@@ -126,13 +126,13 @@ merge             0..2  Any        -      --C
 
 [queries]
 filter_by         0..4  List       some   --C
-sort_by           0..   List       some   ---
+sort_by           0..   List       some   --C
 group_by          0..2  Map        each   --C
-agg               0..   List       each   ---
+agg               0..   List       each   --C
 sum_by            0..2  Any        -      --C
 avg_by            0..2  Any        -      --C
-min_by            0..2  Any        one    ---
-max_by            0..2  Any        one    ---
+min_by            0..2  Any        one    --C
+max_by            0..2  Any        one    --C
 count_by          0..3  Int        -      --C
 pluck             0..2  List       each   --C
 select            0..   List       each   --C

@@ -4,6 +4,8 @@
     "0F8FAD5B-…" as a `UUID`          →   "0f8fad5b-…"
     { price: 5 } as an `Item`         →   { price: Decimal("5"), tags: [] }
 
+The type checker decides what depends on static types, as it does for the constant in a handler.
+
 Importing this module loads the runtime's values, so `check` does it only for a program that has
 defaults. The standard library is loaded only for a constant that calls a builtin.
 """
@@ -11,6 +13,7 @@ defaults. The standard library is loaded only for a constant that calls a builti
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 from decimal import Decimal
 
 from somart.core import ops
@@ -21,23 +24,22 @@ from somart.core.values.scalars import FORMATS
 
 from . import limits
 from . import nodes as n
-from .ast_walk import walk
+from .ast_walk import rewrite, walk
 from .builtin_types import formatted_types
 from .builtins import BUILTINS, ROUND_PLACES, Builtin
+from .constant_types import ConstantTypes, NotConstant
 from .constants import constant_problem
 from .decimals import has_decimals
 from .program import Program
 from .typed_literals import ANY, field_types, inner_type, is_inline_list, with_typed_literals
+
+__all__ = ["NotConstant", "evaluate"]
 
 _OPERATORS: dict[str, Callable[[Value, Value], Value]] = {
     **{"+": ops.add, "-": ops.sub, "*": ops.mul, "/": ops.div, "%": ops.mod},
     **{"==": ops.eq, "!=": ops.ne, "<": ops.lt, "<=": ops.le, ">": ops.gt, ">=": ops.ge},
 }
 _USES_WIRE_NAMES = ("to_json", "to_csv", "url_encode")
-
-
-class NotConstant(ValueError):
-    """An expression has no value at compile time. The message says why."""
 
 
 def evaluate(node: n.Expr, program: Program, declared: n.TypeRef = ANY) -> Value:
@@ -53,25 +55,78 @@ def evaluate(node: n.Expr, program: Program, declared: n.TypeRef = ANY) -> Value
         raise NotConstant(f'it fails with "{failure}"') from None
 
 
+def _is_type_free(node: n.Node, program: Program) -> bool:
+    """Return whether a node needs no static types, provided that no node inside it does."""
+    match node:
+        case n.Call(name):
+            return name in ("map", "decimal") or name in program.variants
+        case n.Unary(op) | n.Binary(op):
+            return op in ("+", "-", "*")
+    return isinstance(node, n.Literal | n.Unit | n.Hole | n.ListLit | n.Name | n.Record)
+
+
 class _Evaluator:
     def __init__(self, program: Program) -> None:
         self._program = program
+        self._types: ConstantTypes | None = None  # of the current constant, unless it is type-free
         self._expanding: list[n.Param] = []
         self._expansions = 0
 
     def typed(self, node: n.Expr, declared: n.TypeRef) -> Value:
-        exact = with_typed_literals(node, declared, self._program, self._exact)
-        return self._converted(self._value(exact), declared)
+        """Return the value of a whole constant, which may be the default of a field in another."""
+        node = self._with_digits(rewrite(node, self._with_exact_members), declared)
+        outer, self._types = self._types, self._types_of(node)
+        value = self._converted(self._value(node), declared)
+        self._types = outer
+        return value
+
+    def _types_of(self, constant: n.Expr) -> ConstantTypes | None:
+        program, nodes = self._program, list(walk(constant))
+        if all(_is_type_free(node, program) for node in nodes):
+            return None
+        for node in nodes:
+            if problem := constant_problem(node, program):
+                raise NotConstant(f"it {problem}")
+        if program.type_constant is None:
+            raise NotConstant("its types are unknown")
+        return program.type_constant(constant, program)
+
+    # --- Decimal literals -------------------------------------------------------------------------
+
+    def _with_exact_members(self, node: n.Node) -> n.Node:
+        """Return a copy of a node, in which the Decimals of a record or a variant are exact."""
+        variants = self._program.variants
+        info = variants.get(node.name) if isinstance(node, n.Call | n.Record) else None
+        match node:
+            case n.Call(_, args) if info and len(args) == len(info.decl.types):
+                return replace(node, args=tuple(map(self._with_digits, args, info.decl.types)))
+            case n.Record(name, fields):
+                own = field_types(n.TypeRef(name), self._program)
+                types = dict(info.decl.fields) if info else own
+                exact = ((key, self._with_digits(x, types.get(key, ANY))) for key, x in fields)
+                return replace(node, fields=tuple(exact))
+        return replace(node)  # the checker tells nodes apart by identity
+
+    def _with_digits(self, node: n.Expr, declared: n.TypeRef) -> n.Expr:
+        return with_typed_literals(node, declared, self._program, self._exact)
 
     def _exact(self, node: n.Expr, declared: n.TypeRef) -> n.Expr:
         """Keep the digits of the `19.90` in a `List<Decimal>`, which a Float would lose."""
         if isinstance(node, n.Float) and declared.name == "Decimal" and has_decimals(self._program):
-            return n.Call("decimal", (node,))
+            return n.Call("decimal", (node,), span=node.span)
         return node
 
     # --- Expressions ------------------------------------------------------------------------------
 
+    def _member(self, node: n.Expr, declared: n.TypeRef) -> Value:
+        """Return the value of a field of a record or a variant."""
+        return self._converted(self._value(node), self._inner(declared))
+
     def _value(self, node: n.Node) -> Value:
+        value = self._unconverted(node)
+        return self._types.converted(node, value, self._converted) if self._types else value
+
+    def _unconverted(self, node: n.Node) -> Value:
         match node:
             case (
                 n.Int(value) | n.Duration(value) | n.Float(value) | n.Percent(value) | n.Bool(value)
@@ -93,9 +148,8 @@ class _Evaluator:
                 return (ops.neg if op == "-" else ops.not_)(self._value(operand))
             case n.Binary():
                 return self._binary(node)
-            case n.Field(target, name):
-                read = ops.own_field if self._program.has.own_fields else ops.field
-                return read(self._value(target), name)
+            case n.Field(target) if self._types:
+                return self._types.field(node, self._value(target))
             case n.Method(target, n.INDEX, (key,)):
                 return ops.index(self._value(target), self._value(key))
             case n.Method(target, name, args):
@@ -125,26 +179,8 @@ class _Evaluator:
             return ops.truthy(left) and ops.truthy(self._value(node.right))
         if node.op == "||":
             return ops.truthy(left) or ops.truthy(self._value(node.right))
-        right = self._value(node.right)
-        match self._is_time(node.left), node.op, self._is_time(node.right):
-            case True, "-", True:
-                return _function("time_between")(right, left)
-            case True, "+" | "-", False if type(right) is int:
-                return _function("add_time")(left, right if node.op == "+" else -right)
-            case False, "+", True if type(left) is int:
-                return _function("add_time")(right, left)
-        return _OPERATORS[node.op](left, right)
-
-    def _is_time(self, node: n.Node) -> bool:
-        """Return whether a String is a Date or DateTime. Arithmetic on other Strings fails."""
-        match node:
-            case n.Call("add_days" | "add_months" | "min" | "max", (first, *_)):
-                return self._is_time(first)
-            case n.Call(name) if name in BUILTINS:
-                return BUILTINS[name].format in formatted_types(self._program) - {"UUID"}
-            case n.Binary("+" | "-", left, right):
-                return self._is_time(left) != self._is_time(right)
-        return False
+        typed = self._types.operator(node) if self._types else None
+        return (typed or _OPERATORS[node.op])(left, self._value(node.right))
 
     def _call(self, call: n.Call) -> Value:
         name, args = call.name, call.args
@@ -166,7 +202,9 @@ class _Evaluator:
             return values
         if name == "range" and ops.gt(ops.sub(*values[1::-1]), limits.CONSTANT_NODES):
             raise NotConstant(f"it has more than {limits.CONSTANT_NODES} parts")
-        return self._apply(builtin, values)
+        typed = self._types.ordered(call) if self._types else None
+        function = typed or _function("round_places" if builtin is ROUND_PLACES else name)
+        return self._apply(function, values)
 
     def _builtin(self, call: n.Call) -> Builtin:
         if problem := constant_problem(call, self._program):
@@ -185,20 +223,14 @@ class _Evaluator:
         is_named = isinstance(node, n.Name | n.Call) and node.name in self._program.variants
         return is_named or isinstance(node, n.Record)
 
-    def _apply(self, builtin: Builtin, values: list[Value]) -> Value:
+    def _apply(self, function: Callable[..., Value], values: list[Value]) -> Value:
         from somart.core.model.stored_types import StoredTypes
         from somart.core.validation.codecs import TESTED_CODECS, Codecs
 
-        name, has = builtin.name, self._program.has
-        items = values[0] if values and type(values[0]) is list else ()
-        if name == "sort" and has.typed_sort and any(type(x) in (list, Variant) for x in items):
-            order = _function("Order")({}, {k: tuple(x) for k, x in self._program.sums.items()})
-            direction = values[1] if values[1:] else None
-            return _function("sort_by_keys")(items, order, (lambda item: item, direction))
         # Some builtins read the edition from the codecs of their caller.
-        token = TESTED_CODECS.set(Codecs(StoredTypes(strict=has.enforced_types)))
+        token = TESTED_CODECS.set(Codecs(StoredTypes(strict=self._program.has.enforced_types)))
         try:
-            return _function("round_places" if builtin is ROUND_PLACES else name)(*values)
+            return function(*values)
         finally:
             TESTED_CODECS.reset(token)
 
@@ -209,9 +241,11 @@ class _Evaluator:
             case "unit", n.Name():
                 return Variant(info.type_name, decl.name, None, None)
             case "tuple", n.Call(_, args, piped=False) if len(args) == len(decl.types):
-                return Variant(info.type_name, decl.name, tuple(map(self.typed, args, decl.types)))
+                return Variant(
+                    info.type_name, decl.name, tuple(map(self._member, args, decl.types))
+                )
             case "struct", n.Record(_, fields) if dict(fields).keys() == declared.keys():
-                values = {name: self.typed(value, declared[name]) for name, value in fields}
+                values = {name: self._member(value, declared[name]) for name, value in fields}
                 return Variant(info.type_name, decl.name, None, values)
         raise NotConstant(f"it does not give '{decl.name}' the fields of that variant")
 
@@ -220,7 +254,7 @@ class _Evaluator:
             raise NotConstant("a spread into a named record runs only in a handler")
         types = field_types(n.TypeRef(name), self._program)
         mark = {} if self._program.has.plain_records else {"_type": name}
-        values = {key: self.typed(value, self._inner(types.get(key, ANY))) for key, value in fields}
+        values = {key: self._member(value, types.get(key, ANY)) for key, value in fields}
         return self._converted(mark | values, n.TypeRef(name))
 
     # --- Stored forms -----------------------------------------------------------------------------

@@ -7,9 +7,10 @@ import pytest
 from wire_programs import Service
 
 from somac.check import check
-from somac.codegen import generate
+from somac.codegen import generate, load_in_memory
 from somac.load import load_text
 from somac.manifest import Manifest
+from somart import App
 
 CONSTANTS = [
     ("Date", 'date("2000-01-01")'),
@@ -38,12 +39,37 @@ CONSTANTS = [
     ("Shape", "Circle(SIZE)"),
     ("Shape", "Box { width: 2 * SIZE }"),
     ("Point", "Point { x: SIZE - 1 }"),
+    # These depend on static types.
+    ("String", 'join(HOLD.m.values, ",")'),
+    ("List<Int>", "HOLD.m.keys"),
+    ("Int", "first(HOLD.m.keys) ?? 0"),
+    ("Bool", 'Note { text: "a" } == { text: "a" }'),
+    ("Bool", 'contains([Note { text: "a" }], { text: "a" })'),
+    ("List", 'group_by([{ a: 10 }, { a: 9 }], "a").keys'),
+    ("Date", '[date("2030-01-01")][0] + 1d'),
+    ("Date", "Point { x: 1 }.day - 1d"),
+    ("DateTime", '1h + { at: datetime("2030-01-01T00:00:00Z") }.at'),
+    ("Bool", "Small < Large"),
+    ("String", '"{[1, 2.5][0]} {max(1, 0.5)} {6 / 3}"'),
+    ("Int", "{ size: 5, b: 1 }.size"),
+    ("Decimal", "Price { net: -19 }.net / 2"),
+    ("List", 'sort_by([{ a: "9" }, { a: "10" }], "a")'),
+    ("List", 'sort_by(ROWS, "size", "desc", "code")'),
+    ("Any", 'min_by(ROWS, "code")'),
+    ("Any", 'max_by(ROWS, "size")'),
+    ("List", 'agg(ROWS, "size", "code:max")'),
+    ("List", 'agg(ROWS, "size", "code", "count")'),
 ]
 SHARED = """const WORD = "tea"
 const SIZE = 7
 cell type Size { variants { Small, Large } }
 cell type Shape { variants { Circle(Float), Box { width: Int } } }
 cell type Point { x: Float, day: Date = "2028-01-01" }
+cell type Hold { m: Map<Int, String> }
+cell type Note { text: String, tag: String? }
+cell type Price { net: Decimal }
+const HOLD = Hold { m: { "10": "a", "9": "b" } }
+const ROWS = [{ code: "9", size: Small }, { code: "10", size: Large }, { code: "8", size: Large }]
 """
 
 
@@ -56,7 +82,7 @@ def arithmetic(rng, depth):
 def reported(source):
     unit = load_text(source, "a.cell", edition="2028")
     diagnostics = unit.diagnostics or check(unit.program, Manifest())
-    return [item.code for item in diagnostics if item.code.startswith(("E", "W384"))]
+    return [item.code for item in diagnostics if item.code.startswith(("A", "E", "W384"))]
 
 
 @pytest.mark.slow
@@ -87,7 +113,8 @@ def test_a_default_equals_its_constant_at_run_time():
         ("Int", "idiv(SIZE, 0)", ["W384"]),
         ("List<Int>", "range(0, 1000000000000)", ["W384"]),
         ("Point", "{ x: uppercase(WORD) }", ["W384"]),
-        ("List", 'sort_by([{ a: "9" }, { a: "10" }], "a")', ["W384"]),
+        ("List", 'distinct([Note { text: "a" }, { text: "a" }])', ["W384"]),
+        ("Decimal", "-19.90", ["E113"]),
         ("Date", "()", []),
         ("Date", 'date("2000-02-30")', ["E187"]),
         ("Int [le(10)]", "SIZE * 2", ["E187"]),
@@ -96,6 +123,28 @@ def test_a_default_equals_its_constant_at_run_time():
 )
 def test_a_constant_that_gives_no_valid_default_is_reported(kind, value, codes):
     assert reported(f"{SHARED}const C = {value}\ncell A {{ on f(x: {kind} = C) {{ x }} }}") == codes
+
+
+def test_a_negative_decimal_keeps_its_digits():
+    source = """const LOW = decimal(-19.90)
+        const LOWS = [-19.90]
+        cell A {
+            on run() { map([LOW, ..._given()], x => to_string(x)) }
+            on _given(x: Decimal = LOW, xs: List<Decimal> = LOWS) { [x, ...xs] }
+        }"""
+    assert reported(source) == []
+    assert Service(source).app.call("A", "run") == ["-19.90"] * 3
+
+
+@pytest.mark.parametrize("edition", [None, "2027", "2028"])
+@pytest.mark.parametrize("value", ["Circle(SIZE)", 'sort_by([{ a: "9" }, { a: "10" }], "a")'])
+def test_a_default_follows_the_edition(edition, value):
+    source = f"""{SHARED}const C = {value}
+        cell A {{ on given(x: Any = C) {{ [x, C] }} }}"""
+    program = load_text(source, edition=edition).program
+    app = App(load_in_memory(generate(program, Manifest(), runtime="somart")))
+    default, constant = app.call("A", "given")
+    assert repr(default) == repr(constant)
 
 
 SPELLINGS = """const NOBODY = "0F8FAD5B-D9CB-469F-A165-70867728950E"

@@ -1,0 +1,171 @@
+"""Types a constant as the result of a handler, so that a default has the same value as in code.
+
+    HOLD.m.values       →       the program's types, and `on _constant() { HOLD.m.values }`
+
+`frontend/constant_evaluator.py` reaches this module through `Program.type_constant`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, cast
+
+from somart.core import ops
+from somart.core.model.stored_types import StoredTypes
+from somart.core.values import Value
+
+from ..frontend import nodes as n
+from ..frontend.constant_types import NotConstant, Store
+from ..frontend.decimals import BUILTIN, has_decimals
+from ..frontend.program import Program, sections
+from .conversions import Action, Conversion
+from .model import Type
+from .orders import enums_in, has_typed_items, key_count, named_fields, sort_keys
+from .program_types import infer
+
+if TYPE_CHECKING:
+    from somart.core.std.sorting import Order
+
+_HELPERS: dict[Action, Callable[[Value], Value]] = {
+    Action.CONDITION: ops.condition,
+    Action.UNMARK: ops.unmarked,
+    Action.INT_KEYS: ops.by_int_keys,
+}
+_FIELD_READERS = {"entry": ops.entry, "property": ops.field, "either": ops.own_field}
+
+
+def _program_of(constant: n.Expr, program: Program) -> Program:
+    """Return a program that has the types of `program`, and one handler that returns `constant`."""
+    span = constant.span
+    types = (
+        replace(cell, sections=(*sections(cell, n.RecordFields), *sections(cell, n.Variants)))
+        for cell in program.all_cells
+        if cell.kind == "type" or cell.name in program.records
+    )
+    # Without an edition, `Decimal` is a type only in a program that calls `decimal`.
+    calls = [n.Call(BUILTIN, (n.Int(0),), span=span)] if has_decimals(program) else []
+    body = n.Block(tuple(n.ExprStmt(value, span=span) for value in (*calls, constant)), span=span)
+    cell = n.Cell(
+        "cell", "_Constant", (n.Handler("_constant", (), (), body, span=span),), span=span
+    )
+    return replace(program.with_cells((*types, cell)), workflows=(), sequential=None)
+
+
+class CheckedConstant:
+    """The `ConstantTypes` of one constant. Each of its nodes must occur in it only once."""
+
+    def __init__(self, constant: n.Expr, program: Program) -> None:
+        self._program = program
+        self._types = infer(_program_of(constant, program))
+
+    def converted(self, node: n.Node, value: Value, store: Store) -> Value:
+        return _applied(self._types.conversion(node), value, store)
+
+    def operator(self, node: n.Binary) -> Callable[[Value, Value], Value] | None:
+        if function := self._types.time_function(node):
+            return partial(self._time_arithmetic, function, node)
+        if enums := self._types.compared_enums(node):
+            return lambda left, right: self._order(enums).holds(left, node.op, right)
+        return None
+
+    def _time_arithmetic(self, function: str, node: n.Binary, left: Value, right: Value) -> Value:
+        from somart.core import std
+
+        if function == "time_between":
+            return std.time_between(right, left)
+        if self._types.of(node.right).is_time:
+            return std.add_time(right, left)
+        return std.add_time(left, ops.neg(right) if node.op == "-" else right)
+
+    def field(self, node: n.Field, target: Value) -> Value:
+        access = self._types.field_access(node)
+        if access not in _FIELD_READERS:
+            raise NotConstant(f"it reads `{node.name}`, which only a handler can do")
+        read = ops.field if node.name in ("first", "last") else _FIELD_READERS[access]
+        return read(target, node.name)
+
+    # --- Orders -----------------------------------------------------------------------------------
+
+    def ordered(self, call: n.Call) -> Callable[..., Value] | None:
+        match call.name, call.args:
+            case "sort", (rows, *_) if self._program.has.typed_sort:
+                return self._sorted_items(self._types.of(rows))
+            case "sort_by", (_, _, *_):
+                return self._sorted_rows(call.args)
+            case "min_by" | "max_by", (rows, key, *_):
+                return self._extreme(call.name, self._fields(rows, [key]))
+            case "agg", (rows, *columns) if columns[1:]:
+                return self._aggregated(rows, columns)
+        return None
+
+    def _sorted_items(self, items: Type) -> Callable[..., Value] | None:
+        from somart.core import std
+
+        if not has_typed_items(items):
+            return None
+        order = self._order(enums_in(self._types.declarations, items.element))
+        return lambda rows, direction=None: std.sort_by_keys(
+            rows, order, (lambda item: item, direction)
+        )
+
+    def _sorted_rows(self, args: Sequence[n.Expr]) -> Callable[..., Value] | None:
+        from somart.core import std
+
+        keys = sort_keys(self._types.declarations, args, self._types.of)
+        fields = self._fields(args[0], [key.by for key in keys])
+
+        def sort(*values: Value) -> Value:
+            by_node = dict(zip(map(id, args), values, strict=True))
+            pairs = ((by_node[id(key.by)], by_node.get(id(key.direction), "asc")) for key in keys)
+            return std.sort_by_keys(values[0], self._field_order(fields), *pairs)
+
+        return sort if fields or keys[1:] else None
+
+    def _extreme(self, name: str, fields: dict[str, Type]) -> Callable[..., Value] | None:
+        from somart.core import std
+
+        if not fields:
+            return None
+        return lambda rows, key: std.extreme_by(rows, self._field_order(fields), key, name)
+
+    def _aggregated(self, rows: n.Expr, columns: Sequence[n.Expr]) -> Callable[..., Value] | None:
+        from somart.core import std
+
+        fields, count = self._fields(rows, columns), key_count(columns, self._types.of)
+        if fields:
+            return partial(std.aggregated, "agg", order=self._field_order(fields), key_count=count)
+        return partial(std.aggregated, "agg", key_count=count) if count > 1 else None
+
+    def _fields(self, rows: n.Expr, keys: Sequence[n.Expr]) -> dict[str, Type]:
+        return named_fields(self._types.declarations, rows, keys, self._types.of)
+
+    def _field_order(self, fields: dict[str, Type]) -> Order:
+        declarations = self._types.declarations
+        enums = (name for field in fields.values() for name in enums_in(declarations, field))
+        return self._order(enums, {name: field.kind for name, field in fields.items()})
+
+    def _order(self, enums: Iterable[str], kinds: dict[str, str] | None = None) -> Order:
+        from somart.core.std.sorting import Order
+
+        return Order(kinds or {}, {name: tuple(self._program.sums[name]) for name in enums})
+
+
+def _applied(how: Conversion | None, value: Value, store: Store) -> Value:
+    """Return a value after a conversion. Raises NotConstant if that needs a running program."""
+    if how is None:
+        return value
+    value = _applied(how.first, value, store)
+    match how.action:
+        case Action.WIDEN:
+            return ops.as_float(value) if how.wanted.kind == "Float" else ops.as_decimal(value)
+        case Action.CHECK | Action.ADAPT if how.wanted.ref is not None:
+            return store(value, how.wanted.ref)
+        case Action.COMPARE:
+            from somart.core.validation.codecs import Codecs
+
+            return Codecs(StoredTypes()).without_nulls(value, cast(tuple[str, ...], how.layout))
+        case action if action in _HELPERS:
+            return _HELPERS[action](value)
+    raise NotConstant("it needs a conversion that runs only in a handler")
