@@ -106,7 +106,7 @@ class CheckedConstant:
         if not has_typed_items(items):
             return None
         order = self._order(enums_in(self._types.declarations, items.element))
-        return lambda rows, direction=None: std.sort_by_keys(
+        return lambda rows, direction=None, *_: std.sort_by_keys(
             rows, order, (lambda item: item, direction)
         )
 
@@ -128,7 +128,7 @@ class CheckedConstant:
 
         if not fields:
             return None
-        return lambda rows, key: std.extreme_by(rows, self._field_order(fields), key, name)
+        return lambda rows, key, *_: std.extreme_by(rows, self._field_order(fields), key, name)
 
     def _aggregated(self, rows: n.Expr, columns: Sequence[n.Expr]) -> Callable[..., Value] | None:
         from somart.core import std

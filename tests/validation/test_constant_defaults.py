@@ -185,3 +185,9 @@ def test_the_client_sends_the_defaults_that_the_server_has():
     a, b, c, d = map(ast.literal_eval, method.args.defaults)
     assert d == b"\xff"
     assert Service(source).post("/f", {"a": a, "b": b, "c": c}).json == {"result": True}
+
+
+@pytest.mark.parametrize("value", ['sort([Small], "desc", 1)', 'min_by(ROWS, "code", 1)'])
+def test_a_default_ignores_extra_arguments_as_a_handler_does(value):
+    source = f"{SHARED}const C = {value}\ncell A {{ on given(x: Any = C) {{ x == C }} }}"
+    assert Service(source).app.call("A", "given") is True
