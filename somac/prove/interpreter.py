@@ -102,7 +102,9 @@ class Interpreter:
         return result
 
     def _returns_to_runtime(self, body: Body, node: n.Node) -> bool:
-        """Return whether no code of the program gets the result of the call that has just ended."""
+        """Return whether the runtime examines the result of the call that has just ended."""
+        if isinstance(node, n.Emit):
+            return False
         is_plain_call = body.handler is not None and isinstance(node, n.Call)
         if not (self._stack and is_plain_call):
             return True

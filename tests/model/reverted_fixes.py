@@ -29,6 +29,7 @@ from somart.core.jobs.transactions import resolved
 from somart.core.storage.interface import KeyRange
 from somart.core.txn import cell, entity_state_machine, job_outbox
 from somart.core.txn.arrivals import arrival_key
+from somart.core.txn.caught_failures import result_of
 from somart.core.txn.slot import Slot
 from somart.core.txn.slot_rows import SlotRows
 from somart.core.txn.transaction import CURRENT
@@ -233,9 +234,13 @@ def timeout_drops_its_failure(patch):
     patch.setattr(resumable_runs, "result_of", resolved)
 
 
-@bug(None, "the signal stores [true", trial=EntryPointTrial)
-def emit_drops_the_failure_of_a_receiver(patch):
-    patch.setattr(cell, "unless_failed", lambda result: result)
+@bug(None, "the signal stores [false", trial=EntryPointTrial)
+def failure_of_a_receiver_aborts_the_emitter(patch):
+    async def emit(self, name, *args, to=""):
+        for _, method in self._soma_announce(name, args, to):
+            await result_of(method(*args))
+
+    patch.setattr(cell.Cell, "emit_async", emit)
 
 
 @bug(None, "the effect stores [true", trial=EntryPointTrial)

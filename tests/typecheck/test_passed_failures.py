@@ -44,6 +44,9 @@ def codes(body, result="", edition="2028"):
         "let r = _pass(n)?  return { r }",
         "_pass(n)",
         "let r = _pass(n)  sleep(1)  return r",
+        "let r = _pass(n)  let same = r  same",
+        "let r = if n > 0 { _pass(n) } else { _pass(0) }  r",
+        'let r = _pass(n)  orders.set("a", 2)  let v = r?  return { v }',
     ],
 )
 def test_the_response_is_that_of_the_uncaught_error(body, result):
@@ -60,6 +63,12 @@ def test_the_response_is_that_of_the_uncaught_error(body, result):
         ("return { problem: _pass(n).error }", 1),
         ('let r = _pass(n)  if r.error != () { orders.set("failed", 1) }  r', 2),
         ("let _ = _pass(n)  n", 1),
+        ("for r in [n] |> map(k => _pass(k)) { print(r.error) }  n", 1),
+        ('_pass(n)["error"]', 1),
+        ("let { error } = _pass(n)  error", 1),
+        ("match _pass(n) { { error: () } -> 1, _ -> 0 }", 1),
+        ("[n] |> map(k => _pass(k)) |> filter(r => r.error != ()) |> len", 1),
+        ("_is_ok(_pass(n)) } on _is_ok(r: Any) { r.error == ()", 1),
     ],
 )
 def test_a_handled_failure_commits(body, rows):
@@ -72,6 +81,17 @@ def test_a_handled_failure_commits(body, rows):
     [
         ("_pass(n)  n", "2028"),
         ("let r = _pass(n)  return { r }", "2028"),
+        ("[n] |> map(k => _pass(k))", "2028"),
+        ("[n] |> map(k => _pass(k)?)", "2028"),
+        ("response(201, _pass(n))", "2028"),
+        ("[_pass(n)]", "2028"),
+        ("_pass(n).reserved", "2028"),
+        ("try { _pass(n) }", "2028"),
+        ("let r = _pass(n)  next_id()  r", "2028"),
+        ('let r = _pass(n)  publish("orders", n)  r', "2028"),
+        ("let r = _pass(n)  if n > 5 { return 1 }  r", "2028"),
+        ("let r = _plain(1)  for k in [n, 1] { r = _pass(k) }  r", "2028"),
+        ("_wrap(_pass(n)) } on _wrap(r: Any) { [r]", "2028"),
         ("_plain(n)?", "2028"),
         ("try { _reserve(n) }?", "2027"),
         ("_pass(n)", None),
@@ -92,6 +112,53 @@ def test_a_handler_with_another_result_type_raises_the_error_again(body):
 
 def test_an_error_that_try_did_not_catch_does_not_fit_another_result_type():
     assert codes("_plain(n)?", "-> Int") == ["A444"]
+
+
+def test_an_emitter_commits_after_its_receiver_has_left_early():
+    receiver = 'cell Bonus { on placed(n: Int) { let r = try { fail(404, "none") }  r?  n } }'
+    source = SHOP % ("", "emit placed(n)  n") + receiver
+    placed, stored = responses(source, [("POST", "/orders", {"n": 9}), ("GET", "/stored", None)])
+    assert (placed.status_code, stored.json()) == (201, {"result": 1})
+    [warning] = check(loaded(source, "2028"), Manifest())
+    assert warning.code == "A456"
+    assert "'Bonus.placed'" in warning.message
+
+
+@pytest.mark.parametrize(
+    ("ending", "edition", "is_lost"),
+    [
+        ("_pass(9)", "2028", False),
+        ("_pass(9)  next_id()", "2028", True),
+        ("_pass_plain(9)", "2028", True),
+        ("_pass(9)", "2027", True),
+    ],
+)
+@pytest.mark.parametrize(
+    "section",
+    [
+        "every 1h { @ }",
+        "after 1h { each 1 k in [1] { }  @ }",
+        "state s { initial: new  new -> open }  after 1h in open { @ }",
+        "state s { initial: new  new -> open { effect { @ } } }",
+    ],
+)
+def test_a_timer_or_an_effect_gets_a_warning_only_if_it_commits(section, ending, edition, is_lost):
+    section = section.replace("@", ending)
+    body = f"n }} {section} on _pass_plain(n: Int) {{ _plain(n)?"
+    assert ("A456" in codes(body, edition=edition)) == is_lost
+
+
+@pytest.mark.parametrize(
+    "section",
+    [
+        "state s { initial: new  new -> open { guard { _pass(9) } } }",
+        "workflow flow(id: String) { step passing: _pass(9) }",
+        "workflow flow(id: String) { step waiting: sleep 1s  _pass(9)?  next_id() }",
+        "on fetch() -> Int [outside] { 1 }  on fetch_done(result: Int) { _pass(result) }",
+    ],
+)
+def test_a_guard_a_step_and_a_callback_that_fail_get_no_warning(section):
+    assert "A456" not in codes(f"n }} {section} on other() {{ 1")
 
 
 @pytest.fixture

@@ -311,3 +311,10 @@ def test_a_failure_that_is_passed_on_to_the_runtime_ends_nothing(
     effect = f" {{ effect {{ {ending} }} }}" if entry == "effect" else ""
     report = judged(PAY, helpers, *handlers, transitions=ARROWS + effect)
     assert (verdict_of(report.verdicts[-1]) == "proved") == is_proved
+
+
+def test_a_receiver_that_leaves_early_does_not_fail_its_emitter() -> None:
+    receiver = """} cell Bonus {
+        on ended(id: String) { let r = try { fail(404, "no coupon") } r? 1 }"""
+    report = judged(PAY, DONE.removesuffix("}") + "emit ended(id) }", FAILED, receiver)
+    assert verdict_of(report.verdicts[-1]) == "proved"

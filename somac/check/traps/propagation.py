@@ -9,8 +9,10 @@ from ...frontend.ast_walk import walk
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.bodies import Body
 from ...resolve.call_syntax import calls
+from ...resolve.jobs import is_step_job
 from ..context import CheckContext
 from .findings import insert, trap
+from .result_uses import ResultUses
 from .statements import discarded, tails
 
 
@@ -19,8 +21,9 @@ def check_propagation(context: CheckContext) -> Iterator[Diagnostic]:
     bodies = [body for body in context.bodies if not (body.is_test or body.native)]
     passing = [body for body in bodies if _propagations(context, body)]
     for body in context.effects.graph.reaching(passing) if passing else ():
-        if not body.is_test:
+        if not (body.is_test or is_step_job(context.program, body)):
             yield from _ignored_failures(context, body)
+            yield from _failing_receivers(context, body)
         if body.handler and body.handler.routes:
             yield from _successful_errors(context, body)
 
@@ -56,48 +59,67 @@ def origins(context: CheckContext, body: Body, value: n.Node) -> Iterator[tuple[
             yield node, is_passed
 
 
-def unexamined(context: CheckContext, body: Body) -> Iterator[tuple[n.Node, bool]]:
-    """Yield the expressions whose value nothing looks at, and whether it is dropped at once."""
-    nodes, scopes = context.resolution.nodes(body), context.resolution.scopes(body)
-    dropped = {id(value) for value in discarded(body, nodes)}
-    # These uses put a value into a result without looking at it.
-    wrapped = {
-        id(value)
-        for node in nodes
-        if isinstance(node, n.Call) and node.sugar and node.name == "map"
-        for value in node.args
-    }
-    for let in (node for node in nodes if isinstance(node, n.Let) and node.name[0] != "_"):
-        uses = (use for use in nodes if scopes.var(use) is scopes.var(let) and use is not let)
-        if all(id(use) in wrapped for use in uses):
-            wrapped.add(id(let.value))
-    unused = dropped | wrapped
-    yield from ((node, id(node) in dropped) for node in nodes if id(node) in unused)
+def _passed_errors(context: CheckContext, body: Body, value: n.Node) -> list[n.Node]:
+    """Return the origins of `value` that a `?` has passed on."""
+    return [node for node, is_passed in origins(context, body, value) if is_passed]
+
+
+def _is_plain_error(context: CheckContext, origin: n.Node) -> bool:
+    """Return whether an expression may be a Map with an `error` that `try` has not made."""
+    if isinstance(origin, n.Try):
+        return False
+    is_request = any(call.name.startswith("http_") for call in calls([origin]))
+    return is_request or any(option.is_error for option in context.types.of(origin).options)
+
+
+def _reports_result(context: CheckContext, body: Body, errors: list[n.Node]) -> bool:
+    """Return whether these errors, as the result of `body`, reach a caller or fail the call."""
+    if body.kind not in ("every", "after", "effect", "guard"):
+        return body.kind == "handler"
+    is_plain = any(_is_plain_error(context, error) for error in errors)
+    return context.program.has.passed_failures and not is_plain
 
 
 def _ignored_failures(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
-    for node, is_dropped in unexamined(context, body):
+    nodes, uses = context.resolution.nodes(body), ResultUses(context, body)
+    dropped = set(map(id, discarded(body, nodes)))
+    for node in nodes:
         callee = context.resolution.callee(body, node)
-        if callee and any(is_passed for _, is_passed in origins(context, body, node)):
-            message = f"'{callee.name}' may return an error through `?`, which is ignored here"
-            fix = "add `?` to pass it on, or test `.error`; `let _ = …` discards it"
-            # `?` also unwraps a `value`, so only a result that is unused is sure to stay the same.
-            is_safe = is_dropped and isinstance(node, n.Call)
-            yield trap("A456", message, node, fix, *[insert(node.span.end, "?")] * is_safe)
+        if not (callee and (errors := _passed_errors(context, body, node))):
+            continue
+        if uses.is_examined(node):
+            continue
+        if uses.is_returned(node) and _reports_result(context, body, errors):
+            continue
+        message = f"'{callee.name}' may return an error through `?`, which is ignored here"
+        if uses.enclosing_lambda(node):
+            fix = "`?` only leaves the lambda: call it in a `for` loop with `?`, or test `.error`"
+            yield trap("A456", message, node, fix)
+            continue
+        fix = "add `?` to pass it on, or test `.error`; `let _ = …` discards it"
+        # `?` also unwraps a `value`, so only a result that is unused is sure to stay the same.
+        edits = [insert(node.span.end, "?")] if id(node) in dropped else []
+        yield trap("A456", message, node, fix, *edits)
+
+
+def _failing_receivers(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
+    """Report each `emit` that commits although a receiver has left early through `?`."""
+    for emit in (node for node in context.resolution.nodes(body) if isinstance(node, n.Emit)):
+        for receiver in context.resolution.receivers(body.cell, emit.name):
+            if _passed_errors(context, receiver, receiver.root):
+                name = f"{receiver.cell.name}.{receiver.name}"
+                message = f"'{name}' may return an error through `?`, which `emit` ignores"
+                fix = f"in '{name}', test `.error`, then `fail(…)` to roll back or `return ()`"
+                yield trap("A456", message, emit, fix)
 
 
 def _successful_errors(context: CheckContext, route: Body) -> Iterator[Diagnostic]:
-    types = context.types
-    if types.declarations.result(route).kind not in ("Any", "Map"):
+    if context.types.declarations.result(route).kind not in ("Any", "Map"):
         return  # the type either declares its `error`, or gets A444
-    for node, is_passed in origins(context, route, route.root):
+    for node in _passed_errors(context, route, route.root):
         message = f"if `?` passes on an error from here, '{route.name}' commits and sends a success"
-        if not is_passed:
-            continue
         if isinstance(node, n.Try):
             if not context.program.has.passed_failures:
                 yield trap("A456", message, node, "remove `try` and `?`, so that the call fails")
-        elif any(option.is_error for option in types.of(node).options) or any(
-            call.name.startswith("http_") for call in calls([node])
-        ):
+        elif _is_plain_error(context, node):
             yield trap("A456", message, node, "fail with `require … else STATUS` or `fail(…)`")

@@ -16,7 +16,8 @@ from ...resolve.effects import Operation
 from ...resolve.routes import COMMIT_ON_ERROR
 from ..context import CheckContext
 from .findings import insert, trap
-from .propagation import origins, unexamined
+from .propagation import origins
+from .statements import discarded
 
 _BUILDERS = ("response", "html", "redirect", "sse", "sse_progress", *ROW_STREAMS)
 
@@ -54,8 +55,27 @@ def _error_status(context: CheckContext, body: Body, value: n.Node) -> int | Non
     return next((one.value for one in literals if type(one) is n.Int and one.value >= 400), None)
 
 
+def _unexamined(context: CheckContext, body: Body) -> Iterator[tuple[n.Node, bool]]:
+    """Yield the expressions whose value nothing looks at, and whether it is dropped at once."""
+    nodes, scopes = context.resolution.nodes(body), context.resolution.scopes(body)
+    dropped = {id(value) for value in discarded(body, nodes)}
+    # These uses put a value into a result without looking at it.
+    wrapped = {
+        id(value)
+        for node in nodes
+        if isinstance(node, n.Call) and node.sugar and node.name == "map"
+        for value in node.args
+    }
+    for let in (node for node in nodes if isinstance(node, n.Let) and node.name[0] != "_"):
+        uses = (use for use in nodes if scopes.var(use) is scopes.var(let) and use is not let)
+        if all(id(use) in wrapped for use in uses):
+            wrapped.add(id(let.value))
+    unused = dropped | wrapped
+    yield from ((node, id(node) in dropped) for node in nodes if id(node) in unused)
+
+
 def _discarded(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
-    for node, is_dropped in unexamined(context, body):
+    for node, is_dropped in _unexamined(context, body):
         call = node.value if isinstance(node, n.Propagate) else node  # `?` ignores a response
         callee = context.resolution.callee(body, call)
         if not (callee and (responses := _responses(context, body, call))):

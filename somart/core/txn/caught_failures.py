@@ -3,7 +3,8 @@
 Between handlers, such a failure is the plain Map `{ value, error }`, which callers may inspect.
 If that Map is returned to the runtime, nobody has handled it, so the call fails. `unless_failed`
 decides that for all code that the runtime calls: requests, jobs and their callbacks, timers,
-batches, the receivers of a signal, and the guards and effects of transitions.
+batches, and the guards and effects of transitions. The receivers of a signal are the exception:
+`emit` discards their results, and released programs may rely on that.
 """
 
 from __future__ import annotations

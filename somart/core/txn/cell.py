@@ -375,14 +375,15 @@ class Cell:
         """Call the handler `name` in every other cell that has it, in source order."""
         for info, method in self._soma_announce(name, args, to):
             _check_call(info, args)
-            unless_failed(method(*received(args)))
+            method(*received(args))
 
     async def emit_async(self, name: str, *args: Value, to: str = "") -> None:
         """Emit a signal like `emit`, awaiting the receivers that are coroutines."""
         for info, method in self._soma_announce(name, args, to):
             _check_call(info, args)
             result = method(*received(args))
-            unless_failed(await result if info.is_async else result)
+            if info.is_async:
+                await result
 
     def _soma_announce(self, name: str, args: tuple[Value, ...], to: str) -> list[Handler]:
         CURRENT.get().events.append(Event(name, tuple(map(self.app.spec.to_wire, args)), rows=to))

@@ -45,11 +45,15 @@ ENTRY_POINTS = {
     "state_timeout": ("after 1s in waiting { @ }", 'transition("timed", "waiting")'),
     "effect": ('on move() { transition("moved", "moved") }', "try { move() }"),
     "signal": ("on announced() { @ }", "try { announce() }"),
+    "discarding_call": ("on _inner() { @ }\non outer() { let _ = _inner() }", "try { outer() }"),
     "request_after_each": ("on batches() { each 1 n in [1] { }\n@ }", "try { batches() }"),
     "job_after_each": ("on bulk() { each 1 n in [1] { }\n@ }", "later bulk() [tries 1]"),
     "timer_after_each": ("after 2s { each 1 n in [1] { }\n@ }", ""),
 }
 """The declarations of each, in which `@` is the body, and the statement that sets it off."""
+
+_DISCARDING = ("signal", "discarding_call")
+"""These discard the body's result, so they agree with each other and not with a request."""
 
 _PROGRAM = """%(types)s
 cell Shop {
@@ -112,10 +116,12 @@ class EntryPointTrial:
         return stored
 
     def mismatch(self):
-        """Return the entry points whose effects are not those of a request, or ""."""
-        effects = self.effects()
-        return "".join(
-            f"the {name} stores {stored}, and a request {effects['request']}\n"
-            for name, stored in effects.items()
-            if stored != effects["request"]
-        )
+        """Return the entry points whose effects are not those of their reference, or ""."""
+        effects, lines = self.effects(), []
+        for name, stored in effects.items():
+            reference = "discarding_call" if name in _DISCARDING else "request"
+            if stored != effects[reference]:
+                lines.append(
+                    f"the {name} stores {stored}, and a {reference} {effects[reference]}\n"
+                )
+        return "".join(lines)
