@@ -10,13 +10,13 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
-from somac.load import load_text
 
 from somac.check import check
 from somac.check.codes import CODES, CodeInfo
 from somac.check.report import text_report
 from somac.frontend.diagnostic_renderer import render
 from somac.frontend.diagnostics import Diagnostic
+from somac.load import load_text
 from somac.manifest import Manifest, parse_manifest
 
 FOLDER = Path(__file__).with_name("wrong")
