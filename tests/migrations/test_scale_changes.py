@@ -79,10 +79,10 @@ def test_one_verdict(tmp_path, capsys, old, members):
         assert bool(broken) == bool(size and members >= size), new
 
         copy, warnings = shutil.copytree(tmp_path / "data", tmp_path / str(number)), []
-        prepare(spec_of(source, False), ServeOptions(data=copy / "n0"), warnings.append)
-        assert [line.partition("program: ")[2] for line in warnings] == broken
-        if broken:
+        if broken:  # first, because a start that only warns goes on to change the directory
             with pytest.raises(BootError, match=broken[0]):
                 prepare(spec_of(source), ServeOptions(data=copy / "n0"), pytest.fail)
-        elif members < 2:  # this host cannot restart a larger cluster
+        prepare(spec_of(source, False), ServeOptions(data=copy / "n0"), warnings.append)
+        assert [line.partition("program: ")[2] for line in warnings] == broken
+        if not broken and members < 2:  # this host cannot restart a larger cluster
             assert trio.run(start_and_add, copy, members, source, "b") == [2, 2]
