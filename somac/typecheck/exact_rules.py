@@ -113,11 +113,13 @@ def _map(call: Call) -> Type | None:
     return t.map_of(t.join_all(map(call.context.type, call.args[1::2]))) if is_literal else None
 
 
-def _merge(call: Call) -> Type:
+def _merge(call: Call) -> Type | None:
     sides = call.type(0), call.type(1)
     fields = [_owned_fields(call, side) for side in sides]
     if fields[0] is None or fields[1] is None:
         return t.map_of(_values(call.context, sides))
+    if any(map(call.context.declarations.is_patch, fields[1].values())):
+        return None  # the spread changes a nested patch, as `patches.py` describes
     return t.shape(fields[0] | fields[1])
 
 

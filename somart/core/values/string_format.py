@@ -66,7 +66,7 @@ def _composite(v: Any, kind: type) -> str:
         return base64_of(v)
     if kind is Decimal:
         return f"{v:f}"
-    return v.printed() if isinstance(v, Printable) else str(v)
+    return v.printed() if issubclass(kind, Printable) else str(v)
 
 
 def _nested(v: Any) -> str:
