@@ -64,15 +64,18 @@ def versions(tmp_path_factory):
     """Builds the versions before and after `Accounts` and `notes` are shared."""
     built = {}
 
-    def of(level):
-        if level not in built:
+    def of(level, encrypted=True):
+        if (level, encrypted) not in built:
             source = PROGRAM.replace("LEVEL", level)
+            source = source if encrypted else source.replace(", encrypted", "")
             source = source.replace(", UNIQUE", ", unique(email)" if level == "strong" else "")
             own = source.replace("TOP", "").replace("NOTES", "local")
             top = f"scale {{ replicas: 3, consistency: {level} }}"
             shared = source.replace("TOP", top).replace(", NOTES", "")
-            built[level] = [build(text, tmp_path_factory.mktemp(level)) for text in (own, shared)]
-        return built[level]
+            built[level, encrypted] = [
+                build(text, tmp_path_factory.mktemp(level)) for text in (own, shared)
+            ]
+        return built[level, encrypted]
 
     return of
 
@@ -222,7 +225,7 @@ def test_other_equal_rows_are_reported_but_block_nothing(sales, tmp_path, capsys
 
 
 def test_the_two_versions_do_not_connect(versions, tmp_path):
-    own, shared = versions("strong")
+    own, shared = versions("strong", encrypted=False)  # that alone would keep them apart
     with Cluster(own, tmp_path) as cluster:
         nodes = cluster.of(3)
         cluster.all_vote()

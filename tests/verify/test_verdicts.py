@@ -105,7 +105,7 @@ def test_a_build_records_the_verdicts_and_keeps_a_proved_check(soma):
     code, output = soma(source, "build", "-o", "dist", "--verify")
     assert code == 0
     assert output.startswith("built ")
-    generated = Path("dist/app/till.py").read_text()
+    generated = Path("dist/app/_till_base.py").read_text()
     assert re.search(r'"no debt",(?!(?:(?!RuleSpec).)*enforced=False)', generated, re.S)
     found = json.loads(Path("dist/app/certificate.json").read_text())["verify"]
     assert [one["verdict"] for one in found["rules"]] == ["proved", "violated"]
