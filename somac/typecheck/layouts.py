@@ -52,6 +52,25 @@ class Layouts:
             return (PARTS, *parts) if any(parts) else ""
         return (ITEMS, item) if kind.item and (item := self.of(kind.item)) else ""
 
+    def renamings(self, layout: Layout) -> set[tuple[str, str, bool]]:
+        """Return each field that a layout renames or omits, whether it names or lists a record."""
+        renamings: set[tuple[str, str, bool]] = set()
+        pending, seen = [layout], set[str]()
+        while pending:
+            part = pending.pop()
+            if isinstance(part, dict):
+                renamings |= {(name, wire, omitted) for name, (wire, omitted, _) in part.items()}
+                pending += [inner for _, _, inner in part.values()]
+            elif isinstance(part, tuple):
+                pending += part
+            elif part in self.renamed and part not in seen:
+                seen.add(part)
+                record, own = self._records[part], self._options.get(part, NO_OPTIONS)
+                names = (field.name for field in record.fields)
+                renamings |= {(x, own.names.get(x, x), x in own.omitted) for x in names}
+                pending += [ref.name for ref in walk(record) if isinstance(ref, n.TypeRef)]
+        return {(name, wire, omitted) for name, wire, omitted in renamings if wire != name or omitted}
+
     def _fields(self, kind: Type) -> Layout:
         """Return all fields of a Map, by which the members of a union are told apart."""
         if kind.kind == "Record":

@@ -267,11 +267,14 @@ class _Search:
                 yield node, f"{misspelt.pop(node.site)}, and reading it gives `()`"
             for facts in (facts for facts in checker.all_facts if id(node) in facts.types):
                 missing = _decisions(context, facts, node) - _decisions(context, compiled, node)
-                for effect, _ in sorted(missing):
+                for effect in sorted({effect for effect, _ in missing}):
                     if reports_names or not effect.endswith(_UNNAMED):
                         yield node, effect
-        exact = context.signatures.layouts.get(id(body.root))
-        is_renamed = exact and exact != self._types.signatures.layouts.get(id(body.root))
+        exact, sent = (
+            context.declarations.layouts.renamings(signatures.layouts.get(id(body.root), ""))
+            for signatures in (context.signatures, self._types.signatures)
+        )
+        is_renamed = not exact <= sent
         if reports_names and is_renamed and body.handler and body.handler.routes:
             yield body.handler, f"the result of '{body.name}' {_UNNAMED}"
 
@@ -400,12 +403,15 @@ def _explanation(body: Body, bound: Mapping[str, Type] | None) -> tuple[str, str
 
 
 def _decisions(context: BodyContext, facts: NodeFacts, node: n.Node) -> set[tuple[str, str]]:
-    """Return each decision of the types about a node, as what happens without it and a layout."""
+    """Return each decision of the types about a node, as what happens without it and a detail."""
     decided = {(effect, "") for effect in _typed_operations(context, facts, node)}
     for conversions in (facts.first_conversions, facts.conversions, facts.last_conversions):
         how = conversions.get(id(node))
         if how is not None and how.action in _WITHOUT_CONVERSION:
-            decided.add((f"`{quoted(node)}` {_WITHOUT_CONVERSION[how.action]}", str(how.layout)))
+            effect, details = _WITHOUT_CONVERSION[how.action], [str(how.layout)]
+            if effect == _UNNAMED:  # two layouts may say the same in different forms
+                details = list(map(str, context.declarations.layouts.renamings(how.layout)))
+            decided |= {(f"`{quoted(node)}` {effect}", detail) for detail in details}
     return decided
 
 
