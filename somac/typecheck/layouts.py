@@ -69,7 +69,9 @@ class Layouts:
                 names = (field.name for field in record.fields)
                 renamings |= {(x, own.names.get(x, x), x in own.omitted) for x in names}
                 pending += [ref.name for ref in walk(record) if isinstance(ref, n.TypeRef)]
-        return {(name, wire, omitted) for name, wire, omitted in renamings if wire != name or omitted}
+        return {
+            (name, wire, omitted) for name, wire, omitted in renamings if wire != name or omitted
+        }
 
     def _fields(self, kind: Type) -> Layout:
         """Return all fields of a Map, by which the members of a union are told apart."""

@@ -19,6 +19,7 @@ from somart.cluster.eventual import disk_versions
 from somart.cluster.eventual.disk_versions import VersionsOnDisk
 from somart.cluster.eventual.version_storage import VERSION_BYTES
 from somart.cluster.eventual.version_table import VersionTable
+from somart.cluster.online_backup import merge_writes
 from somart.core.backends.sqlite.database import Database
 from somart.core.backends.sqlite.disk_writer import LocalDisk
 from somart.core.backends.sqlite.engine import StandaloneEngine
@@ -345,7 +346,7 @@ def test_a_backup_has_point_in_time_versions_and_remote_rows(cache: int, tmp_pat
         node.replica.merge([write(NOTES, "late", 9), write(NOTES, "key3", 999, None)])
         node.replica.forget(NOTES, ["key4", "key7"])
         node.engine.flush()
-        next(part for part in copy.parts if part.table.name == NOTES).take(others)
+        merge_writes(next(part for part in copy.parts if part.table.name == NOTES), others)
         (tmp_path / "backup").write_bytes(b"".join(copy.chunks()))
     restore(tmp_path / "backup", tmp_path / "restored")
     with closing(Node("m", tmp_path / "restored", cache=cache)) as node:
