@@ -23,10 +23,10 @@ def statements(monkeypatch):
 
     monkeypatch.setattr(limits, "POSTGRES_REFRESH_SECONDS", 1000)
     for work in (
-        "postgres.maintenance.Maintenance.run",
-        "sharded.databases.Databases._recover_forever",
+        "somart.postgres.store.maintenance.Maintenance.run",
+        "somart.postgres.sharded.databases.Databases._recover_forever",
     ):
-        monkeypatch.setattr(f"somart.core.backends.{work}", idle)
+        monkeypatch.setattr(work, idle)
     counts, send = Counter(), Connection._send
 
     async def counting(self, sent):
