@@ -36,6 +36,7 @@ from ..resolve.stored_names import stored_name, stored_names
 from ..resolve.unique_fields import can_enforce_unique, unique_fields
 from ..resolve.wire_options import parameter_sources
 from ..typecheck import infer
+from ..workflows.conditions import awaited_tables
 from .code_writer import CodeLine, CodeWriter, Method
 from .literals import value_of
 from .lowering import ModuleContext, RoutineLowering, specialized_method
@@ -274,7 +275,7 @@ class CellLowering:
             unshared=unshared_parts(self._routines.program, cell),
             runtime=self._runtime_entries(),
             migrations=migrations_of(self._routines, cell),
-            workflows=[*map(repr, self._routines.program.workflows_of(cell).values())],
+            workflows=_workflow_specs(self._routines.program, cell),
             slots=list(self._slots()),
             machines=list(self._machines()),
             invariants=list(self._invariants()),
@@ -679,3 +680,8 @@ def _assertion_text(node: n.Node) -> str:
 @per_program
 def _renamed_handlers(program: Program) -> list[tuple[n.Cell, n.Handler]]:
     return [(c, h) for c in program.all_cells for h in handlers_of(c).values() if h.was]
+
+
+def _workflow_specs(program: Program, cell: n.Cell) -> list[str]:
+    specs = program.workflows_of(cell).values()
+    return [repr(x._replace(awaited=awaited_tables(program, cell, x.name))) for x in specs]

@@ -198,6 +198,8 @@ class EffectAnalysis:
         convention, effects = target.builtin.convention, call_effects(target.builtin, args)
         if convention == "context":
             return self.context(routine, name, args)
+        if convention == "run":
+            return RoutineEffect(is_shared(self.routines.program, routine.cell), True, changes=True)
         if convention == "async":
             return RoutineEffect(True, True, True, changes=bool(effects & _CHANGES))
         if effects & _CHANGES:

@@ -11,7 +11,7 @@ from ..frontend import nodes as n
 from ..frontend.absent_callers import claim_name
 from ..frontend.builtin_types import tuple_key
 from ..frontend.builtins import Effect
-from ..frontend.program import Program
+from ..frontend.program import Program, slots_of
 from ..frontend.slot_operations import HIDDEN_FIELDS
 from ..resolve.audiences import named_slot
 from ..resolve.bodies import Body
@@ -85,6 +85,9 @@ def _recursive_tests(routines: Routines, bodies: list[Body]) -> Iterator[tuple[s
 
 
 def _is_named_by_job(program: Program, slot: n.Slot) -> bool:
+    cells = program.cells_by_name
+    if any(slots_of(cells[flow.cell]).get(flow.kept) is slot for flow in program.workflows):
+        return True
     calls = protected_flow(program).jobs.values()
     slots = (named_slot(program, call.caller, row) for call in calls for row in call.node.audience)
     return any(named is not None and named[1] is slot for named in slots)

@@ -19,9 +19,9 @@ from somart.core.executor.app import current_app
 from somart.core.executor.python import handler_call
 from somart.core.executor.python.function_loader import call_function
 from somart.core.http.auth import passwords
-from somart.core.jobs.failures import error_of
 from somart.core.std import randomness
 from somart.core.std.clock import ClockOverride
+from somart.core.txn.job_failures import error_of
 from somart.core.values import Value, text
 from somart.http_client.streaming import STREAM_OPTIONS
 

@@ -69,7 +69,7 @@ Body = Callable[..., Any]
 _NO_ID = ("", True)
 _BOOKKEEPING = (
     *(".#next_id", ".#outbox", ".#job_status", ".#since"),
-    *("#clock", "#taken", "#names", "#lines", "#paused", "#identity"),
+    *("#clock", "#taken", "#names", "#lines", "#paused", "#identity", "#runtime"),
 )
 
 
@@ -413,8 +413,8 @@ class ModelWorld:
 
         def ended(result: Any) -> Any:
             result = unless_failed(drive(result, "the explored program"))
-            if self.app.policies is not None:
-                drive(self.app.policies.before_commit(CURRENT.get()), "the explored program")
+            for extension in filter(None, (self.app.policies, self.app.workflows)):
+                drive(extension.before_commit(CURRENT.get()), "the explored program")
             if self.monitor.conditions:
                 self._without_coverage(self.monitor.check, committed)
             return result

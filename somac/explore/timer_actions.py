@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 from somart.core.base.units import TIME_UNITS, format_exactly
 from somart.core.context.call_context import CAUSE, JobAudience, call_scope
 from somart.core.context.external_effects import OUTCOME_UNKNOWN, ExternalEffects, begin_effect
+from somart.core.errors import SomaError
 from somart.core.executor.job_binding import arguments_for, find_handler
-from somart.core.executor.workflow_jobs import RunJob, run_of
-from somart.core.jobs.failures import RequestFailed, check_result, error_of
+from somart.core.executor.workflow_jobs import RunJob, failure_of, run_of
 from somart.core.jobs.state_timeouts import StateTimeout
 from somart.core.model.program_spec import TimerInfo
 from somart.core.model.retry_policy import DONE, FAILED
@@ -20,7 +20,8 @@ from somart.core.model.workflow_spec import ALL
 from somart.core.storage.interface import TableHandle
 from somart.core.storage.rows import Key, TableEntry
 from somart.core.txn.arrivals import arrival_key
-from somart.core.txn.job_outbox import CALL, Job, decode_job, job_id_of
+from somart.core.txn.job_failures import CANCELLED_ERROR, RequestFailed, check_result, error_of
+from somart.core.txn.job_outbox import CALL, WITHDRAWN, Job, decode_job, job_id_of
 from somart.core.txn.job_status import record_end
 from somart.core.txn.transaction import CURRENT
 from somart.core.values.each_steps import Steps
@@ -334,6 +335,7 @@ class TimeActions:
 
         def failed(why: object, effects: ExternalEffects) -> Callable[[], None]:
             why = why.why if isinstance(why, RequestFailed) else why
+            why = failure_of(world.app, call, why) if isinstance(why, SomaError) else why
             error = why if isinstance(why, dict) else {"error": str(why)}
             received = find(call.handler + FAILED) is not None
             rejected = self._is_always_rejected(call, effects.is_rejected(error))
@@ -341,6 +343,8 @@ class TimeActions:
             return lambda: put(last.failed(error, world.now, 0.0, received))
 
         def attempt(look: Look | None, effects: ExternalEffects) -> ActionResult:
+            if call.is_cancelled and call.cancelled == WITHDRAWN:
+                return world.run(partial(put, call.withdrawn(CANCELLED_ERROR, world.now)), (), look)
             info = (find(call.runs) or (None,))[0]
             if call.stage == CALL and info is not None and info.outside and not call.cancelled:
                 results: list[Any] = []

@@ -86,8 +86,8 @@ class Items(Enum):
 class Builtin(Frozen):
     """The compile-time properties of a builtin function.
 
-    * `convention` is how generated code calls it: "plain", "async", or "context" for a method of
-      the cell.
+    * `convention` is how generated code calls it: "plain", "async", "context" for a method of the
+      cell, or "run" for one of a workflow.
     * `returns` is the type of the result, such as "Date", "Int?" or "Int|Float".
     * `pipe` is False if the name cannot be the right side of a pipe. A plain call of such a name
       takes precedence over handlers.
@@ -223,6 +223,18 @@ ROUND_PLACES = parse_row("round  2..2  Int|Float|Decimal  -  -IC", "numbers")
 
 SETTING = Builtin("a setting", 2, Effect.ENVIRONMENT)  # no program can write this name
 """Reads a setting, given its name and its type. With a third argument, a test assigns it."""
+
+_RUN_OPERATIONS = """
+    start 2 Unit, resume 1 Unit, check_cancel 1 Unit, enter 2 Unit, end 1 Unit, abort 1 Int,
+    accept 2 Unit, assign 3 Unit, assigned 3, check 3 Unit, pass_undo 2 Unit, rejected 2 Unit,
+    failed 2 Unit, add_item 2 Unit, report 5 Unit, results 2 List, with_parts 3 Map, watch 1 Unit,
+    notify 2 Unit"""
+
+RUN_OPERATIONS: dict[str, Builtin] = {
+    f"run {name}": Builtin(f"run {name}", least, Effect.ENVIRONMENT, result, convention="run")
+    for name, least, result in _entries(_RUN_OPERATIONS)
+}
+"""What a lowered workflow asks of `somart/core/workflows`. No program can write these names."""
 
 NATIVE: dict[str, Builtin] = {
     name: Builtin(

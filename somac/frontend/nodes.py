@@ -135,7 +135,7 @@ class Call(Node):
     args: tuple[Expr, ...]
     audience: tuple[Audience, ...] = ()
     machine: str = field(default="", repr=False)
-    """The state machine of a `transition` or `forget` that a workflow is lowered to."""
+    """The workflow of a `transition`, a `forget` or a run operation that it is lowered to."""
     piped: bool = field(default=False, kw_only=True)
     bare: bool = field(default=False, kw_only=True, compare=False, repr=False)
     stage: Span | None = field(default=None, kw_only=True, compare=False, repr=False)

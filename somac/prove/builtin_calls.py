@@ -52,6 +52,8 @@ class Builtins:
             return v.NOTHING
         if builtin.convention == "context":
             return self._of_cell(builtin, args, written, node)
+        if builtin.convention == "run":  # only `FallibleInterpreter` needs more
+            return self._run.unknown(builtin.result_types or v.ANY)
         if name == "map" and not (args[1:] and args[0].may_be(LIST) and args[1].may_be(v.OTHER)):
             return self._with(v.of_map({}, t.ZERO), args, node)
         if name == "map" and args[0].may_be(*(kind for kind in v.ANY if kind != LIST)):
@@ -156,6 +158,8 @@ class Builtins:
                 return memory.get_status(entity, machine)
             case "forget", [entity]:
                 return memory.forget(entity, node)
+            case "forget", [entity, _] if machine := named(code.frame.body.cell, written):
+                return memory.forget(entity, node, machine)
             case "next_id", []:
                 return memory.next_id()
             case "delegate", [cell, name, *rest]:

@@ -12,6 +12,7 @@ from functools import cached_property, partial
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.builtins import RUN_OPERATIONS
 from ..frontend.program import Program
 from ..frontend.source import Span
 from ..resolve.audiences import audience_of
@@ -27,6 +28,7 @@ from .conversions import is_static
 from .declared_types import argument, within_bounds
 from .execution import Execution, Progress, Write, stored_row
 from .interpreter import Interpreter
+from .run_operations import RunOperations
 from .state import BEFORE, State
 from .terms import FALSE, TRUE, Term
 from .type_paths import row_type
@@ -101,6 +103,7 @@ class FallibleInterpreter(Interpreter):
         self._values: dict[int, Value] = {}
         self._loop_depth = 0
         self._generated = context.program.generated_spans
+        self._operations = RunOperations(self, self._reject)
 
     def value(self, node: n.Node) -> Value:
         if isinstance(node, n.Propagate) and node.span in self._generated:
@@ -144,7 +147,8 @@ class FallibleInterpreter(Interpreter):
     def _is_bookkeeping(self, node: n.Node, declared: n.TypeRef) -> bool:
         """Return whether a workflow only passes on a value that it has stored with this type."""
         is_result = isinstance(node, n.Propagate) or (
-            isinstance(node, n.Call) and not self.context.program.is_generated(node.name)
+            isinstance(node, n.Call)
+            and not (self.context.program.is_generated(node.name) or node.name in RUN_OPERATIONS)
         )
         is_own = node.span in self._generated and not is_result
         if not (is_own and self._types.declarations.is_constrained(declared)):
@@ -215,9 +219,13 @@ class FallibleInterpreter(Interpreter):
         if node.refusal and self._generated:
             with run.when(is_unmet):  # An error in the message is no rejection.
                 self.value(node.refusal.value)
-        if not run.bound and (node.refusal is None or node.refusal.status < 500):
-            run.rejections.append(t.and_(run.alive, is_unmet))
-        run.fail(is_unmet)
+        is_rejection = node.refusal is None or node.refusal.status < 500
+        (self._reject if is_rejection else run.fail)(is_unmet)
+
+    def _reject(self, condition: Term) -> None:
+        if not self.run.bound:
+            self.run.rejections.append(t.and_(self.run.alive, condition))
+        self.run.fail(condition)
 
     def _is_limited(self, write: Write) -> bool:
         owner = self.context.tables.owners[write.table.name]
@@ -283,6 +291,9 @@ class FallibleInterpreter(Interpreter):
         return result
 
     def _call(self, node: n.Call) -> Value:
+        if operation := RUN_OPERATIONS.get(node.name):
+            is_repeated = bool(self._loop_depth or self.run.bound)
+            return self._operations.perform(operation, node, is_repeated)
         target = self._resolution.call(self.frame.body, node)
         if not (isinstance(target, BuiltinCall) and node.name == "publish" and len(node.args) == 2):
             return super()._call(node)

@@ -36,6 +36,7 @@ from .interpreter import Interpreter
 from .properties import KEY, properties_of
 from .queries import GOAL, Fact, script_of
 from .row_facts import row_facts
+from .run_operations import may_be_failed_request
 from .solver import Solver
 from .state import BEFORE, WRITTEN, State
 from .steps import Step, job_steps, start_hook_of, transactions_of, translate_steps
@@ -421,6 +422,10 @@ class MachineLiveness:
                 return None
         return slot if isinstance(slot, n.Slot) else None
 
+    def _take_job(self, job: Job, code: FallibleInterpreter) -> list[v.Value]:
+        """Remove any pending job of a handler, and return its arguments."""
+        return code.memory.take_job(job.callee, code.run.fresh("String"), removes=True)
+
     def _end(
         self, job: Job, body: Body, code: FallibleInterpreter, as_system: bool = False
     ) -> None:
@@ -432,7 +437,7 @@ class MachineLiveness:
             run.assume(run.caller.request.field("user").is_(v.STRING))
         assert job.callee.handler
         assert body.handler
-        args = code.memory.take_job(job.callee, run.fresh("String"), removes=True)
+        args = self._take_job(job, code)
         types: list[n.TypeRef | None] = [param.type for param in job.callee.handler.params]
         run.assume(t.eq(code.ops.text(args[job.position]), ENTITY))
         run.may_fail(t.not_(args[job.position].is_(v.STRING, v.INT)))
@@ -452,8 +457,8 @@ class MachineLiveness:
                 run.may_fail(t.not_(fits(self._context, param.type, value)))
         run.statement = None
         result = code.call(body, args, body.root)
-        for name in ("error", "url", "_status") if body is job.callee else ():  # a failed request
-            run.may_fail(t.and_(result.is_(v.MAP), v.field_of(result, name).is_(*v.PRESENT)))
+        if body is job.callee:
+            run.may_fail(may_be_failed_request(result))
 
     def _result_type(self, job: Job) -> n.TypeRef | None:
         """Return the type that the result of an `[outside]` job is known to have."""

@@ -10,7 +10,7 @@ from somart.core.model.stored_types import parse_type
 from ..frontend import nodes as n
 from ..frontend.foreign_keys import KEY, SET_NULL, ForeignKey, cascades_from, foreign_keys
 from ..frontend.printer import type_text
-from ..frontend.program import sections
+from ..frontend.program import sections, slots_of
 from ..frontend.row_rules import Change
 from ..frontend.slot_operations import OPERATIONS
 from ..resolve.bodies import Body
@@ -357,12 +357,15 @@ class Memory:
         table = self._tables.of("machine", machine or self._machines()[0])
         return v.of_string(status(self._run, table, self._code.ops.text(entity)))
 
-    def forget(self, entity: Value, node: n.Node) -> Value:
-        key = self._code.ops.text(entity)
-        return v.of_bool(t.or_(*(self._forget(one, key, node) for one in self._machines(node))))
+    def forget(self, entity: Value, node: n.Node, named: n.Machine | None = None) -> Value:
+        key, machines = self._code.ops.text(entity), [named] if named else self._machines(node)
+        return v.of_bool(t.or_(*(self._forget(machine, key, node) for machine in machines)))
 
     def _forget(self, machine: n.Machine, key: Term, node: n.Node) -> Term:
         table = self._tables.of("machine", machine)
+        if workflow := self._context.program.workflows_of(table.cell).get(machine.name):
+            runs = self._tables.of("slot", slots_of(table.cell)[workflow.runs])
+            self._run.fail(self._run.has(runs, key))
         existed = self._run.has(table, key)
         self._run.write(table, key, None, node)
         return existed

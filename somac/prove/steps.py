@@ -248,6 +248,16 @@ def _call(body: Body, is_typed: bool, code: Interpreter) -> list[Value]:
     return args
 
 
+def wake_up(wake: Body, code: Interpreter) -> list[Value]:
+    """The runtime may wake any run, without a job that the program has enqueued."""
+    assert wake.handler is not None
+    program, run, (run_id,) = code.context.program, code.run, wake.handler.params
+    run.is_job, run.caller = True, job_caller(run, program, wake)
+    args = [argument(program, f"{run.name} {run_id.name}", run_id.type)]
+    code.call(wake, args, wake.root)
+    return args
+
+
 def _timer(body: Body, code: Interpreter) -> list[Value]:
     args = []
     for timer in sections(body.cell, n.After):
@@ -270,6 +280,10 @@ def job_steps(context: Context, with_attempts: bool = False) -> Iterator[Step]:
     """Yield the ways in which a job can end. Until then, its attempts change nothing."""
     for call in {id(call.callee): call for call in context.jobs}.values():
         assert call.callee is not None
+        workflows = context.program.workflows_of(call.callee.cell).values()
+        if any(workflow.handlers["wake"] == call.callee.name for workflow in workflows):
+            yield Step(call.callee.name, partial(wake_up, call.callee), call.callee)
+            continue
         is_step = with_attempts or not is_outside(call.callee)
         for body in (call.callee if is_step else None, call.done, call.failed):
             if body is not None:

@@ -13,7 +13,7 @@ from somart.core.model.workflow_spec import ALL, NEW, UNTIL, StepSpec
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.program import LoweredWorkflow
+from ..frontend.program import LoweredWorkflow, slots_of
 from ..resolve.bodies import Body
 from ..resolve.jobs import JobCall, is_outside
 from . import terms as t
@@ -24,6 +24,7 @@ from .queries import Fact
 from .state import BEFORE
 from .steps import Step
 from .terms import Term
+from .values import Value
 from .workflow_facts import runs_table, workflow_facts
 
 
@@ -32,6 +33,7 @@ class WorkflowLiveness(MachineLiveness):
 
     def __init__(self, model: LivenessModel, machine: n.Machine, workflow: LoweredWorkflow) -> None:
         super().__init__(model, machine)
+        self._workflow = workflow
         self._spec, self._source = workflow.spec, workflow.node
         self._spans = {x.name: x.span for x in walk(workflow.node) if isinstance(x, n.Step)}
         self._runs = runs_table(self._context, self._table.cell, self._spec).name
@@ -91,7 +93,8 @@ class WorkflowLiveness(MachineLiveness):
 
     def _step_obstacles(self, step: StepSpec, job: Job, jobs: list[Job]) -> Iterator[Reason]:
         call = job.calls[0]
-        failed = None if all(job.tries_forever) else call.failed
+        is_cancellable = self._workflow.is_cancellable and not step.in_undo
+        failed = None if all(job.tries_forever) and not is_cancellable else call.failed
         if is_outside(job.callee) and not (failed or all(job.tries_forever)):
             text = "it is parked if its last attempt fails; add `[tries forever]` or an `else`"
             yield Reason(text, self._spans[step.name])
@@ -99,8 +102,18 @@ class WorkflowLiveness(MachineLiveness):
         others = [other for other in jobs if other is not job]
         for body in filter(None, (call.done if is_outside(job.callee) else job.callee, failed)):
             action, may_fail = partial(self._end, job, body), bool(failed) and body is job.callee
+            may_fail &= not all(job.tries_forever)
             if reason := self._obstacle(body, action, step.name, others, may_fail, is_part):
                 yield self._reworded(reason, body)._replace(reads_result=body is call.done)
+
+    def _kept_slot(self, job: Job) -> n.Slot | None:
+        return slots_of(self._table.cell).get(self._workflow.kept)
+
+    def _take_job(self, job: Job, code: FallibleInterpreter) -> list[Value]:
+        """The runtime enqueues wake-ups, so nothing is known about the pending ones."""
+        if job.callee.name != self._spec.handlers["wake"]:
+            return super()._take_job(job, code)
+        return [argument(self._context.program, "the run", self._source.params[0].type)]
 
     def _result_type(self, job: Job) -> n.TypeRef | None:
         """The job of a step only calls the program's handler."""
@@ -131,14 +144,13 @@ class WorkflowLiveness(MachineLiveness):
         """Return whether a call may satisfy a condition that did not hold before it."""
 
         def action(code: FallibleInterpreter) -> None:
-            run_id = argument(self._context.program, "the run", self._source.params[0].type)
-            code.run.assume(t.eq(code.ops.text(run_id), ENTITY))
-            code.call(wake.callee, [run_id], wake.callee.root)
+            self._end(wake, wake.callee, code)
             code.run.assume(t.not_(self._has_moved(code.run.now.state)))
             call.action(code)
             self._end(wake, wake.callee, code)
 
-        if self._enqueues(call.run, [wake]) is t.FALSE:
+        read = self._steps[id(wake.callee.root)].run.tables_read
+        if not any(write.table.name in read for write in call.run.now.writes):
             return False
         run = self._model.run(action).run
         has_moved = self._has_moved(run.now.state)

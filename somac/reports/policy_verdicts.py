@@ -22,7 +22,7 @@ from ..prove.results import Proof
 from ..resolve.absence_checks import AbsenceCheck, absence_checks
 from ..resolve.callgraph import call_graph
 from ..resolve.defeated_checks import is_scoped_query
-from ..resolve.policies import BYPASS, RowPolicy, bypasses, policies_of, restricting
+from ..resolve.policies import RowPolicy, bypasses, policies_of, restricting
 from ..resolve.policy_gaps import PolicyGaps, policy_gaps
 from ..verify.findings import ENFORCED, PROVED, VIOLATED, Finding
 
@@ -169,13 +169,10 @@ def _command(program: Program, call: Call) -> str:
 
 
 def _notes(program: Program) -> Iterator[str]:
-    # A workflow acts as the system, but without the annotation it uses no protected slot.
-    plain = (x for x in program.workflows if all(p.name != BYPASS for p in x.node.properties))
-    generated = {span for flow in plain for span in (flow.node.span, *flow.spans)}
     exempt = [
         f"{one.cell.name}.{one.name} ({one.handler.span.source.path}:{one.handler.span.line})"
         for one in call_graph(program).bodies
-        if one.handler and bypasses(one) and one.handler.span not in generated
+        if one.handler and bypasses(one) and one.handler.span not in program.generated_spans
         if not identity_kind(program, one.handler)
     ]
     yield f"handlers with `[bypass_policies]`: {', '.join(exempt) or 'none'}"

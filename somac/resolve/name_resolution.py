@@ -19,6 +19,7 @@ from ..frontend.builtins import (
     NATIVE,
     NATIVE_SHARED,
     ROUND_PLACES,
+    RUN_OPERATIONS,
     SETTING,
     Builtin,
 )
@@ -256,6 +257,8 @@ class Resolution:
             ref = args[1].type if len(args) == 2 and isinstance(args[1], n.Str) else None
             is_plain = ref and ref.name in _TYPES - {"Bytes"} and not ref.optional
             return replace(SETTING, returns=ref.name) if ref and is_plain else SETTING
+        if name in RUN_OPERATIONS:
+            return RUN_OPERATIONS[name]
         found = BUILTINS.get(name)
         if found is None or len(args) < found.min_args:
             return None
@@ -311,7 +314,7 @@ class Resolution:
         return owners[0] if len(owners) == 1 else None
 
     def named_machine(self, cell: n.Cell, args: Sequence[n.Node]) -> n.Machine | None:
-        """Return the machine that `get_status(id, "name")` or `valid_transitions` names, if any."""
+        """Return the machine that a call such as `get_status(id, "name")` names, if any."""
         name = literal_string(args[1]) if len(args) == 2 else None
         owner = self.machine_cell(cell, name)
         if owner is None:

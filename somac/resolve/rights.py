@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from functools import cached_property
 
 from ..frontend import nodes as n
-from ..frontend.program import Program, per_program
+from ..frontend.program import LoweredWorkflow, Program, per_program, slots_of
 from .access_control import access_of
 from .audiences import named_row
 from .bodies import Body
@@ -36,6 +36,9 @@ class ProgramRights:
     def __init__(self, program: Program) -> None:
         graph, policies = call_graph(program), policies_of(program)
         self._graph, self._jobs = graph, job_targets(program)
+        for flow in program.workflows:  # the runtime enqueues some of them for a run's user
+            (start,) = self._bodies_of(flow, [flow.spec.name])
+            self._jobs[id(start.root)] += self._bodies_of(flow, flow.spec.continuations)
         requested = [x for x in client_handlers(program) if not bypasses(x)] if policies else []
         restricted = graph.reachable(requested, self._restricted_successors)
         self._restricted = {id(body.root) for body in restricted}
@@ -77,7 +80,14 @@ class ProgramRights:
             rows = [named_row(program, call.caller, audience) for audience in call.node.audience]
             for job in filter(None, (call.callee, call.done, call.failed)):
                 kept.setdefault(id(job.root), []).extend(row[0][1] for row in rows if row)
+        for flow in (flow for flow in program.workflows if flow.kept):
+            for job in self._bodies_of(flow, flow.spec.continuations):
+                kept.setdefault(id(job.root), []).append(slots_of(job.cell)[flow.kept])
         return kept
+
+    def _bodies_of(self, flow: LoweredWorkflow, names: Collection[str]) -> list[Body]:
+        own = (body for body in self._graph.bodies if body.cell.name == flow.cell)
+        return [body for body in own if body.handler and body.name in names]
 
     def _successors(self, body: Body) -> list[Body]:
         return self._graph.callees(body) + self._jobs[id(body.root)]

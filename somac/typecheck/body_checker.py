@@ -458,6 +458,11 @@ class BodyChecker:
             self._suspensions.note_abort()
         return self._leave()
 
+    def _assignment(self, node: n.Assign) -> Type:
+        result = self._assign(node)
+        self._suspensions.note_abort()  # a rejection may follow, and keeps the new value
+        return result
+
     def _boundary(self, node: Suspension | n.Undo) -> Type:
         if isinstance(node, n.Undo):
             return self._suspensions.defer(node)
@@ -709,7 +714,7 @@ def _rule_for(node: n.Node) -> tuple[Callable[..., Type], bool]:
         case n.Let():
             return BodyChecker._let, True
         case n.Assign():
-            return BodyChecker._assign, True
+            return BodyChecker._assignment, True
         case n.Block():
             return BodyChecker._block, True
         case n.If():

@@ -51,6 +51,28 @@ def leaves(node: n.Node | None, at_steps: bool = False) -> bool:
     return isinstance(node, n.End | n.Break | n.Continue)
 
 
+def up_to_boundaries(code: Code) -> n.Block:
+    """Return the code that runs before the next step, `undo` or end. Each becomes an `End`."""
+
+    def reachable(node: n.Node) -> n.Node:
+        if isinstance(node, n.Block):
+            ends = (at for at, x in enumerate(node.statements, 1) if leaves(x, at_steps=True))
+            return replace(node, statements=node.statements[: next(ends, None)])
+        return n.End(None, span=node.span) if isinstance(node, Boundary) else node
+
+    return rewrite(n.Block(code), reachable)
+
+
+def is_cleanup(step: n.Step, rest: Code, flow: n.Workflow) -> bool:
+    """Return whether a step is in an `else`, and the `rest` after it always ends in an abort."""
+    blocks = (other.otherwise for other in steps_in(flow) if other.otherwise)
+    if not any(inner.span == step.span for block in blocks for inner in steps_in(block)):
+        return False
+    reached = rest[: next((at for at, line in enumerate(rest, 1) if leaves(line)), None)]
+    nodes = (node for statement in (step, *reached) for node in walk(statement))
+    return not any(isinstance(node, n.End) and node.state for node in nodes)
+
+
 def free_names(code: Iterable[n.Node]) -> set[str]:
     """Return the names that statements use before they declare them."""
     names, declared = set[str](), set[str]()

@@ -11,9 +11,9 @@ from somart.core.model.workflow_spec import StepSpec, generated_name
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.printer import expr_text, type_text
-from ..frontend.program import python_of, sections
+from ..frontend.program import python_of, sections, slots_of
 from ..resolve.name_resolution import Resolution
-from ..resolve.policies import BYPASS
+from ..resolve.policies import BYPASS, ROWS
 from . import syntax as s
 from .control_flow import Boundary, Code, free_names, head_of, stored_name
 from .errors import MISPLACED, UNSTORABLE, InvalidWorkflow
@@ -132,9 +132,13 @@ class Layout:
         self.id = flow.params[0].name
         self.id_type = n.TypeRef(flow.params[0].type.name)
         has_policies = any(sections(x, n.Policy) for x in resolution.program.all_cells)
-        # Jobs inherit their caller, so a run that starts and wakes as the system stays so.
         self.as_system = (BYPASS,) if has_policies else ()
         self.properties = {prop.name: prop for prop in flow.properties}
+        self.rights = self.as_system if BYPASS in self.properties else ()
+        rows = self.properties.get(ROWS)
+        self.rows = str(getattr(rows.args[0], "value", "")) if rows and rows.args else ""
+        is_kept = has_policies and not self.rights and self.rows in slots_of(cell)
+        self.kept = self.rows if is_kept else ""
         self.adopts = "adopts" in self.properties
         self.runs, self.pending, self.parts = map(self.name, ("runs", "pending", "parts"))
         self.record = f"Run_{stored_name(cell)}_{stored_name(flow)}"
@@ -191,8 +195,17 @@ class Layout:
                 message = f"two stored variables are named '{name}', with the types {types}"
                 raise InvalidWorkflow(UNSTORABLE, message, node, "rename one of them")
 
+    def operation(self, name: str, *args: s.Operand) -> n.Call:
+        """Return one of the `RUN_OPERATIONS` on the run."""
+        return s.call(f"run {name}", self.id, *args, machine=self.flow.name)
+
     @property
     def status(self) -> n.Call:
+        """The state of a run, even if its user has lost the right to see it."""
+        return s.call(self.name("status"), self.id) if self.kept else self.visible_status
+
+    @property
+    def visible_status(self) -> n.Call:
         """The state of a run. Tools know the first machine by the short form."""
         cell = self.cell
         if not sections(cell, n.Machine) and sections(cell, n.Workflow)[0] is self.flow:

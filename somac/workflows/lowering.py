@@ -9,12 +9,10 @@ becomes
     on flow(id: String, n: Int) { require <no run has this id> …  _wf_flow__start(id, n) }
     cell type Run_Shop_flow { _position: String, …, n: Int? }
 
-with the jobs of its steps, and handlers that wake and abort a run.
+with the jobs of its steps, and handlers that wake, abort and cancel a run.
 """
 
 from __future__ import annotations
-
-from collections.abc import Iterator
 
 from somart.core.model import workflow_spec as w
 
@@ -22,7 +20,7 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.program import LoweredWorkflow
 from . import syntax as s
-from .control_flow import steps_in
+from .control_flow import is_cleanup, steps_in
 from .layout import Layout
 from .step_jobs import StepJobs
 from .syntax import Lines
@@ -34,17 +32,18 @@ _MACHINE_PROPERTIES = ("rows", "public")
 class WorkflowLowering:
     """Lowers a workflow to `sections` of its cell, and the `record` type of its runs."""
 
-    def __init__(self, layout: Layout) -> None:
+    def __init__(self, layout: Layout, may_precede_row: bool, is_cancellable: bool) -> None:
         self._layout, self._id = layout, layout.id
-        self._code = Transactions(layout)
+        self._code = Transactions(layout, is_cancellable)
         self._steps = [StepJobs(layout, self._code, step) for step in layout.steps.values()]
         self._roles: dict[str, str] = {}
-        start, timers = self._start(), list[n.After]()
+        start, timers = self._start(may_precede_row), list[n.After]()
         for jobs in self._steps:
             jobs.define()
             if layout.adopts:
                 timers += jobs.adopt()
         self._wake()
+        self._aborts()
         self._operations()
         for conversion in layout.conversions:
             self._conversion(conversion)
@@ -56,6 +55,7 @@ class WorkflowLowering:
     def summary(self) -> LoweredWorkflow:
         layout, flow = self._layout, self._layout.flow
         targets = dict.fromkeys(edge.target for edge in self._machine.transitions)
+        keep = layout.properties.get("keep")
         spec = w.WorkflowSpec(
             flow.name,
             flow.span.line,
@@ -66,6 +66,9 @@ class WorkflowLowering:
             any(isinstance(node, n.While) and steps_in(node) for node in walk(flow)),
             tuple(sorted(layout.skipped)),
             layout.adopts,
+            retried=tuple(x.name for x in steps_in(flow) if "tries" in (o.word for o in x.options)),
+            bypasses=bool(layout.rights),
+            keep=getattr(keep.args[0], "milliseconds", 0) if keep else 0,
         )
         names = (*self._code.handlers, *(slot.name for slot in self._memory.slots))
         return LoweredWorkflow(
@@ -75,9 +78,10 @@ class WorkflowLowering:
             spans=frozenset(layout.placer.spans),
             names=frozenset(filter(w.is_generated, names)),  # adopted callbacks keep their names
             start=layout.name("start"),
-            attempts=frozenset(self._code.attempts),
             parts=layout.parts,
             record=layout.record,
+            kept=layout.kept,
+            is_cancellable=self._code.is_cancellable,
         )
 
     def _record(self) -> n.Cell:
@@ -116,16 +120,17 @@ class WorkflowLowering:
             flow.name, None, props, w.NEW, edges, True, flow.was, renamed, span=layout.span
         )
 
-    def _start(self) -> n.Handler:
+    def _start(self, may_precede_row: bool) -> n.Handler:
         layout, flow = self._layout, self._layout.flow
         params = {param.name: s.plain(param.type) for param in flow.params[1:]}
         call = self._code.run(
             Caller(w.NEW, params), layout.name("start"), params, layout.outline.code, layout.span
         )
         used = s.text(f"workflow '{flow.name}' already has a run with this id")
-        lines: Lines = [s.require(self._code.is_new, 409, used), s.do(call), s.returning()]
+        lines: Lines = [s.do(layout.operation("start", n.Bool(may_precede_row)))]
+        lines += [s.require(self._code.is_new, 409, used), s.do(call), s.returning()]
         body = layout.placer.node(s.block(lines), layout.span)
-        words = (*flow.annotations, *layout.as_system)
+        words = (*flow.annotations, *layout.rights)
         return n.Handler(flow.name, flow.params, words, body, named=flow.named, span=flow.span)
 
     # --- handlers of the whole workflow ---
@@ -137,28 +142,52 @@ class WorkflowLowering:
         self._roles[role] = self._layout.name(role)
         self._handler(role, Header(None, annotations, self._layout.was(role)), body)
 
-    def _wake(self) -> None:
-        layout = self._layout
-        waits = [
-            jobs.if_there([s.when(jobs.step.node.value, [*jobs.cancel_timeout(), *jobs.succeed()])])
-            for jobs in self._steps
-            if jobs.step.node.kind == w.UNTIL
-        ]
-        known = (s.is_absent("_run"), *(step.is_position for step in layout.steps.values()))
-        others = [s.when(is_there, [s.returning()]) for is_there in known]
+    def _unless_foreign(self) -> Lines:
+        """Return code that fails for a run in `_run` that only another version can continue."""
+        known = (s.is_absent("_run"), *(step.is_position for step in self._layout.steps.values()))
         foreign = s.reject(503, s.text("the run belongs to another version of the workflow"))
-        # It exists without waits too, for the wake-ups that an earlier version has enqueued.
-        self._entry("wake", [layout.read_row, *waits, *others, foreign])
-        if waits:
-            has_state = s.binary(layout.status, "!=", s.text(w.NEW))
-            wake = s.later(layout.name("wake"), self._id)
-            body = s.when(has_state if layout.adopts else layout.has_row, [wake])
-            self._handler("signal", Header(None, layout.as_system), [body])
+        return [*(s.when(is_there, [s.returning()]) for is_there in known), foreign]
+
+    def _wake(self) -> None:
+        """These exist without waits too, for the jobs that another version has enqueued."""
+        layout = self._layout
+        wake: Lines = [s.do(layout.operation("resume")), layout.read_row]
+        holds: Lines = [layout.read_row]
+        for jobs in (jobs for jobs in self._steps if not jobs.step.callee):
+            wake += jobs.if_aborting()
+            if jobs.step.node.kind == w.UNTIL:
+                condition, watch = jobs.step.node.value, s.do(layout.operation("watch"))
+                wake.append(jobs.if_there([s.when(condition, jobs.succeed(), [watch])]))
+                yes, no = (s.returning(n.Bool(value)) for value in (True, False))
+                holds.append(jobs.if_there([s.when(condition, [yes]), no]))
+        self._entry("wake", [*wake, *self._unless_foreign()], *layout.rights)
+        self._handler("holds", Header(s.ANY), [*holds, s.returning()])
+        notify = s.do(s.call("run notify", "_watches", "_after", machine=layout.flow.name))
+        name, params = layout.name("notify"), (
+            n.Param("_watches", s.LIST),
+            n.Param("_after", s.STRING),
+        )
+        handler = n.Handler(name, params, (), s.block([notify]), was=layout.was("notify"))
+        self._code.handlers[name] = layout.placer.node(handler, layout.span)
+
+    def _aborts(self) -> None:
+        layout = self._layout
+        steps = [jobs for jobs in self._steps if not jobs.step.spec.in_undo]
+        marks = [jobs.if_there(jobs.request_abort(), {}) for jobs in steps]
+        unabortable = s.reject(409, s.text("the run has ended, or is compensating"))
+        self._entry("abort", [layout.read_row, *marks, unabortable], *layout.as_system)
+        if self._code.is_cancellable:
+            body: Lines = [s.do(layout.operation("check_cancel")), layout.read_row]
+            for jobs, mark in zip(steps, marks, strict=True):
+                if not is_cleanup(jobs.step.node, jobs.step.point.rest, layout.flow):
+                    body.append(mark)
+            self._handler("cancel", Header(), [*body, *self._unless_foreign()])
 
     def _operations(self) -> None:
         layout = self._layout
-        unabortable = s.reject(409, s.text("the run has ended, or is compensating"))
-        self._entry("abort", [layout.read_row, *self._aborts(), unabortable], *layout.as_system)
+        if layout.kept:
+            status = s.do(layout.visible_status)
+            self._handler("status", Header(s.STRING, layout.as_system), [status])
         is_marked = s.equal(s.field("_run", w.ABORTING), n.Bool(True))
         is_aborting = s.do(s.both(s.is_present("_run"), is_marked))
         self._handler("is_aborting", RETURNS_BOOL, [layout.read_row, is_aborting])
@@ -168,20 +197,7 @@ class WorkflowLowering:
             self._handler("skipped", Header(s.MAP), [layout.read_row, without_run, skipped])
         if "keep" in layout.properties:
             forget = s.do(s.call("forget", self._id, machine=layout.flow.name))
-            self._entry("forget", [s.when(s.negated(layout.has_row), [forget])])
-
-    def _aborts(self) -> Iterator[n.If]:
-        layout = self._layout
-        for jobs in (jobs for jobs in self._steps if not jobs.step.spec.in_undo):
-            if jobs.step.callee:  # its outcome decides what there is to undo
-                kept = () if layout.adopts else (x for x in layout.fields if x != w.ABORTING)
-                row: dict[str, s.Operand] = {w.POSITION: s.text(jobs.step.spec.position)}
-                row |= {w.ABORTING: n.Bool(True), **{x: s.field("_run", x) for x in kept}}
-                yield jobs.if_there([layout.write_row(row)], {})
-            else:
-                # A variable that fails to load must not keep an operator from aborting.
-                needed = layout.outline.variables(jobs.step.point)
-                yield jobs.if_there([*jobs.cancel_timeout(), jobs.abort()], needed)
+            self._entry("forget", [s.when(s.negated(layout.has_row), [forget])], *layout.as_system)
 
     def _conversion(self, conversion: n.RunConversion) -> None:
         """Add the function that gives a migrated run its new variables and its skipped steps."""

@@ -33,6 +33,8 @@ from .outline import Variables
 from .syntax import Lines
 from .transactions import ERROR_PART, Caller, Header, Transactions
 
+_IS_UNKNOWN = s.equal(s.field("_error", "outcome_unknown"), n.Bool(True))
+
 
 class StepJobs:
     """Adds the jobs of one step to the `code` of its workflow."""
@@ -50,13 +52,16 @@ class StepJobs:
             body = self._fail()
             if node.otherwise:  # a signal counts although its wake-up has not run yet
                 body = [s.when(node.value, self.succeed(), body)]
-            self._job("timeout", {}, self._on_run(body))
+            self._job(
+                "timeout", {}, [self._layout.read_row, *self.if_aborting(), self.if_there(body)]
+            )
         if "enter" in step.roles:
             code = (node, *self._point.rest)
             params = self._layout.outline.variables(self._point, code)
             self._layout.store(params, node)
             call = self._code.resume(self._caller(params), self._point, "begin", params, code)
-            self._job("enter", {}, [self._layout.read_row, self.if_there([s.do(call)], params)])
+            begin = [self._layout.read_row, self.if_there([s.do(call)], params)]
+            self._job("enter", {}, [s.do(self._layout.operation("resume")), *begin])
 
     def if_there(self, body: Lines, variables: Variables | None = None) -> n.If:
         """Return code that loads the variables of `_run` and runs `body`, if it is at the step."""
@@ -81,9 +86,36 @@ class StepJobs:
     def abort(self) -> n.Stmt:
         return s.do(self._code.abort(self._caller(self.step.variables), self._point))
 
-    def cancel_timeout(self) -> Lines:
-        timeout = self._jobs.get("timeout")
-        return [n.Cancel(timeout, (n.Name(self._id),))] if timeout else []
+    def if_aborting(self) -> Lines:
+        """Return code that compensates a run whose wait has been aborted."""
+        if self.step.spec.in_undo:
+            return []
+        # A variable that fails to load must not keep an operator from aborting.
+        needed = self._layout.outline.variables(self._point)
+        return [s.when(self._code.is_aborting, [self.if_there([self.abort()], needed)])]
+
+    def request_abort(self) -> Lines:
+        """Return code that marks the run in `_run`, whose own jobs then compensate as its user."""
+        layout, run = self._layout, self._id
+        kept = () if layout.adopts else (x for x in layout.fields if x != w.ABORTING)
+        row: dict[str, s.Operand] = {w.POSITION: s.text(self.step.spec.position)}
+        row |= {w.ABORTING: n.Bool(True), **{x: s.field("_run", x) for x in kept}}
+        stop: n.Expr = layout.operation("abort")
+        if self._node.kind == w.ALL:
+            stop = s.method(layout.pending, "set", run, s.binary(self._pending, "-", stop))
+        lines = [layout.write_row(row), s.do(stop)]
+        return lines if self.step.callee else [*lines, s.later(layout.name("wake"), run)]
+
+    def _fail_call(self) -> Lines:
+        """An `else` sees an aborted call only if it can learn of an effect that it must handle."""
+        node, lines = self._node, Lines([s.do(self._layout.operation("failed", "_error"))])
+        if node.otherwise and not (self.step.spec.in_undo or (node.error and node.kind == w.ALL)):
+            is_cancelled = s.equal(s.field("_error", "cancelled"), n.Bool(True))
+            skips = s.both(self._code.is_aborting, is_cancelled)
+            if node.error:
+                skips = s.both(skips, s.negated(_IS_UNKNOWN))
+            lines.append(s.when(skips, [self.abort(), s.returning()]))
+        return [*lines, *self._fail()]
 
     def _fail(self) -> Lines:
         """Return code that handles a timeout, or the failure in the variable `_error`."""
@@ -91,7 +123,7 @@ class StepJobs:
         if node.otherwise is None:
             return [self.abort()] if self.step.callee else self.succeed()
         params = self.step.variables | ({node.error.name: s.MAP} if node.error else {})
-        caller = self._caller(params)
+        caller = self._caller(params)._replace(has_failed=bool(self.step.callee))
         if not leaves(node.otherwise):  # the caller lacks the result, and so passes `()`
             params = params | self._result_variable
         call = s.do(self._code.resume(caller, point, "else", params, point.otherwise))
@@ -103,7 +135,8 @@ class StepJobs:
         return {name: self._layout.stored.type_at(variable) for name, variable in bound.items()}
 
     def _caller(self, variables: Variables) -> Caller:
-        return Caller(self._node.name, variables, n.Step if self.step.callee else None)
+        may_be_aborted = self.step.callee or self._code.is_cancellable  # even by its own code
+        return Caller(self._node.name, variables, n.Step if may_be_aborted else None)
 
     def _on_run(self, body: Lines) -> Lines:
         return [self._layout.read_row, self.if_there(body)]
@@ -111,7 +144,7 @@ class StepJobs:
     def _job(self, role: str, params: Variables, body: Lines, *annotations: str) -> None:
         is_callback = role in ("done", "failed") and self.step.is_outside
         was = None if is_callback else self._layout.was(self.step.roles[role], self._node)
-        head = Header(None, annotations, was)
+        head = Header(None, (*annotations, *self._layout.rights), was)
         self._code.define(self._jobs[role], params, head, body, self._point.span)
 
     # --- calls ---
@@ -132,60 +165,52 @@ class StepJobs:
             return
         self._job("done", params | {"_result": result}, self._on_run(self.succeed()))
         if self.step.may_fail:
-            self._job("failed", params | {"_error": s.MAP}, self._on_run(self._fail()))
+            self._job("failed", params | {"_error": s.MAP}, self._on_run(self._fail_call()))
 
     def _call_inside(self, call: n.Call, params: Variables) -> Lines:
         """The next code is another job, so that its errors do not count against this call."""
+        accept = s.do(self._layout.operation("accept", "_result"))
+        report = s.later(self._jobs["done"], self._id, *params, "_result")
+        return [s.let("_result", call), accept, report]
 
-        def report(role: str, outcome: n.Expr) -> Lines:
-            return [s.later(self._jobs[role], self._id, *params, outcome)]
+    def _error_row(self, operation: str, *args: s.Operand) -> n.Method:
+        return s.method(self._layout.parts, operation, s.pair(self._id, ERROR_PART), *args)
 
-        if not self.step.may_fail or any(option.word == "tries" for option in self._node.options):
-            return report("done", call)
-        error, status = s.field("_outcome", "error"), s.field("_outcome", "status")
-        is_rejected = s.both(s.is_present(error), s.binary(status, "<", n.Int(500)))
-        failure = s.map_of({"error": error, "status": status, "outcome_unknown": n.Bool(False)})
-        result = n.Propagate(n.Name("_outcome"))
+    @property
+    def _pending(self) -> n.Expr:
+        return s.binary(s.method(self._layout.pending, "get", self._id), "??", n.Int(0))
+
+    def _count_part(self, result: s.Operand, error: s.Operand) -> Lines:
+        """Count a part without rewriting the run's row."""
+        layout, run = self._layout, self._id
         return [
-            s.let("_outcome", n.Try(call)),
-            s.when(is_rejected, report("failed", failure), report("done", result)),
-        ]
-
-    def _part(self, operation: str, index: s.Operand, *args: s.Operand) -> n.Method:
-        return s.method(self._layout.parts, operation, s.pair(self._id, index), *args)
-
-    def _fan_in(self, params: Variables, result: n.TypeRef) -> None:
-        """Count the parts without touching the run's row."""
-        run, pending = self._id, self._layout.pending
-        left = s.binary(s.method(pending, "get", run), "??", n.Int(0))
-        count: Lines = [
-            s.let("_pending", s.binary(left, "-", n.Int(1))),
-            s.do(s.method(pending, "set", run, "_pending")),
+            s.let("_pending", s.binary(self._pending, "-", n.Int(1))),
+            s.do(s.method(layout.pending, "set", run, "_pending")),
+            s.do(layout.operation("report", "_index", result, error, "_pending")),
             s.when(s.equal("_pending", n.Int(0)), [s.later(self._jobs["join"], run)]),
         ]
-        keep = [s.do(self._part("set", "_index", "_result"))] if self._node.result else []
-        self._job("done", params | {"_result": result}, [*keep, *count])
-        join: Lines = [s.do(s.method(pending, "delete", run))]
-        if self._node.result:
-            join += self._collect_results()
-        if self.step.may_fail:
-            is_unknown = s.equal(s.field("_error", "outcome_unknown"), n.Bool(True))
-            is_kept = s.either(s.negated(self._part("has", ERROR_PART)), is_unknown)
-            note = s.when(is_kept, [s.do(self._part("set", ERROR_PART, "_error"))])
-            self._job("failed", params | {"_error": s.MAP}, [note, *count])
-            failure = [s.do(self._part("delete", ERROR_PART)), *self._fail(), s.returning()]
-            join.append(s.let("_error", self._part("get", ERROR_PART)))
-            join.append(s.when(s.is_present("_error"), failure))
-        self._job("join", {}, self._on_run([*join, *self.succeed()]))
 
-    def _collect_results(self) -> Lines:
-        count = s.binary(s.field("_run", w.PART_COUNT), "??", n.Int(0))
-        read = n.Lambda("_index", self._part("get", "_index"))
-        return [
-            s.let("_indexes", s.call("range", n.Int(0), count)),
-            s.let("_result", s.call("map", "_indexes", read)),
-            n.For("_index", n.Name("_indexes"), s.block([s.do(self._part("delete", "_index"))])),
-        ]
+    def _fan_in(self, params: Variables, result: n.TypeRef) -> None:
+        layout, node = self._layout, self._node
+        join: Lines = [s.do(s.method(layout.pending, "delete", self._id))]
+        kept: s.Operand = n.Unit()
+        if node.result or node.error:
+            kept, count = "_result", s.binary(s.field("_run", w.PART_COUNT), "??", n.Int(0))
+            join.append(s.let("_result", layout.operation("results", count)))
+        self._job("done", params | {"_result": result}, self._count_part(kept, n.Unit()))
+        if self.step.may_fail:
+            is_kept = s.either(s.negated(self._error_row("has")), _IS_UNKNOWN)
+            note = s.when(is_kept, [s.do(self._error_row("set", "_error"))])
+            counted = self._count_part(n.Unit(), "_error")
+            self._job("failed", params | {"_error": s.MAP}, [note, *counted])
+            failure: Lines = [s.do(self._error_row("delete"))]
+            if node.error:
+                failure.append(s.let("_error", layout.operation("with_parts", "_error", "_result")))
+            join.append(s.let("_error", self._error_row("get")))
+            join.append(
+                s.when(s.is_present("_error"), [*failure, *self._fail_call(), s.returning()])
+            )
+        self._job("join", {}, self._on_run([*join, *self.succeed()]))
 
     # --- the entities of a handwritten machine, whose jobs and timeouts are its own ---
 
@@ -201,7 +226,9 @@ class StepJobs:
         return [] if step.callee else [*map(self._adopted_timeout, step.job_options())]
 
     def _if_adopted(self, call: n.Call) -> n.If:
-        return s.when(s.negated(self._layout.has_row), [s.do(call)])
+        """An adopted entity has no row, unless an abort has marked it."""
+        is_adopted = s.either(s.negated(self._layout.has_row), self._code.is_aborting)
+        return s.when(is_adopted, [s.do(call)])
 
     def _adopted_timeout(self, option: n.Option) -> n.After:
         if not isinstance(option.value, n.Duration) or self._layout.id_type != s.STRING:

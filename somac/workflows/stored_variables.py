@@ -64,6 +64,7 @@ class StoredVariables:
             self._declare(Variable(param.name, param, plain(param.type), kind, var))
         self._failure_reads: dict[Var | None, dict[Span, n.Node]] = {}
         nodes = [*walk(body.root)]
+        self._assignments = [node for node in nodes if isinstance(node, n.Assign)]
         for node in nodes:
             self._note_failure_read(node)
             for name in () if isinstance(node, n.Assign | n.Lambda) else bound_names(node):
@@ -73,6 +74,11 @@ class StoredVariables:
     def declared_by(self, node: n.Node, name: str) -> Variable:
         """Return the variable that a node of the workflow declares."""
         return self._declared[node.span, name]
+
+    def assignments(self, variable: Variable) -> set[Span]:
+        """Return the statements that assign to a variable."""
+        own = (x for x in self._assignments if self._scopes.var(x) is variable.var)
+        return {statement.span for statement in own}
 
     def items_of(self, loop: n.For, name: str) -> Variable:
         """Return a variable for the items that a loop with steps has yet to visit."""

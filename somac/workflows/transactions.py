@@ -6,13 +6,15 @@ gives the code after `a` a handler of its own:
 
     on _wf_flow__a__next_body(id: String, total: Int) -> Bool {
         total += 1
+        run enter(id, "b")
         later _wf_flow__b__v1(id, total)
         transition(id, "b")
         _wf_flow__runs.set(id, Run { _position: "b …", total })
         return true
     }
 
-`_wf_flow__a__next` calls it in a `try`, and aborts the run if it is rejected.
+`_wf_flow__a__next` calls it in a `try`, and aborts the run if it is rejected. `run enter` is one
+of the `RUN_OPERATIONS`, which the runtime performs.
 """
 
 from __future__ import annotations
@@ -27,16 +29,16 @@ from somart.core.model import workflow_spec as w
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite
+from ..frontend.program import sections
 from ..frontend.source import Span
 from . import syntax as s
-from .control_flow import Boundary, Code, free_names, has_boundary, leaves
+from .control_flow import Boundary, Code, free_names, has_boundary, is_cleanup, up_to_boundaries
 from .layout import Layout, StepLayout
 from .outline import Point, Variables
-from .signals import may_lose_rows
+from .run_access import may_lose_rows
 from .syntax import Lines
 
-ERROR_PART = n.Int(-1)
-"""The index under which a fan-out keeps the error of a failed part."""
+ERROR_PART = n.Int(w.ERROR_PART)
 
 
 class Caller(NamedTuple):
@@ -44,7 +46,9 @@ class Caller(NamedTuple):
 
     name: str
     variables: Collection[str]
-    follows: type[Boundary] | None = None  # set if an operator's abort may be pending
+    follows: type[Boundary] | None = None  # set if an abort may be pending
+    has_failed: bool = False  # it handles the failure of a call
+    assigned: Collection[str] = ()  # the variables whose values a rejection has left behind
 
 
 class Header(NamedTuple):
@@ -59,21 +63,18 @@ RETURNS_BOOL = Header(s.BOOL)
 
 
 class Transactions:
-    """Collects generated `handlers`, and the states that each of them can lead to.
+    """Collects generated `handlers`, and the states that each of them can lead to."""
 
-    `attempts` are the handlers whose rejection aborts the run.
-    """
-
-    def __init__(self, layout: Layout) -> None:
+    def __init__(self, layout: Layout, is_cancellable: bool) -> None:
+        self.is_cancellable = is_cancellable
         self._layout, self._outline, self._id = layout, layout.outline, layout.id
         self.handlers: dict[str, n.Handler] = {}
-        self.attempts: set[str] = set()
+        self._checked: set[str] = set()
         self._successors: defaultdict[str, dict[str, None]] = defaultdict(dict)
-        followed = layout.properties.get("rows")
-        self._may_lose_state = followed is not None and any(
-            may_lose_rows(layout.resolution.program, layout.cell, str(getattr(slot, "value", "")))
-            for slot in followed.args
-        )
+        program = layout.resolution.program
+        self._may_lose_state = layout.rows and may_lose_rows(program, layout.cell, layout.rows)
+        rules = (rule for cell in program.all_cells for rule in sections(cell, n.DataRule))
+        self._has_enforced_rules = any(rule.enforced for rule in rules)
 
     def targets(self, state: str) -> list[str]:
         """Return the states that a run can enter from a state."""
@@ -94,12 +95,18 @@ class Transactions:
     def _call(self, caller: Caller, name: str, params: Iterable[str]) -> n.Call:
         """Return a call. The variables of an `undo` that the run has not passed are `()`."""
         self._successors[caller.name][name] = None
-        return s.call(name, self._id, *(x if x in caller.variables else n.Unit() for x in params))
+
+        def argument(param: str) -> s.Operand:
+            if param in caller.assigned:
+                return self._layout.operation("assigned", s.text(param), param)
+            return param if param in caller.variables else n.Unit()
+
+        return s.call(name, self._id, *map(argument, params))
 
     def run(self, caller: Caller, name: str, params: Variables, code: Code, span: Span) -> n.Call:
         """Return the call of a handler that runs `code` up to its next step."""
         if name not in self.handlers:
-            body = self._lowered(code, Caller(name, params, caller.follows))
+            body = self._lowered(code, Caller(name, params, caller.follows, caller.has_failed))
             self.define(name, params, RETURNS_BOOL, body, span)
         return self._call(caller, name, params)
 
@@ -111,31 +118,52 @@ class Transactions:
         if isinstance(code[0], n.End | n.Undo):
             return self.run(caller, name, params, code, point.span)
         if name not in self.handlers:
-            inner = Caller(name, params, caller.follows)
-            recovery = self._recovery(inner, point)
+            inner = Caller(name, params, caller.follows, caller.has_failed)
+            code, assigned = self._noting_assignments(point, code)
+            recovery = self._recovery(inner._replace(assigned=assigned & params.keys()), point)
+            if self._has_enforced_rules and not point.context.in_undo:
+                self._checked.add(f"{name}_body")
             attempt = self.run(inner, f"{name}_body", params, code, point.span)
-            self.attempts.add(attempt.name)
+            if attempt.name in self._checked:
+                attempt = self._layout.operation("check", s.text(attempt.name), attempt)
             succeeded = s.is_absent(s.field("_outcome", "error"))
             finish = s.when(succeeded, [s.returning(n.Bool(True))])
             body: Lines = [s.let("_outcome", n.Try(attempt)), finish, *recovery]
             self.define(name, params, RETURNS_BOOL, body, point.span)
         return self._call(caller, name, params)
 
+    def _noting_assignments(self, point: Point, code: Code) -> tuple[Code, set[str]]:
+        """Return code that tells the runtime each new value that `undo` needs, and those names."""
+        names = () if point.context.in_undo else free_names(undo.node for undo in point.undos)
+        needed = (variable for name, variable in point.scope.items() if name in names)
+        spans = {span for x in needed for span in self._layout.stored.assignments(x)}
+        assigned = set[str]()
+
+        def noting(node: n.Node) -> n.Node:
+            if isinstance(node, n.Assign) and node.span in spans:
+                assigned.add(node.name)
+                note = s.do(self._layout.operation("assign", s.text(node.name), node.name))
+                return s.Statements((node, note))
+            return s.flattened(node) if isinstance(node, n.Block) else node
+
+        return rewrite(up_to_boundaries(code), noting).statements, assigned
+
     def _recovery(self, caller: Caller, point: Point) -> Lines:
         """Return what follows the failure in `_outcome`. A fault is passed on, to be retried."""
         is_fault: n.Expr = s.binary(s.field("_outcome", "status"), ">=", n.Int(500))
-        rejected: n.Stmt
+        rejected: Lines
         if point.context.in_undo:  # with this status, no outer `try` takes it for a rejection
-            rejected = s.reject(500, s.field("_outcome", "error"))
+            rejected = [s.reject(500, s.field("_outcome", "error"))]
         else:
-            rejected = s.returning(self.abort(caller, point))
-            is_fault = s.both(is_fault, s.negated(self._is_aborting))
+            note = s.do(self._layout.operation("rejected", "_outcome"))
+            rejected = [note, s.returning(self.abort(caller, point))]
+            is_fault = s.both(is_fault, s.negated(self.is_aborting))
             if isinstance(point.node, n.Undo):  # before the first step, the caller is told
                 is_fault = s.either(is_fault, self.is_new)
-        return [s.when(is_fault, [s.returning(n.Propagate(n.Name("_outcome")))]), rejected]
+        return [s.when(is_fault, [s.returning(n.Propagate(n.Name("_outcome")))]), *rejected]
 
     @property
-    def _is_aborting(self) -> n.Call:
+    def is_aborting(self) -> n.Call:
         return s.call(self._layout.name("is_aborting"), self._id)
 
     @property
@@ -184,7 +212,8 @@ class Transactions:
         layout = self._layout
         name = layout.name(f"end_{state}")
         if name not in self.handlers:
-            body = [self._transition(name, state), s.do(s.method(layout.runs, "delete", self._id))]
+            body = [s.do(layout.operation("end")), self._transition(name, state)]
+            body.append(s.do(s.method(layout.runs, "delete", self._id)))
             if keep := layout.properties.get("keep"):
                 delay = n.Option("in", keep.args[0])
                 body.append(s.later(layout.name("forget"), self._id, options=[delay]))
@@ -194,20 +223,18 @@ class Transactions:
     def _transition(self, caller: str, state: str) -> n.Stmt:
         layout = self._layout
         self._successors[caller][state] = None
-        move = s.do(s.call("transition", self._id, s.text(state), machine=layout.flow.name))
+        move: n.Stmt = s.do(s.call("transition", self._id, s.text(state), machine=layout.flow.name))
         if self._may_lose_state:  # a state ends with the row that it follows, but its run goes on
             has_state = s.binary(layout.status, "!=", s.text(w.NEW))
-            return s.when(s.either(has_state, s.negated(layout.has_row)), [move])
-        return move
+            move = s.when(s.either(has_state, s.negated(layout.has_row)), [move])
+        if not layout.kept:
+            return move
+        name = layout.name(f"to_{state}")  # its user has shown the right to it at the start
+        self.define(name, {}, Header(None, layout.as_system), [move, s.returning()], layout.span)
+        return s.do(s.call(name, self._id))
 
     def _lowered(self, code: Code, caller: Caller) -> Lines:
         """Return `code` up to its boundaries, each of which returns."""
-
-        def reachable(node: n.Node) -> n.Node:
-            if isinstance(node, n.Block):
-                ends = (at for at, x in enumerate(node.statements, 1) if leaves(x, at_steps=True))
-                return replace(node, statements=node.statements[: next(ends, None)])
-            return n.End(None, span=node.span) if isinstance(node, Boundary) else node
 
         def lower(node: n.Node) -> n.Node:
             if isinstance(node, Boundary):
@@ -216,7 +243,7 @@ class Transactions:
                 return self._layout.placer.statements(self._boundary(point, here), point.span)
             return s.flattened(node) if isinstance(node, n.Block) else node
 
-        return [*rewrite(rewrite(n.Block(code), reachable), lower).statements]
+        return [*rewrite(up_to_boundaries(code), lower).statements]
 
     def _boundary(self, point: Point, caller: Caller) -> Lines:
         node, lines = point.node, Lines()
@@ -224,16 +251,24 @@ class Transactions:
             return self._pass(point, caller)
         if node == n.End(None):
             return [s.returning(self.abort(caller, point))]
-        # If the last call has succeeded and nothing undoes it, an abort comes too late.
-        may_abort = caller.follows is n.Undo or (caller.follows and isinstance(node, n.Step))
-        if may_abort and not point.context.in_undo:
-            lines.append(s.when(self._is_aborting, [s.returning(self.abort(caller, point))]))
+        if self._may_abort(point, caller):
+            lines.append(s.when(self.is_aborting, [s.returning(self.abort(caller, point))]))
         if isinstance(node, n.End):
             return [*lines, s.returning(self._end(caller, node.state or w.FAILED))]
         step = self._layout.steps[node.name]
         if point.name in self._layout.skipped:
             lines.append(self._skip(step, caller))
         return [*lines, *self._enter(step, caller), s.returning(n.Bool(True))]
+
+    def _may_abort(self, point: Point, caller: Caller) -> bool:
+        """Return whether a pending abort takes effect at a step or an end."""
+        node = point.node
+        if caller.follows is None or point.context.in_undo:
+            return False
+        if isinstance(node, n.Step):
+            return not is_cleanup(node, point.rest, self._layout.flow)
+        # If the last call has succeeded and nothing undoes it, an abort comes too late.
+        return caller.follows is n.Undo or (caller.has_failed and node == n.End(w.DONE))
 
     def _pass(self, undo: Point, caller: Caller) -> Lines:
         """Continue after an `undo`. A later rejection must not roll back what it compensates."""
@@ -242,7 +277,10 @@ class Transactions:
         params = self._outline.variables(passed, undo.rest)
         caller = Caller(caller.name, {*caller.variables, *flag}, n.Undo)
         call = self.resume(caller, passed, f"passed_{undo.name}", params, undo.rest)
-        return [*(s.let(name, n.Bool(True)) for name in flag), s.returning(call)]
+        lines: Lines = [s.let(name, n.Bool(True)) for name in flag]
+        if caller.name in self._checked:
+            lines.append(s.do(self._layout.operation("pass_undo", s.text(caller.name))))
+        return [*lines, s.returning(call)]
 
     @property
     def _skipped(self) -> n.Call:
@@ -275,20 +313,23 @@ class Transactions:
             fields[w.SKIPPED] = self._skipped
         if node.kind == w.ALL:
             fields[w.PART_COUNT] = w.PART_COUNT
-        lines = self._enqueue(step)
+        lines = [s.do(layout.operation("enter", s.text(step.spec.stored))), *self._enqueue(step)]
         if node.kind == w.UNTIL:
-            lines.append(s.when(node.value, [s.later(layout.name("wake"), self._id)]))
+            wake = s.later(layout.name("wake"), self._id)
+            lines.append(s.when(node.value, [wake], [s.do(layout.operation("watch"))]))
         return [*lines, self._transition(caller.name, node.name), layout.write_row(fields)]
 
     def _enqueue(self, step: StepLayout) -> Lines:
         layout, node, jobs, run = self._layout, step.node, step.spec.handlers, self._id
         options, args = [*step.job_options()], getattr(node.value, "args", ())
         if node.item and node.items:
-            part = s.later(jobs["call"], run, w.PART_COUNT, *args, options=options)
+            part: Lines = [s.later(jobs["call"], run, w.PART_COUNT, *args, options=options)]
+            if node.error:
+                part.append(s.do(layout.operation("add_item", node.item.name)))
             count = n.Assign(w.PART_COUNT, "+=", n.Int(1))
             return [
                 s.let(w.PART_COUNT, n.Int(0)),
-                n.For(node.item.name, node.items, s.block([part, count])),
+                n.For(node.item.name, node.items, s.block([*part, count])),
                 s.do(s.method(layout.pending, "set", run, w.PART_COUNT)),
                 s.do(s.method(layout.parts, "delete", s.pair(run, ERROR_PART))),
                 s.when(s.equal(w.PART_COUNT, n.Int(0)), [s.later(jobs["join"], run)]),

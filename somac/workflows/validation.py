@@ -106,7 +106,7 @@ def _call(resolution: Resolution, cell: n.Cell, step: n.Step) -> Problems:
         fix = f"write `{near}`" if near else "put the work in `on name(…) [outside]`, and call that"
         yield f"step '{step.name}' must call a handler", call, fix
     elif isinstance(callee, n.Workflow):
-        fix = "start it without `step`, and wait `until` it has written a row"
+        fix = f'start it without `step`, and wait `until get_status(id, "{callee.name}") == …`'
         yield "a step cannot wait for another workflow", call, fix
     elif not callee.takes(len(call.args)):
         fix = f"the parameters are ({params_text(callee.params)})"

@@ -162,6 +162,7 @@ class _Load:
             name: slot
             for name, slot in self._slots.items()
             if slot.is_bulk_loadable
+            and not (self._app.workflows and self._app.workflows.is_awaited(slot.table))
             and self._loader.accepts(slot.table, self._checks.layouts[slot.table].indexes)
             and all(map(self._can_stage, (slot.table, *self._checks.tables_read(slot.table))))
             and not CURRENT.get().keys(slot.table, KeyRange(limit=1))

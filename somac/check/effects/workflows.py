@@ -17,7 +17,6 @@ from ...resolve.bodies import Body
 from ...resolve.effects import effects_of
 from ...resolve.jobs import is_outside
 from ...resolve.name_resolution import resolve
-from ...resolve.policies import BYPASS, bypasses, policies_at, policies_of
 from ...workflows.control_flow import free_names, steps_in
 from ..context import CheckContext, advice, error
 from ..types.sum_types import states
@@ -26,7 +25,7 @@ _JOB_PARAMETER = re.compile(r"'_(\w+)_'")
 
 
 def check_workflows(context: CheckContext) -> Iterator[Diagnostic]:
-    """Report code that interferes with runs, and runs that have undeclared rights."""
+    """Report code that interferes with runs, and compensation that may go wrong."""
     program = context.program
     if not program.workflows:
         return
@@ -39,9 +38,6 @@ def check_workflows(context: CheckContext) -> Iterator[Diagnostic]:
             yield error("E265", "other", "this name is reserved for workflows", node, "rename it")
     for flow in program.workflows:
         yield from _uncovered_outcomes(context, flow)
-    for flow in program.workflows if policies_of(program) else ():
-        if not any(prop.name == BYPASS for prop in flow.node.properties):
-            yield from _protected_use(context, flow)
 
 
 def foreign_transitions(program: Program, body: Body) -> Iterator[n.Node]:
@@ -69,21 +65,6 @@ def _uncovered_outcomes(context: CheckContext, flow: LoweredWorkflow) -> Iterato
             message = f"if step '{step.name}' fails after taking effect, its `undo` does not run"
             fix = "add `else error { … }` and test `error.outcome_unknown`, or undo by id above it"
             yield advice("A268", message, step.value, fix)
-
-
-def _protected_use(context: CheckContext, flow: LoweredWorkflow) -> Iterator[Diagnostic]:
-    graph = context.effects.graph
-    own = [x for x in context.bodies if x.cell.name == flow.cell and x.name in flow.names]
-    reached = graph.reachable(own, lambda body: (x for x in graph.callees(body) if not bypasses(x)))
-    for use in context.effects.in_bodies(reached):
-        if use.node.span not in flow.spans and (policies := policies_at(context.program, use)):
-            message = (
-                f"workflow '{flow.spec.name}' runs as the system, so the policies of"
-                f" '{policies[0].slot.name}' would not apply here"
-            )
-            fix = f"mark the workflow `[{BYPASS}]`, and check access where a run is started"
-            yield error("E119", "invalid_policy", message, use.node, fix)
-            return
 
 
 def worded_in_steps(program: Program, diagnostics: Iterable[Diagnostic]) -> Iterator[Diagnostic]:

@@ -210,7 +210,7 @@ class NameChecker:
 
     def _has_selector(self, builtin: Builtin, args: tuple[n.Node, ...]) -> bool:
         """Return whether the second argument is a type or a machine, which `max_args` omits."""
-        if builtin.effects is Effect.READ_STATE:
+        if builtin.effects in (Effect.READ_STATE, Effect.FORGET):
             return self.resolution.named_machine(self.body.cell, args) is not None
         is_type = len(args) > 1 and isinstance(args[1], n.Str) and args[1].type is not None
         return is_type and builtin.name != "from_csv"

@@ -13,7 +13,6 @@ from somart.core.errors import several_transactions
 from ...frontend import nodes as n
 from ...frontend.builtins import HIGHER_ORDER, suggest
 from ...plan.pipelines import Instance
-from ...resolve.jobs import is_step_job
 from ...resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
 from .. import type_inference as k
 from ..literals import string
@@ -25,7 +24,7 @@ from ..record_pipelines import RecordPipeline
 from ..routines import Routine
 from ..specialization import SpecializedTypes
 from ..typed_values import as_argument
-from .cell_operations import context_call
+from .cell_operations import context_call, run_operation
 from .constructors import variant
 from .state import Lowering
 
@@ -41,15 +40,13 @@ def call(lowering: Lowering, node: n.Call) -> PyExpr:
         if not target.builtin.supported:
             error = f"unsupported({string(name)}, {string(target.builtin.family)})"
             return lowering.after(lowering.operands(args), lowering.fail(error))
+        if target.builtin.convention == "run":
+            return run_operation(lowering, node)
         if name in ("publish", "progress") or node.machine:
             return context_call(lowering, name, args, node)
         return lowering.builtin_call(target, name, args, piped)
     if isinstance(target, HandlerCall):
-        result, routines = lowering.handler_call(target, name, args), lowering.routines
-        if routines.passes_failures and is_step_job(routines.program, lowering.routine.source):
-            # The job stores this result for its callback, after which a failure would be data.
-            return PyExpr(f"self.soma_unless_failed({result.text})", static="Value")
-        return result
+        return lowering.handler_call(target, name, args)
     if isinstance(target, LocalCall):
         return _local_call(lowering, target, name, args, piped)
     if isinstance(target, VariantCall):

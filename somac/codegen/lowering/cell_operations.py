@@ -39,7 +39,7 @@ def context_call(
     if len(values) < needed:
         return lowering.after(values, lowering.type_error(message))
     machine = None
-    if name in ("get_status", "valid_transitions"):
+    if name in ("get_status", "valid_transitions", "forget"):
         machine = lowering.routines.resolution.named_machine(lowering.routine.cell, args)
         needed += machine is not None
     retained = values if name == "delegate" else values[:needed]
@@ -62,3 +62,12 @@ def context_call(
     if name in ("publish", "progress"):
         ex = PyExpr(ex.text, k.UNIT)
     return lowering.before(ex, values[needed:]) if len(retained) < len(values) else ex
+
+
+def run_operation(lowering: Lowering, node: n.Call) -> PyExpr:
+    """Lower one of the `RUN_OPERATIONS` of a workflow."""
+    waits = lowering.effects.single(lowering.routine, node).waits
+    args = [string(node.machine), string(node.name.split()[1])]
+    args += (value.text for value in lowering.operands(node.args))
+    method = "soma_run_async" if waits else "soma_run"
+    return lowering.awaited(f"self.{method}({', '.join(args)})", waits)._replace(static="Value")

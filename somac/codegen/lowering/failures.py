@@ -9,7 +9,6 @@ let v = r?              →       if ops.propagates(r): return r
 from __future__ import annotations
 
 from ...frontend import nodes as n
-from ...frontend.ast_walk import walk
 from .. import type_inference as k
 from ..py_expr import (
     DROP,
@@ -53,10 +52,6 @@ def deliver_try(lowering: Lowering, node: n.Try, dest: Dest) -> bool:
         failed = "self.soma_caught" if _tracks_failures(lowering) else "ops.failed"
         if lowering.routine.cell.kind == "test" and lowering.types.reads_failures:
             failed = "self.soma_caught_in_test"
-        called = (call.name for call in walk(node.body) if isinstance(call, n.Call))
-        workflows = lowering.routines.program.workflows
-        if any(name in flow.attempts for name in called for flow in workflows):
-            failed = "self.soma_caught_in_run"
         lowering.deliver(PyExpr(f"{failed}({error})", k.MAP), dest)
     return dest.kind == "return"
 

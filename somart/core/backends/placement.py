@@ -10,6 +10,7 @@ from ..base.timer_ticks import RUNS, TICKS, due_table, operator_actions_table
 from ..model.migration_spec import MIGRATIONS, STAGING
 from ..model.policy_spec import IDENTITY
 from ..model.program_spec import ScaleSpec
+from ..model.workflow_spec import RUNTIME
 from ..txn.entity_state_machine import SINCE, timed_states
 from ..txn.id_floors import ID_FLOOR
 from ..txn.job_outbox import ATTEMPTS, OUTBOX
@@ -144,10 +145,10 @@ def _distribution_of(cell: type[Cell], scale: ScaleSpec) -> Iterator[tuple[str, 
             continue
         if slot.name in scale.shards:
             yield name, SHARDED
-            yield from ((table, SHARDED) for table in _identity_tables(cell, slot.name))
+            yield from ((table, SHARDED) for table in _companion_tables(cell, slot.name))
         elif REFERENCE in props and "capacity" not in props and slot.type_text.startswith("Map"):
             yield name, REFERENCE
-            yield from ((table, REFERENCE) for table in _identity_tables(cell, slot.name))
+            yield from ((table, REFERENCE) for table in _companion_tables(cell, slot.name))
     if cell.soma_migrations is not None:  # every transaction reads the fence
         yield f"{cell.soma_path}.{MIGRATIONS}", REFERENCE
     for name in _placements_of(cell, replace(scale, consistency=STRONG)) if scale.shards else ():
@@ -155,9 +156,12 @@ def _distribution_of(cell: type[Cell], scale: ScaleSpec) -> Iterator[tuple[str, 
             yield name, SHARDED
 
 
-def _identity_tables(cell: type[Cell], slot: str) -> list[str]:
-    is_named = any(policy.jobs and policy.slot == slot for policy in cell.soma_policies)
-    return [cell.soma_table(slot) + IDENTITY] * is_named
+def _companion_tables(cell: type[Cell], slot: str) -> list[str]:
+    """Return the runtime's tables that are placed like a slot."""
+    suffixes = [RUNTIME for flow in cell.soma_workflows if flow.runs == slot]
+    if any(policy.jobs and policy.slot == slot for policy in cell.soma_policies):
+        suffixes.append(IDENTITY)
+    return [cell.soma_table(slot) + suffix for suffix in suffixes]
 
 
 def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
@@ -167,7 +171,7 @@ def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
             copies = _copies(scale) if slot.name in scale.shards else None
             base = slot.table
             found[base] = Placement(cell.soma_path, scale.consistency, copies)
-            found |= dict.fromkeys(_identity_tables(cell, slot.name), found[base])
+            found |= dict.fromkeys(_companion_tables(cell, slot.name), found[base])
             log = found[base]._replace(stamped=True)
             found[f"{base}#log"] = log
             if any(prop.name == "versioned" for prop in slot.props):

@@ -493,6 +493,33 @@ FAMILY_TURN_MS = 10_000
 none of these can start, it moves on to the next keys after that time.
 """
 
+PARTS_AS_JOBS = 1_000
+"""Parts of an `all` step that are jobs at a time: enough to keep several nodes busy."""
+
+PARTS_PER_PAGE = 250
+"""Waiting parts that share a row, and that one transaction turns into jobs."""
+
+PART_PAGE_BYTES = 65_536
+"""The size at which such a row is full, so that large arguments make no huge rows."""
+
+OUTCOME_PAGE_BYTES = 4_096
+"""The size at which a row of outcomes is full. Each part rewrites the newest one."""
+
+WAKE_BATCH = 16
+"""Changed rows, and waiting runs of each, that one transaction wakes. Jobs wake the others."""
+
+WATCHES_PER_RUN = 100
+"""Rows that a waiting run watches one by one. With more, it watches their whole slots."""
+
+WAIT_POLL_MS = 30_000
+"""The interval at which a wait is evaluated while a change could pass its watches."""
+
+RUN_FAILURES = 10
+"""Failures that a run keeps for its timeline. An endless run must not grow."""
+
+RUN_KEY_CHARS = 100
+"""The longest id that the runtime's keys for a run repeat. A longer one becomes a digest."""
+
 JOBS_PER_TURN = 16
 """Attempts that the dispatcher starts or recovers before it lets requests run."""
 

@@ -76,6 +76,15 @@ class JobIdentity(Identity):
     audience: JobAudience
 
 
+def job_identity(caller: Mapping[str, Any] | None, audience: JobAudience) -> Identity:
+    """Return the identity for a stored caller, which is None for the system."""
+    if caller is None:
+        return SYSTEM
+    identity = JobIdentity(*Identity.of(caller))
+    identity.audience = audience
+    return identity
+
+
 def fields_of(caller: CallerIdentity | None) -> dict[str, Any]:
     """Return a caller as the fields of a request. None is anonymous."""
     caller = caller or Identity()

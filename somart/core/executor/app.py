@@ -68,6 +68,7 @@ if TYPE_CHECKING:
     from ..rules.registry import Rules
     from ..validation.codecs import Codecs
     from ..validation.settings import Settings
+    from ..workflows.registry import Workflows
     from .job_arguments import JobArguments
     from .time_slicer import TimeSlicer
 
@@ -155,6 +156,7 @@ class App:
         self.migrations: Migrations | None = None
         self.rules: Rules | None = None
         self.policies: Policies | None = None
+        self.workflows: Workflows | None = None
         self.at_close: list[Callable[[], None]] = []
         """Callbacks to run when the app closes."""
         self.node = ""
@@ -218,6 +220,10 @@ class App:
         self._declare_attempt_tables()
         if self.outboxes:
             self.loop.attach(JobSequencer(self))
+        if any(cell.soma_workflows for cell in self.top_level):
+            from ..workflows.registry import Workflows
+
+            self.workflows = self.loop.attach(Workflows(self))
         machines = [machine for cell in self.top_level for machine in cell.soma_bound]
         if len(machines) == 1:
             self.only_machine = machines

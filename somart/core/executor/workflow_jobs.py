@@ -5,10 +5,13 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
+from ..errors import SomaError, error_status
+from ..model.retry_policy import FAILED
 from ..model.workflow_spec import StepSpec, WorkflowSpec, is_generated
 from ..storage.hints import hinted
-from ..txn.job_outbox import Job, decode_job, failed_jobs
-from ..values import text
+from ..storage.interface import TRANSIENT
+from ..txn.job_outbox import CALL, Job, decode_job, failed_jobs
+from ..values import Value, text
 from .job_binding import find_handler, is_outside
 
 if TYPE_CHECKING:
@@ -42,6 +45,20 @@ def run_of(app: App, job: Job) -> RunJob | None:
         if step or name in workflow.handlers.values():
             return RunJob(cell, workflow, text(job.args[0]), step)
     return None
+
+
+def failure_of(app: App, job: Job, error: SomaError) -> dict[str, Value]:
+    """Return the failure for an error of a job's handler or its commit.
+
+    A step without `tries` fails at once if its transaction is rejected.
+    """
+    why: dict[str, Value] = {"error": str(error)}
+    owner = run_of(app, job) if job.stage == CALL and FAILED in job.callbacks else None
+    if owner and owner.step and not is_outside(app, job) and error.kind not in TRANSIENT:
+        why["status"] = status = error_status(error)
+        if status < 500 and owner.step.name not in owner.workflow.retried:
+            why["retry"] = False
+    return why
 
 
 def pause_switch(app: App, job: Job) -> str:

@@ -17,7 +17,7 @@ from ..errors import SomaError
 from ..executor.operator_actions import NODE
 from ..model.workflow_spec import in_steps
 from ..storage.hints import Pacer, yield_to_requests
-from ..txn.job_outbox import ATTEMPT
+from ..txn.job_outbox import ATTEMPT, WITHDRAWN
 from ..txn.ledger_records import AttemptRecord
 from .attempt_ledger import ACCEPTING, PAUSED, STOPPED, AttemptLedger
 from .due_queue import JobQueue
@@ -26,6 +26,7 @@ from .job_selection import JobOwnership, OutboxSelection, pool_of
 from .ledger_keeper import Duty, LedgerMaintenance
 from .outbox_feed import JobRef, OutboxFeed
 from .running_job import RunningJob, recover_job
+from .wait_sweep import WaitSweep
 
 if TYPE_CHECKING:
     import trio
@@ -88,6 +89,7 @@ class JobDispatcher:
         self._ended: trio.Event | None = None
         self._recoveries: trio.Semaphore | None = None
         self._pacer = Pacer()
+        self._waits = WaitSweep(app)
         self._last_update = 0
         app.calls_running = self
 
@@ -145,7 +147,8 @@ class JobDispatcher:
             self._search_again()
 
     def _on_claimed_job(self, ref: JobRef, job: Job | None) -> None:
-        if ref in self._queue.running and (job is None or job.is_cancelled):
+        must_stop = job is None or (job.is_cancelled and job.cancelled != WITHDRAWN)
+        if ref in self._queue.running and must_stop:
             self._cancelled.add(ref)
             if ref in self._running:
                 self._running[ref].cancel()
@@ -221,6 +224,7 @@ class JobDispatcher:
             updated = trio.lowlevel.ParkingLot()
             nursery.start_soon(self._dispatch, nursery, updated)
             nursery.start_soon(self._keep_ledgers, nursery, updated)
+            nursery.start_soon(self._waits.run)
             if not self._stopping:
                 await self._stop_requested.wait()
             with trio.move_on_after(self._grace):
@@ -273,6 +277,7 @@ class JobDispatcher:
         """
         import trio
 
+        await self._waits.sweep_if_due()
         await self._update()
         while self._has_more_to_read() or any(self._due_duties()):
             async with trio.open_nursery() as nursery:

@@ -33,8 +33,8 @@ from ..txn.job_outbox import (
 )
 from ..txn.job_runs import JobRun
 from ..txn.job_status import record_end
-from ..txn.transaction import CURRENT
-from ..values import text
+from ..txn.transaction import CURRENT, fetched, repeatable
+from ..values import Value, text
 from .outbox_feed import JobRef
 from .transactions import transact
 
@@ -125,13 +125,11 @@ async def retry_run(app: App, workflow: WorkflowSpec, run: str, by: str) -> int:
 
 
 async def abort_run(app: App, cell: Cell, workflow: WorkflowSpec, run: str, by: str) -> None:
-    """Make a run compensate, once the outcome of its current call is known. Raises SomaError."""
+    """Make a run compensate, once an attempt in progress has ended. Raises SomaError."""
     info = cell.soma_handlers[workflow.handlers["abort"]]
-    is_number = info.given.types[0] == "Int" and re.fullmatch(r"-?[0-9]{1,30}", run)
     with call_scope(cell.soma_path, BY_HAND, by, SYSTEM):
-        await app.run(
-            cell, info.is_async, getattr(cell, info.method), [int(run) if is_number else run]
-        )
+        method = getattr(cell, info.method)
+        await app.run(cell, info.is_async, method, [_typed_id(cell, workflow, run)])
     action = partial(
         app.operator_actions.note, cell, RUN, workflow.name, f"{printable(run)} aborted", by
     )
@@ -139,11 +137,41 @@ async def abort_run(app: App, cell: Cell, workflow: WorkflowSpec, run: str, by: 
     await retry_run(app, workflow, run, by)
 
 
+async def end_run(
+    app: App, cell: Cell, workflow: WorkflowSpec, run: str, state: str, by: str, skips_rules: bool
+) -> None:
+    """Put a run into a final state, without compensation. Raises SomaError."""
+    if state not in workflow.ends:
+        raise SomaError(f"a run can end only in {', '.join(workflow.ends)}", REQUIRE_FAILED)
+    assert app.workflows is not None
+    terminate = app.workflows.by_name[cell, workflow.name].terminate
+
+    async def end() -> None:
+        transaction = CURRENT.get()
+        transaction.unchecked = skips_rules
+        await fetched(repeatable, terminate, _typed_id(cell, workflow, run), state, by)
+        if app.rules is not None:  # no proof covers this transition
+            if not skips_rules:
+                await app.rules.check_unenforced(transaction, 'add `"skip_rules": true`')
+            app.rules.forget_unenforced(transaction)
+        app.operator_actions.note(cell, RUN, workflow.name, f"{printable(run)} ended", by)
+
+    with call_scope(cell.soma_path, BY_HAND, by, SYSTEM):
+        await transact(app, cell, end)
+
+
+def _typed_id(cell: Cell, workflow: WorkflowSpec, run: str) -> Value:
+    is_number = cell.soma_handlers[workflow.handlers["abort"]].given.types[0] == "Int"
+    return int(run) if is_number and re.fullmatch(r"-?[0-9]{1,30}", run) else run
+
+
 def _dropped(app: App, is_named: bool, job: Job) -> Job | None:
     """Return None, except for the job of a run, which would never continue without it."""
     if (owner := run_of(app, job)) and is_named:
         name = f"run '{owner.run}' of '{owner.workflow.name}'"
-        raise SomaError(f"{name} needs this job: retry it, or abort the run", REQUIRE_FAILED)
+        raise SomaError(
+            f"{name} needs this job: retry it, or abort the run or end it", REQUIRE_FAILED
+        )
     return job if owner else None
 
 

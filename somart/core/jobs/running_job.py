@@ -19,19 +19,17 @@ from ..context.call_context import LATER, JobAudience, call_scope
 from ..context.job_context import ERROR_OBSERVER, Attempt
 from ..errors import SomaError
 from ..executor.job_binding import arguments_for, find_handler
+from ..executor.workflow_jobs import failure_of
 from ..model.error_location import trace_lines
 from ..model.retry_policy import DEFAULT, FAILED
 from ..model.step_labels import handler_label
-from ..model.workflow_spec import is_generated
 from ..txn.call_metrics import is_rejection
-from ..txn.caught_failures import abort_reason
-from ..txn.job_outbox import CALL, CANCELLED_LATE, Job, job_id_of
+from ..txn.job_failures import CANCELLED_ERROR, RequestFailed, check_result, error_of
+from ..txn.job_outbox import CALL, CANCELLED_LATE, WITHDRAWN, Job, job_id_of
 from ..txn.job_runs import JobRun
 from ..txn.job_status import record_end, status_row
 from ..txn.transaction import CURRENT, fetched, prefetch
 from ..values import Value
-from ..values.string_format import excerpt
-from .failures import RequestFailed, check_result, error_of
 from .job_batches import JobBatches
 from .transactions import commit, resolved
 
@@ -45,8 +43,6 @@ if TYPE_CHECKING:
     from .job_claims import Claim
     from .job_selection import OutboxSelection
     from .outbox_feed import JobRef
-
-_CANCELLED: Mapping[str, Value] = {"error": "cancelled", "cancelled": True}
 
 
 class RunningJob:
@@ -109,10 +105,12 @@ class RunningJob:
 
     async def _advance(self, job: Job) -> None:
         found = find_handler(self._app, job, job.runs)
-        if job.is_cancelled:
+        if job.is_cancelled and job.cancelled == WITHDRAWN:
+            job = job.withdrawn(CANCELLED_ERROR, self._app.engine.clock())
+        elif job.is_cancelled:
             if not (self.record.outside and job.has_begun and _has_failure_handler(self._app, job)):
                 return await self._remove(job)
-            job = self._after_failure(job, {"error": job.error} if job.error else _CANCELLED)
+            job = self._after_failure(job, {"error": job.error} if job.error else CANCELLED_ERROR)
         elif self.record.outside and found is not None:
             job = await self._call_outside(job, found)
             if job.stage == CALL:
@@ -155,7 +153,7 @@ class RunningJob:
             job = replace(job, cancelled=CANCELLED_LATE)
         if why is None:
             late = {"error": f"no answer within {job.policy.timeout / 1000:g} s"}
-            why = _CANCELLED if attempt.stop_requested else late
+            why = CANCELLED_ERROR if attempt.stop_requested else late
         return self._after_failure(job, why, attempt.retry_after)
 
     async def _arguments(self, job: Job, handler: Handler) -> list[Value]:
@@ -178,7 +176,8 @@ class RunningJob:
             message = str(error) if error.is_concealed else without_url_paths(str(error))
             for line in (f"[later] warning: {job.cell}.{job.runs} failed: {message}", *trace):
                 self.outbox.log(printable(line))
-        return {"error": str(error), **({"concealed": True} if error.is_concealed else {})}
+        why = failure_of(self._app, job, error)
+        return {**why, "concealed": True} if error.is_concealed else why
 
     def _after_failure(self, job: Job, why: Mapping[str, Value], retry_after: int = 0) -> Job:
         now, draw = self._app.engine.clock(), self._rng.random()
@@ -211,7 +210,7 @@ class RunningJob:
             if not await fetched(remove):
                 return None
             result = await resolved(method(*args))
-            warnings.extend(self._abort_warning(job, args))
+            warnings.extend(self._app.workflows.warnings() if self._app.workflows else ())
             return await self._accept(job, result)
 
         owner = _owner(method)
@@ -226,18 +225,6 @@ class RunningJob:
                 await commit(self._app, owner, run, method)
         for line in warnings:
             self.outbox.log_warning(printable(line))
-
-    def _abort_warning(self, job: Job, args: list[Value]) -> list[str]:
-        """Return the log lines for a run that a rejection aborts, since no caller learns of it."""
-        error = abort_reason()
-        if error is None or not is_generated(job.runs):
-            return []
-        head = f"[later] warning: run {excerpt(args[0])} aborts after {job.runs}"
-        if self._app.outboxes[self.outbox.owner].rules.encrypted:
-            head += ": its code was rejected"  # the message may quote the run's variables
-        else:
-            head += f": {without_url_paths(str(error))}"
-        return [head, *trace_lines(error, self._app.spec.source_map)]
 
     async def _accept(self, job: Job, result: Value) -> Value:
         """Record the result of a removed job. Raises SomaError if it is a failure."""

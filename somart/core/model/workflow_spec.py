@@ -14,6 +14,10 @@ POSITION, ABORTING, SKIPPED, PART_COUNT = "_position", "_aborting", "_skipped", 
 """The fields of a run's row beside its variables."""
 UNDO_FLAG = "_undo_"
 """Begins the variable that is true once a run has passed an `undo` in a branch."""
+ERROR_PART = -1
+"""The index under which a fan-out keeps the error of a failed part."""
+RUNTIME = "#runtime"
+"""Follows the name of a workflow's runs in that of the runtime's table about them."""
 
 PREFIX = "_wf_"
 _GENERATED = re.compile(
@@ -62,6 +66,9 @@ class WorkflowSpec(NamedTuple):
     The slot `runs` has a row for each unfinished run. `handlers` has the generated handlers with
     the roles "abort", "wake" and "forget", which take the id of a run. A migration lets some runs
     bypass the `skippable` steps. The entities that it `adopts` from a machine have no row.
+
+    `awaited` are the tables that its conditions may read. The `retried` steps repeat a handler
+    that rejects the call. It `bypasses` policies or not, and keeps an ended run for `keep` ms.
     """
 
     name: str
@@ -73,6 +80,15 @@ class WorkflowSpec(NamedTuple):
     has_while: bool = False
     skippable: tuple[str, ...] = ()
     adopts: bool = False
+    awaited: tuple[str, ...] = ()
+    retried: tuple[str, ...] = ()
+    bypasses: bool = False
+    keep: int = 0
+
+    @property
+    def continuations(self) -> list[str]:
+        """The jobs and callbacks that run the workflow's code, with the rights of a run."""
+        return [self.handlers["wake"], *(x for step in self.steps for x in step.handlers.values())]
 
 
 def step_at(position: str) -> str:
@@ -103,6 +119,11 @@ def is_skip_mark(key: str) -> bool:
 def generated_name(workflow: str, role: str, step: str = "") -> str:
     """Return the name of a handler or slot that belongs to a workflow, or to one of its steps."""
     return PREFIX + "__".join(filter(None, (workflow, step, role)))
+
+
+def workflow_stem(name: str) -> str:
+    """Return the start of a generated name that all names of its workflow share."""
+    return name[: name.index("__", len(PREFIX)) + 2]
 
 
 def is_generated(name: str) -> bool:

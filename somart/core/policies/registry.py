@@ -41,10 +41,10 @@ class Policies(LoopExtension):
         self.slots: dict[str, SlotPolicy] = {}
         self._all_slots: dict[str, Slot] = {}
         self.log = DenialLog()
-        self._owners = JobOwners(self.slots, self.log)
-        self._keys = OwnedKeys(app, self._owners)
-        self._events = EventAudiences(self.slots, self._all_slots, self._owners, self.log)
-        self.may_cancel, self.count_step = self._owners.may_cancel, count_step
+        self.owners = JobOwners(self.slots, self.log)
+        self._keys = OwnedKeys(app, self.owners)
+        self._events = EventAudiences(self.slots, self._all_slots, self.owners, self.log)
+        self.may_cancel, self.count_step = self.owners.may_cancel, count_step
         self.listeners, self.followers = self._events.listeners, self._events.followers
         specs = [spec for cell in self._cells for spec in cell.soma_policies]
         recursive = {helper for spec in specs for helper in spec.recursive}
@@ -86,7 +86,7 @@ class Policies(LoopExtension):
 
     def owned(self, job: Job, audience: AudienceSpec) -> Job | None:
         """See `PolicyHost`."""
-        caller, owner = current_caller(), self._owners.audience(audience, bool(job.unique))
+        caller, owner = current_caller(), self.owners.audience(audience, bool(job.unique))
         stored = fields_of(caller) if is_restricted(caller) else None
         job = replace(job, caller=stored, audience=list(owner))
         return self._keys.claim(job, owner) if job.unique else job

@@ -23,26 +23,15 @@ _IN_TESTS: dict[int, CaughtFailure] = {}
 """The failures that tests have caught. Unlike a handler, a test outlives its transactions."""
 
 
-def caught(error: BaseException, aborts_run: bool = False) -> Value:
+def caught(error: BaseException) -> Value:
     """Return the result of a failed `try`, and remember the error that it stands for."""
     outcome, transaction = failed(error), CURRENT.get(None)
     if transaction is not None:
         failures = transaction.caught = transaction.caught or {}
         if len(failures) >= limits.CAUGHT_TRACEBACKS:
             error.__traceback__ = error.__context__ = None
-        failures[id(outcome)] = CaughtFailure(outcome, as_soma_error(error), aborts_run=aborts_run)
+        failures[id(outcome)] = CaughtFailure(outcome, as_soma_error(error))
     return outcome
-
-
-def caught_in_run(error: BaseException) -> Value:
-    """Return the result of the failed `try` around the code between two steps of a workflow."""
-    return caught(error, aborts_run=True)
-
-
-def abort_reason() -> SomaError | None:
-    """Return the rejection for which this transaction aborts a workflow's run, if any."""
-    failures = (CURRENT.get().caught or {}).values()
-    return next((f.error for f in failures if f.aborts_run and f.passed_at is None), None)
 
 
 def caught_in_test(error: BaseException) -> Value:

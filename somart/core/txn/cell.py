@@ -42,7 +42,6 @@ from ..values import Value, text
 from ..values.response_marker import PROGRESS_STREAM, STREAM, response_property
 from .caught_failures import (
     caught,
-    caught_in_run,
     caught_in_test,
     error_of,
     failure_property,
@@ -57,6 +56,7 @@ from .job_outbox import Job, cancel, enqueue_job
 from .job_status import is_key_taken, status_of, take_key, unique_key
 from .owner import StorageHost
 from .policy_host import PolicyHost
+from .run_host import RunHost
 from .slot_decl import SlotDecl
 from .transaction import CURRENT, Mark, TransactionHost, fetched
 
@@ -224,6 +224,9 @@ class CellHost(StorageHost, TransactionHost, Protocol):
     @property
     def policies(self) -> PolicyHost | None: ...
 
+    @property
+    def workflows(self) -> RunHost | None: ...
+
     def lookup(self, cell: str, handler: str, near: Cell | None = None) -> Handler: ...
 
     def stored_call(
@@ -361,7 +364,6 @@ class Cell:
         CURRENT.get().rollback(mark)
 
     soma_caught = staticmethod(caught)
-    soma_caught_in_run = staticmethod(caught_in_run)
     soma_caught_in_test = staticmethod(caught_in_test)
     soma_passed_on = staticmethod(passed_on)
     soma_unless_failed = staticmethod(unless_failed)
@@ -479,6 +481,8 @@ class Cell:
             call = owned
         elif call.unique and is_key_taken(self.app, call):
             return
+        if self.app.workflows is not None and self.app.workflows.enqueue(self, handler, call):
+            return
         key = enqueue_job(CURRENT.get(), outbox, self.app.new_key(), call)
         if call.unique:
             take_key(self.app, call, outbox, key)
@@ -510,6 +514,14 @@ class Cell:
 
     async def soma_cancel_async(self, *args: Value, to: AudienceSpec = _UNNAMED) -> None:
         await fetched(partial(self.soma_cancel, to=to), *args)  # cancelling twice is harmless
+
+    def soma_run(self, workflow: str, operation: str, *args: Value) -> Value:
+        """Perform an operation on a run of one of this cell's workflows."""
+        assert self.app.workflows is not None
+        return self.app.workflows.perform(self, workflow, operation, *args)
+
+    async def soma_run_async(self, *args: Value) -> Value:
+        return await fetched(self.soma_run, *args)
 
     # --- progress streams -------------------------------------------------------------------------
 

@@ -12,6 +12,7 @@ from ..model.program_spec import Arrow, Prop, TimerInfo
 from ..model.slot_properties import SlotRules
 from ..model.timeout_identity import keyed_timeouts
 from ..model.workflow_spec import is_generated
+from ..ops import refused
 from ..storage.entities import Entities, MachineLayout
 from ..storage.indexes import index_of
 from ..storage.interface import Reader, TableHandle
@@ -21,6 +22,7 @@ from ..values.slot_keys import AFTER_ESCAPED, ESCAPE, escaped, locate
 from .arrivals import BY_ARRIVAL, arrival_key
 from .caught_failures import result_of, unless_failed
 from .owner import Owner, RowGuard, StorageHost
+from .run_host import MachineRuns
 from .transaction import CURRENT, Transaction, fetched
 
 SINCE = ".#since"
@@ -58,6 +60,7 @@ class Machine:
             self.entities = cast("Entities", RenamedEntities(self.entities, decl.stored_states))
         self._limit = _max_instances(decl.props)
         self.policy: RowGuard | None = None
+        self.workflow: MachineRuns | None = None
 
     def stored_key(self, reader: Reader | Transaction, entity: str) -> str:
         """Return the key of an entity's state and history.
@@ -110,10 +113,13 @@ class Machine:
     def forget(self, instance: Value) -> bool:
         """Delete an entity's state, history and timeouts. Return whether it had a state."""
         transaction, name = CURRENT.get(), text(instance)
-        if transaction.get(self.table, self.stored_key(transaction, name)) is None:
+        is_running = self.workflow is not None and self.workflow.is_running(name)
+        if not (is_running or transaction.get(self.table, self.stored_key(transaction, name))):
             return False
         if self.policy is not None and not self.policy.may_forget(name):
             return False
+        if is_running:
+            raise refused(409, f"the run of '{self.decl.name}' has not ended")
         self.discard(name)
         return True
 
@@ -121,6 +127,8 @@ class Machine:
         """Delete an entity like `forget`, whoever the caller is."""
         transaction = CURRENT.get()
         if transaction.get(self.table, key := self.stored_key(transaction, name)) is not None:
+            if self.workflow is not None:
+                self.workflow.forget(name)
             self.entities.forget(transaction, key)
             transaction.write(self.table, key, None)
             if self.since is not None:

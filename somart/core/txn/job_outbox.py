@@ -16,10 +16,11 @@ from ..base import limits
 from ..base.key_digest import key_digest
 from ..base.log_escaping import masked
 from ..base.url_credentials import without_url_paths
-from ..context.call_context import SYSTEM, Identity, JobAudience, JobIdentity
+from ..context.call_context import Identity, JobAudience, job_identity
 from ..context.external_effects import OUTCOME_UNKNOWN
 from ..errors import CONCEALED, SomaError, without_database
 from ..model.retry_policy import DEFAULT, DONE, FAILED, RetryPolicy
+from ..model.workflow_spec import PREFIX, is_generated, workflow_stem
 from ..storage.index_ranges import IndexRange, IndexUnusable, select
 from ..storage.indexes import Index, index_of
 from ..storage.interface import KeyRange, Placing, Reader, TableHandle
@@ -56,6 +57,8 @@ CALL, ANSWER, FAILURE = "call", "answer", "failure"
 
 CANCELLED, CANCELLED_LATE = 1, 2
 """How a job was cancelled: before it was known to have started, or while it was running."""
+WITHDRAWN = 3
+"""Its run is aborting. An attempt in progress ends by itself, since `undo` may need its result."""
 
 UNNUMBERED = -1
 """The `sequence` of an ordered job until its transaction commits."""
@@ -147,11 +150,7 @@ class Job:
     @property
     def identity(self) -> Identity:
         """The caller of its handler and callbacks, for row policies."""
-        if self.caller is None:
-            return SYSTEM
-        identity = JobIdentity(*Identity.of(self.caller))
-        identity.audience = JobAudience(*self.audience)
-        return identity
+        return job_identity(self.caller, JobAudience(*self.audience))
 
     @property
     def runs(self) -> str:
@@ -258,6 +257,11 @@ class Job:
         due = now + max(backoff, delay)
         job = replace(self, tried=self.tried + 1, crashes=0, sequence=0)
         return replace(job, error=error, due=due, delay=delay)
+
+    def withdrawn(self, why: Mapping[str, Value], now: int) -> Job:
+        """Return a `WITHDRAWN` job for its `_failed` handler, without a further attempt."""
+        job = replace(self, tried=self.tried - 1, rejected=self.rejected or not self.has_begun)
+        return job._given_up(why, now, has_callback=True)
 
     def crashed(self, blamed: bool, now: int, draw: float, has_callback: bool) -> Job:
         """Return the job after an attempt that ended with its node.
@@ -398,8 +402,10 @@ def enqueue_job(transaction: Transaction, table: TableHandle, mark: str, call: J
 
 
 def job_key(job: Job, mark: str) -> str:
-    """Return the key of a job's row, by which `cancel` finds it."""
-    return f"{_key_prefix(job.cell, job.handler, job.args)}.{mark}"
+    """Return the key of a job's row, by which `cancel` or the job's run finds it."""
+    if job.handler.startswith(PREFIX) and is_generated(job.handler):
+        return f"{key_prefix(job.cell, workflow_stem(job.handler), job.args[:1])}.{mark}"
+    return f"{key_prefix(job.cell, job.handler, job.args)}.{mark}"
 
 
 def ledger_key(kind: str, outbox: TableHandle, key: Key) -> str:
@@ -412,7 +418,7 @@ def job_id_of(key: Key) -> str:
     return str(key).rpartition(".")[2]
 
 
-def _key_prefix(cell: str, handler: str, args: Sequence[Value]) -> str:
+def key_prefix(cell: str, handler: str, args: Sequence[Value]) -> str:
     """Return the key prefix shared by all jobs with this handler and these arguments."""
     return blake2b(text([cell, handler, *args]).encode(), digest_size=8).hexdigest()
 
@@ -435,7 +441,7 @@ def _match_of(cell: str, handler: str, args: Sequence[Value]) -> str | None:
         return {name: ordered(value[name]) for name in sorted(value)}
 
     canonical = [ordered(arg) for arg in args]
-    return f"m{_key_prefix(cell, handler, canonical)}" if reorderable else None
+    return f"m{key_prefix(cell, handler, canonical)}" if reorderable else None
 
 
 def cancel(
@@ -462,7 +468,7 @@ def cancel(
 def _candidates(
     transaction: Transaction, table: TableHandle, call: tuple[str, str, list[Value]]
 ) -> Iterator[Item]:
-    prefix = _key_prefix(*call)
+    prefix = key_prefix(*call)
     yield from transaction.scan(table, KeyRange(f"{prefix}.", f"{prefix}/"))
     if (match := _match_of(*call)) is not None:
         rows = _candidate_rows(transaction, table, select(_BY_MATCH, [match]), None)

@@ -19,9 +19,11 @@ class Stage(IntEnum):
 
     SCHEDULE = 0
     CHECK = 1
-    ENCODE = 2
+    WAKE = 2
+    """After the policies, which may delete states that runs wait for."""
+    ENCODE = 3
     """After the checks, which must see rows as the program declares them."""
-    SEQUENCE = 3
+    SEQUENCE = 4
     """Last, so that nothing waits between the numbering of jobs and their commit."""
 
 

@@ -71,7 +71,6 @@ class CaughtFailure:
     outcome: object  # kept so that no other object gets its id
     error: SomaError
     passed_at: Mark | None = None
-    aborts_run: bool = False  # unless it is passed on
 
 
 class NeedsTask(Exception):
@@ -92,6 +91,20 @@ async def fetched(read: Callable[..., T], *args: Any) -> T:
             return read(*args)
         except NotFetched as missing:
             await fetch(missing)
+
+
+def repeatable(operation: Callable[..., T], *args: Any) -> T:
+    """Run an operation that never waits. If it raises `NotFetched`, it has written nothing."""
+    transaction = CURRENT.get()
+    mark, no_wait = transaction.savepoint(), transaction.no_wait
+    transaction.no_wait = True
+    try:
+        return operation(*args)
+    except NotFetched:
+        transaction.rollback(mark)
+        raise
+    finally:
+        transaction.no_wait = no_wait
 
 
 async def fetch(missing: NotFetched) -> None:
@@ -200,7 +213,7 @@ class Transaction(Overlay[TableHandle]):
     * `cause`: the external call that it belongs to.
     * `caught`: the failures of its `try`s, by the id of their Maps (see `caught_failures.py`).
     * `entity`: the entity whose state it last accessed.
-    * `policy_notes`: the verdicts and rows that row policies remember.
+    * `policy_notes`: what row policies and workflows remember.
     """
 
     __slots__ = (

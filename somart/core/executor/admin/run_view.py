@@ -13,6 +13,7 @@ from ..workflow_jobs import failing_jobs, is_retryable
 
 if TYPE_CHECKING:
     from ...txn.cell import Cell
+    from ...workflows.run_table import RunRecord
     from ..app import App
 
 Json = dict[str, Any]
@@ -32,11 +33,25 @@ async def describe_run(
         "parked": is_parked,
         "aborting": is_aborting,
         "actions": ["retry"] * is_parked + ["abort"] * bool(step and not is_aborting),
+        "ends": [*workflow.ends] if is_parked or (step and is_aborting) else [],
         "failures": [_failure(job) for job in jobs[: limits.LATE_SHOWN]],
         "variables": {name: _shown(name, row.get(name), is_encrypted) for name in names},
     }
     history = [_timeline_entry(workflow, entry) for entry in entity["history"]]
+    assert app.workflows is not None
+    table = app.workflows.by_name[cell, workflow.name].table
+    if record := await app.run(cell, False, table.record, [entity["id"]]):
+        _add_failures(workflow, record, history)
     return {**entity, "history": history, "may_go": [], "run": run}
+
+
+def _add_failures(workflow: WorkflowSpec, record: RunRecord, history: list[Json]) -> None:
+    """Put each reason on its entry. Rounds count from the end, since a history drops old ones."""
+    names = {step.stored: step.name for step in workflow.steps}
+    for step, number, reason in record.failures:
+        rounds = [entry for entry in reversed(history) if entry["state"] == names.get(step, step)]
+        for entry in rounds[record.rounds.get(step, 0) - number :][:1]:
+            entry.setdefault("failures", []).append(in_steps(reason))
 
 
 def _timeline_entry(workflow: WorkflowSpec, entry: Json) -> Json:

@@ -24,10 +24,11 @@ from ...executor.admin.slot_browser import browse
 from ...executor.node_events import build_of
 from ...executor.operator_actions import AGAIN, DROPPED, QUEUE, TIMER, manual_transition
 from ...executor.workflow_jobs import workflow_named
-from ...jobs.job_admin import abort_run, drop, retry_jobs, retry_run
+from ...jobs.job_admin import abort_run, drop, end_run, retry_jobs, retry_run
 from ...jobs.job_commands import JOB_CHANGES, LIST
 from ...model.program_spec import AccessPolicy, HandlerInfo
 from ...model.step_labels import with_labels
+from ...model.workflow_spec import FAILED
 from ...protocols.wire.messages import DATA_COMMANDS, PURGE_STEPS, Done
 from ...values.json_codec import to_json
 from ..access_log import ServerLog, printable
@@ -294,7 +295,7 @@ class Dashboard:
         if what in ("retry", "drop"):
             return await self._review_job(action["key"], what == "retry", by)
         cell = app.cells[action["cell"]]
-        if what in ("retry run", "abort run"):
+        if what in ("retry run", "abort run", "end run"):
             return await self._review_run(cell, action, by)
         if what == "move":
             entity, to = action["entity"], action["to"]
@@ -309,13 +310,17 @@ class Dashboard:
         return f"{name} of {cell.soma_path} {'is resumed' if what == 'resume' else 'is paused'}."
 
     async def _review_run(self, cell: Cell, action: Json, by: str) -> str:
-        """Retry or abort one run of a workflow."""
+        """Retry, abort or end one run of a workflow."""
         workflow, run = workflow_named(cell, action["workflow"]), action["run"]
         if workflow is None:
             raise KeyError(action["workflow"])
         if action["do"] == "abort run":
             await abort_run(self._app, cell, workflow, run, by)
             return f"{run} is being aborted. A call in progress ends first."
+        if action["do"] == "end run":
+            state, skips_rules = action.get("to", FAILED), action.get("skip_rules") == "True"
+            await end_run(self._app, cell, workflow, run, state, by, skips_rules)
+            return f"{run} has ended in {state}, without compensation."
         is_parked = await retry_run(self._app, workflow, run, by)
         return f"{run} will be retried." if is_parked else f"{run} is not parked."
 

@@ -312,17 +312,19 @@ function timeline(one) {
     ` ${error}`, retry_at ? dim(`; next in ${span(retry_at - state.now)}`) : null);
   const entry = (step, at) => {
     const next = history[at + 1];
-    const cause = step.handler === "by hand" ? `aborted by ${step.by}` : step.reason ?? (step.handler && `by ${title(step.handler)}`);
+    const cause = step.handler === "by hand" ? `by ${step.by}` : step.reason ?? (step.handler && `by ${title(step.handler)}`);
     const details = [clock(step.at), step.line && `${next ? "took" : "for"} ${span((next?.at ?? state.now) - step.at)}`,
       step.line && `line ${step.line}`, cause];
     return h("li", null, next ? step.state : h("b", null, step.state), step.undo ? " (undo) " : " ",
-      dim(details.filter(Boolean).join(" · ")), next ? null : run.failures.map(failure));
+      dim(details.filter(Boolean).join(" · ")), (step.failures ?? []).map(reason => h("div", null, reason)),
+      next ? null : run.failures.map(failure));
   };
   const actions = { retry: ["Retry run", `Retry ${one.state} of ${one.id}?`], abort: ["Abort run", `Abort ${one.id} and undo its steps?`] };
   return h("div", null, h("p", null, "Run ", code(one.id), " of ", code(`${one.cell}.${one.lifecycle}`), ": ", h("b", null, one.state), " ",
     run.parked ? tag("bad", "parked") : run.aborting ? tag("warn", "aborting") : null),
   h("ol", { class: "line", "aria-label": "Timeline" }, history.map(entry)),
-  h("p", { class: "row" }, run.actions.map(name => button(actions[name][0], { do: `${name} run`, ...target }, actions[name][1]))),
+  h("p", { class: "row" }, run.actions.map(name => button(actions[name][0], { do: `${name} run`, ...target }, actions[name][1])),
+    run.ends.map(to => button(`End as ${to}`, { do: "end run", to, ...target }, `End ${one.id} as ${to}? Nothing more is undone.`))),
   Object.keys(run.variables).length ? [h("h3", null, "Variables"),
     h("pre", null, Object.entries(run.variables).map(pair => pair.join(" = ")).join("\n"))] : null,
   slotValues(one));

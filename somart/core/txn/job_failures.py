@@ -6,14 +6,16 @@ import re
 from collections.abc import Callable, Mapping
 
 from ..base.url_credentials import redacted
-from ..context.job_context import names_error
+from ..context.job_context import ATTEMPT, names_error
 from ..errors import SomaError
-from ..txn.caught_failures import unless_failed
-from ..txn.job_outbox import CALL, Job
 from ..values import Value, text
 from ..values.response_marker import STATUS, has_marker
+from .caught_failures import unless_failed
+from .job_outbox import CALL, Job
 
 Failure = dict[str, Value]
+
+CANCELLED_ERROR: Mapping[str, Value] = {"error": "cancelled", "cancelled": True}
 
 _RESPONSE = frozenset({"status", "headers", "url", "body"})
 _RETRYABLE = (408, 425, 429)
@@ -69,7 +71,18 @@ def check_result(
     If `strict`, a failed request or response is one too, unless a callback returns it.
     """
     unless_failed(result)
-    why = error_of(result, True, is_error) if strict and job.stage == CALL else None
+    if strict and job.stage == CALL:
+        _check_response(result, is_error)
+
+
+def check_step_result(result: Value) -> None:
+    """Do the same for the handler of a step, before its job passes the result on."""
+    attempt = ATTEMPT.get()
+    _check_response(unless_failed(result), attempt.is_error if attempt else names_error)
+
+
+def _check_response(result: Value, is_error: Callable[[Failure], bool]) -> None:
+    why = error_of(result, True, is_error)
     if why is None:
         return
     if why is not result or why.get("status") == 0 or _CLIENT_ERROR.match(text(why["error"])):

@@ -1,0 +1,71 @@
+"""Finds what the condition of an `until` may read. The runtime records the rows themselves."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from somart.core.model.workflow_spec import UNTIL, generated_name
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.builtins import Effect
+from ..frontend.program import Program, sections
+from ..frontend.settings import setting_read
+from ..resolve.bodies import Body
+from ..resolve.effects import Operation, effects_of
+from ..resolve.policies import policies_at, slots_at
+from ..resolve.stored_names import stored_names
+from .control_flow import steps_in
+from .errors import UNWATCHED, InvalidWorkflow
+
+_WATCHED = Effect.READ_SLOT | Effect.READ_STATE
+
+
+def check_conditions(program: Program, reading: Body, flow: n.Workflow) -> None:
+    """Raise InvalidWorkflow if a condition in a workflow's `reading` could change unnoticed."""
+    for step in (step for step in steps_in(flow) if step.kind == UNTIL):
+        spans = {node.span for node in walk(step.value)}
+        nodes = (node for node in walk(reading.root) if node.span in spans)
+        _check(step, effects_of(program).within(reading, nodes))
+
+
+def awaited_tables(program: Program, cell: n.Cell, workflow: str) -> tuple[str, ...]:
+    """Return the stored names of the tables that a lowered workflow and its policies wait on."""
+    effects = effects_of(program)
+
+    def successors(body: Body) -> Iterator[Body]:
+        yield from effects.graph.callees(body)
+        yield from (x.body for read in effects.own(body) for x in policies_at(program, read))
+
+    holds = effects.resolution.own_handler(cell, generated_name(workflow, "holds"))
+    reads = effects.in_bodies(effects.graph.reachable(filter(None, [holds]), successors), _WATCHED)
+    written = (read for read in reads if read.node.span not in program.generated_spans)
+    return tuple(sorted({name for read in written for name in _tables(program, read)}))
+
+
+def _check(step: n.Step, operations: list[Operation]) -> None:
+    for operation in operations:
+        unwatched = operation.effects & Effect.IMPURE & ~_WATCHED
+        if unwatched and not setting_read(operation.node):
+            fix = "let the condition only read slots and states"
+            if unwatched & Effect.CLOCK:
+                fix = "write `[timeout 1d]` or `[at time]`"
+            raise _unwatched(f"depends on `{operation.name}`", operation.node, fix)
+    if not any(operation.effects & _WATCHED for operation in operations):
+        raise _unwatched("reads no row", step.value, "to wait for a time, write `sleep 1d`")
+
+
+def _unwatched(problem: str, node: n.Node, fix: str) -> InvalidWorkflow:
+    return InvalidWorkflow(UNWATCHED, f"nothing would wake this `until`: it {problem}", node, fix)
+
+
+def _tables(program: Program, read: Operation) -> Iterator[str]:
+    names = stored_names(program)
+    if read.slot:
+        yield from (names.of(*read.slot) + suffix for suffix in ("", "#log", "#versions"))
+    elif read.effects & Effect.READ_STATE:
+        resolution = effects_of(program).resolution
+        if cell := resolution.machine_cell(read.body.cell):
+            machine = resolution.named_machine(cell, read.args) or sections(cell, n.Machine)[0]
+            yield names.of(cell, machine)
+            yield from (names.of(cell, slot) for slot in slots_at(program, read))

@@ -1,0 +1,26 @@
+"""What cells need of an app's workflows, which `somart/core/workflows` implements."""
+
+from __future__ import annotations
+
+from typing import Any, Protocol
+
+from ..values import Value
+from .job_outbox import Job
+
+
+class RunHost(Protocol):
+    """The runs of all workflows. Methods may raise `NotFetched`, and then have no effect."""
+
+    def perform(self, cell: Any, workflow: str, operation: str, *args: Value) -> Value:
+        """Perform one of the `RUN_OPERATIONS`."""
+
+    def enqueue(self, cell: Any, handler: str, job: Job) -> bool:
+        """Enqueue a job for its run and return True, if its handler belongs to a step."""
+
+
+class MachineRuns(Protocol):
+    """The runs whose states a machine holds."""
+
+    def is_running(self, entity: str) -> bool: ...
+
+    def forget(self, entity: str) -> None: ...

@@ -1,0 +1,174 @@
+"""The parts of an `all` step: a window of jobs, and pages with the rest and with the outcomes.
+
+No transaction therefore writes a row for each part. A waiting part is stored as its differences
+from the first one, so an argument that all parts share is stored once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import NamedTuple
+
+from ..base import limits
+from ..storage.fetching import gather
+from ..storage.value_codec import encode, storable
+from ..txn.job_outbox import WITHDRAWN, Job, decode_job
+from ..values import Value
+from .run_jobs import RunJobs
+from .run_table import RunRecord, RunTable, key_beside
+
+_PROGRESS, _FIRST = "parts", "first"
+_WAITING, _ITEMS, _OUTCOMES = "waiting", "items", "outcomes"
+
+
+class _Progress(NamedTuple):
+    """The numbers of a fan-out's pages, and the `latest` outcomes, which fill no page yet.
+
+    `waiting` parts are in the pages from `next_page` on. `window` is the most that are jobs.
+    """
+
+    window: int = 0
+    waiting: int = 0
+    next_page: int = 0
+    waiting_pages: int = 0
+    item_pages: int = 0
+    outcome_pages: int = 0
+    latest: Mapping[str, Value] = {}
+
+
+@dataclass
+class NewParts:
+    """The parts that a transaction creates in the round with `round_key`."""
+
+    round_key: str
+    first: Job
+    parts: list[list[Value]] = field(default_factory=list)
+    items: list[Value] = field(default_factory=list)
+
+    def add(self, job: Job) -> None:
+        first = self.first
+        names = (x for x in ("by", "fair", "audience") if getattr(job, x) != getattr(first, x))
+        part: list[Value] = [job.due]
+        for name in names:
+            part += name, getattr(job, name)
+        for position, (value, shared) in enumerate(zip(job.args, first.args, strict=True)):
+            if value is not shared and encode(value) != encode(shared):
+                part += position, value
+        self.parts.append(part)
+
+
+def _job_of(first: Job, part: list[Value]) -> Job:
+    own = dict(zip(part[1::2], part[2::2], strict=True))
+    args = [own.pop(position, shared) for position, shared in enumerate(first.args)]
+    return replace(first, args=args, due=part[0], **own)
+
+
+def _pages(values: Iterable[Value]) -> Iterator[list[Value]]:
+    page: list[Value] = []
+    size = 0
+    for value in values:
+        page.append(value)
+        size += len(encode(value)[1])
+        if len(page) >= limits.PARTS_PER_PAGE or size >= limits.PART_PAGE_BYTES:
+            yield page
+            page, size = [], 0
+    if page:
+        yield page
+
+
+class FanOut:
+    """The parts of the step that a run is at. Reads may raise `NotFetched`."""
+
+    def __init__(self, table: RunTable, jobs: RunJobs, run: Value, record: RunRecord) -> None:
+        self._table, self._jobs, self._record = table, jobs, record
+        self._key = partial(key_beside, run)
+
+    def _progress(self) -> _Progress:
+        return _Progress(*self._table.get(self._key(_PROGRESS)) or ())
+
+    def _save(self, progress: _Progress) -> None:
+        self._table.put(self._key(_PROGRESS), [*progress])
+
+    def _store(self, kind: str, values: Iterable[Value]) -> int:
+        pages = [*_pages(values)]
+        for number, page in enumerate(pages):
+            self._table.put(self._key(kind, number), page)
+        return len(pages)
+
+    def _load(self, kind: str, count: int) -> list[Value]:
+        return gather(partial(self._table.get, self._key(kind, number)) for number in range(count))
+
+    def _enqueue(self, first: Job, parts: Iterable[list[Value]]) -> None:
+        for part in parts:
+            job = _job_of(first, part)
+            self._jobs.enqueue(job, self._record, "call", job.args[1])
+
+    @property
+    def has_begun(self) -> bool:
+        return self._progress().window > 0
+
+    def begin(self, new: NewParts) -> None:
+        """Enqueue the parts that are due first, and store the others."""
+        window = max(limits.PARTS_AS_JOBS, new.first.policy.at_once + limits.PARTS_PER_PAGE)
+        parts = sorted(new.parts, key=lambda part: part[0])
+        self._enqueue(new.first, parts[:window])
+        if waiting := parts[window:]:
+            self._table.put(self._key(_FIRST), new.first.row())
+        pages = self._store(_WAITING, waiting), self._store(_ITEMS, new.items)
+        self._save(_Progress(window, len(waiting), 0, *pages))
+
+    def report(self, index: int, outcome: list[Value], pending: int, handler: str) -> None:
+        """Store a part's result and error, and refill the window with jobs of `handler`."""
+        progress = self._progress()
+        latest = dict(sorted({**progress.latest, str(index): storable(outcome)}.items()))
+        if len(encode(latest)[1]) >= limits.OUTCOME_PAGE_BYTES:
+            self._table.put(self._key(_OUTCOMES, progress.outcome_pages), latest)
+            progress, latest = progress._replace(outcome_pages=progress.outcome_pages + 1), {}
+        room = progress.window - (pending - progress.waiting)
+        if progress.waiting and room >= limits.PARTS_PER_PAGE:
+            first, parts = self._take_page(progress.next_page, handler)
+            self._enqueue(first, parts)
+            waiting = progress.waiting - len(parts)
+            progress = progress._replace(waiting=waiting, next_page=progress.next_page + 1)
+        self._save(progress._replace(latest=latest))
+
+    def _take_page(self, number: int, handler: str) -> tuple[Job, list[Value]]:
+        keys = self._key(_FIRST), self._key(_WAITING, number)
+        first, parts = gather(partial(self._table.get, key) for key in keys)
+        self._table.delete(keys[1])
+        return replace(decode_job(first), handler=handler), parts  # a migration may rename it
+
+    def withdraw(self, handler: str) -> int:
+        """Drop the waiting parts, and return how many will therefore report no outcome.
+
+        One of them fails as cancelled, so that the step fails even if all its jobs succeed.
+        """
+        progress = self._progress()
+        if not progress.waiting:
+            return 0
+        first, parts = self._take_page(progress.next_page, handler)
+        self._enqueue(replace(first, cancelled=WITHDRAWN), parts[:1])
+        self._save(progress._replace(waiting=0))
+        return progress.waiting - 1
+
+    def outcomes(self) -> dict[int, list[Value]]:
+        """Return the result and the error of each part that has ended."""
+        progress = self._progress()
+        pages = (*self._load(_OUTCOMES, progress.outcome_pages), progress.latest)
+        return {int(index): outcome for page in pages for index, outcome in page.items()}
+
+    def items(self) -> list[Value]:
+        return [item for page in self._load(_ITEMS, self._progress().item_pages) for item in page]
+
+    def delete(self) -> None:
+        progress = self._progress()
+        pages = {
+            _WAITING: range(progress.next_page, progress.waiting_pages),
+            _ITEMS: range(progress.item_pages),
+            _OUTCOMES: range(progress.outcome_pages),
+        }
+        keys = [self._key(kind, number) for kind, numbers in pages.items() for number in numbers]
+        for key in (*keys, self._key(_FIRST), self._key(_PROGRESS)):
+            self._table.delete(key)

@@ -1,0 +1,80 @@
+"""All workflows of an app, and their part in its transactions."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from ..base.key_digest import key_digest
+from ..context.job_context import ATTEMPT
+from ..model import workflow_spec as w
+from ..policies.rights import notes_of
+from ..storage.fetching import gather
+from ..storage.interface import TableHandle
+from ..txn.cell import Cell
+from ..txn.job_outbox import Job
+from ..txn.loop_extension import LoopExtension, Stage
+from ..txn.transaction import CURRENT, Transaction, fetched, repeatable
+from ..values import Value
+from .workflow import Workflow, WorkflowHost
+
+
+class Workflows(LoopExtension):
+    """The workflows of an app, `by_name` of their cells and themselves."""
+
+    stage = Stage.WAKE
+
+    def __init__(self, app: WorkflowHost) -> None:
+        self._app = app
+        self.by_name = {
+            (cell, spec.name): Workflow(cell, spec, self._new_generation)
+            for cell in app.top_level
+            for spec in cell.soma_workflows
+        }
+        self._awaited = {name for flow in self.by_name.values() for name in flow.spec.awaited}
+        self._step_jobs = {
+            (flow.cell, handler): (flow, role)
+            for flow in self.by_name.values()
+            for step in flow.spec.steps
+            for role, handler in step.handlers.items()
+        }
+
+    def _new_generation(self, name: str) -> str:
+        """A run that another one starts gets the same generation again after a restore."""
+        transaction, attempt = CURRENT.get(), ATTEMPT.get()
+        if transaction.trial:  # equal states must have equal rows
+            return "trial"
+        if attempt and transaction.cause and w.is_generated(transaction.cause.handler):
+            return key_digest(f"{notes_of(transaction, self).get('round', attempt.key)} {name}")
+        return self._app.new_key()
+
+    def perform(self, cell: Cell, workflow: str, operation: str, *args: Value) -> Value:
+        """See `RunHost`."""
+        flow = self.by_name[cell, workflow]
+        result = repeatable(getattr(flow, operation), *args)
+        notes = notes_of(CURRENT.get(), self)
+        if operation == "resume" and (record := flow.table.record(args[0])):
+            notes["round"] = record.derived_key()  # a wake-up has a random id
+        return result
+
+    def enqueue(self, cell: Cell, handler: str, job: Job) -> bool:
+        """See `RunHost`."""
+        if step_job := self._step_jobs.get((cell, handler)):
+            step_job[0].enqueue(job, step_job[1])
+        return step_job is not None
+
+    def is_awaited(self, table: TableHandle) -> bool:
+        """Return whether a write to a table may have to wake a run."""
+        return table.name in self._awaited
+
+    async def before_commit(self, transaction: Transaction) -> None:
+        flows = self.by_name.values()
+        if any(map(self.is_awaited, transaction.writes)):
+            await fetched(repeatable, gather, [flow.watches.signal for flow in flows])
+        if self in (transaction.policy_notes or ()):
+            tasks = [partial(flow.settle, run) for flow in flows for run in flow.notes]
+            await fetched(repeatable, gather, tasks)
+
+    def warnings(self) -> list[str]:
+        """Return the log lines about the runs that fail in the current transaction."""
+        notes = (notes for flow in self.by_name.values() for notes in flow.notes.values())
+        return [line for run in notes for line in run.warnings]

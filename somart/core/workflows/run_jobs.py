@@ -1,0 +1,82 @@
+"""The jobs of a run, whose keys in the outbox share a prefix."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from ..model import workflow_spec as w
+from ..storage.interface import KeyRange
+from ..storage.rows import Item, Key
+from ..txn import job_outbox as outbox
+from ..txn.cell import Cell
+from ..txn.job_outbox import Job
+from ..txn.transaction import CURRENT
+from ..values import Value
+from .run_table import RunRecord, uncounted
+
+
+class RunJobs:
+    """The jobs of a workflow's runs. Reads may raise `NotFetched`."""
+
+    def __init__(self, cell: Cell, spec: w.WorkflowSpec) -> None:
+        self._cell, self._app, self._spec = cell, cell.app, spec
+        self._outbox = cell.app.outboxes[cell]
+        self._stem = w.workflow_stem(cell.soma_table(spec.runs).rpartition(".")[2])
+
+    def enqueue(self, job: Job, record: RunRecord, *purpose: Value) -> None:
+        """Enqueue a job of the current step. Its id, which is its `call_key()`, is derived."""
+        if record.owner.token:
+            job = replace(job, audience=record.audience)
+        is_explored = CURRENT.get().trial  # the search counts no rounds, to keep its states finite
+        mark = self._app.new_key() if is_explored else record.derived_key(*purpose)
+        outbox.enqueue_job(CURRENT.get(), self._outbox, mark, job)
+
+    def schedule(self, handler: str, *args: Value, due: int = 0) -> Key:
+        """Enqueue a generated handler without the rights of the running call."""
+        call = self._app.stored_call(self._cell.soma_path, handler, [*args])
+        params = self._cell.soma_handlers[handler].params
+        job = Job(*call, self._app.engine.clock(), due, by=".".join(call[:2]), params=params)
+        return outbox.enqueue_job(CURRENT.get(), self._outbox, self._app.new_key(), job)
+
+    def due_time(self, key: str) -> int | None:
+        """Return when a job is due, or None if it has ended."""
+        entry = uncounted().get(self._outbox, key) if key else None
+        return None if entry is None else entry.value["due"]
+
+    def _with_prefix(self, handler: str, run: Value) -> list[Item]:
+        prefix = outbox.key_prefix(self._cell.soma_path, handler, [run])
+        return uncounted().scan(self._outbox, KeyRange(f"{prefix}.", f"{prefix}/"))
+
+    def of(self, run: Value) -> list[Item]:
+        """Return the jobs of a run, except those that version 0.4 has enqueued."""
+        return self._with_prefix(self._stem, run)
+
+    def former(self, run: Value, role: str) -> list[Item]:
+        """Return the jobs of version 0.4 whose only argument is the run."""
+        return self._with_prefix(self._stem + role, run)
+
+    def searched(self, run: Value, step: w.StepSpec) -> list[Item]:
+        """Return the jobs of an adopted run or one of version 0.4, by reading the whole outbox."""
+
+        def is_own(job: Job) -> bool:
+            is_adopted = self._spec.adopts and job.queue == step.callee
+            return job.args[:1] == [run] and (is_adopted or job.handler.startswith(self._stem))
+
+        rows = uncounted().stream(self._outbox)
+        return [row for row in rows if is_own(outbox.decode_job(row[1].value))]
+
+    def delete(self, rows: Iterable[Item]) -> None:
+        for key, _ in rows:
+            CURRENT.get().write(self._outbox, key, None)
+
+    def update(self, rows: Iterable[Item], **fields: Value) -> None:
+        for key, entry in rows:
+            job = replace(outbox.decode_job(entry.value), **fields)
+            CURRENT.get().write(self._outbox, key, outbox.job_entry(key, job))
+
+    def withdraw(self, rows: Iterable[Item]) -> None:
+        """Let the calls among some jobs start no further attempt. Only a call has callbacks."""
+        pending = (row for row in rows if row[1].value["stage"] == outbox.CALL)
+        calls = (row for row in pending if row[1].value.get("callbacks"))
+        self.update(calls, cancelled=outbox.WITHDRAWN, stopped=False)

@@ -1,0 +1,413 @@
+"""The runs of one workflow. Generated code calls the `RUN_OPERATIONS`, which are methods here."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import partial
+from typing import TYPE_CHECKING, Protocol, cast
+
+from ..base import limits
+from ..context.call_context import BY_HAND, SYSTEM, JobAudience, fields_of
+from ..context.external_effects import OUTCOME_UNKNOWN
+from ..errors import REQUIRE_FAILED, SomaError, error_status
+from ..model import workflow_spec as w
+from ..model.error_location import trace_lines
+from ..model.policy_spec import IDENTITY
+from ..model.slot_properties import SlotRules
+from ..policies.rights import call_as, current_caller, is_restricted, notes_of
+from ..policies.row_lifetime import is_written
+from ..policies.run_owners import RunOwners
+from ..storage.fetching import gather
+from ..storage.interface import TRANSIENT, TableHandle
+from ..storage.rows import Item
+from ..storage.value_codec import storable
+from ..txn.caught_failures import error_of
+from ..txn.cell import Cell
+from ..txn.host import Host
+from ..txn.job_failures import CANCELLED_ERROR, check_step_result
+from ..txn.job_outbox import Job, public_error
+from ..txn.slot import Slot
+from ..txn.transaction import CURRENT, drive
+from ..values import Value, text
+from ..values.string_format import excerpt
+from .condition_reads import ConditionReads
+from .fan_out import FanOut, NewParts
+from .run_jobs import RunJobs
+from .run_table import RunRecord, RunTable, key_beside, uncounted
+from .watches import Watches
+
+if TYPE_CHECKING:
+    from ..policies.registry import Policies
+    from ..rules.registry import Rules
+
+
+class WorkflowHost(Host, Protocol):
+    """An app with its policies and rules."""
+
+    policies: Policies | None
+    rules: Rules | None
+
+
+@dataclass
+class RunNotes:
+    """What a transaction remembers about a run. Unlike its writes, this survives a rollback.
+
+    * `needs_admission`: the record of a run that has started before its row was stored.
+    * `assigned`: the latest values of the variables that `undo` blocks read.
+    * `blameless`: the handlers whose own writes have passed the rules.
+    """
+
+    is_starting: bool = False
+    needs_admission: RunRecord | None = None
+    needs_watches: bool = False
+    parts: NewParts | None = None
+    assigned: dict[str, Value] = field(default_factory=dict)
+    blameless: set[str] = field(default_factory=set)
+    warnings: list[str] = field(default_factory=list)
+
+
+class Workflow:
+    """The runs of a workflow. Methods may raise `NotFetched`, and need a rollback then.
+
+    `new_generation` returns the generation of a new run, given what tells it from others.
+    """
+
+    def __init__(
+        self, cell: Cell, spec: w.WorkflowSpec, new_generation: Callable[[str], str]
+    ) -> None:
+        self.cell, self.spec, self._new_generation = cell, spec, new_generation
+        self._app = app = cast("WorkflowHost", cell.app)
+        self.machine = next(x for x in cell.soma_bound if x.decl.name == spec.name)
+        self.machine.workflow = self
+        self.runs = self._slot("runs")
+        name, is_encrypted = self.runs.table.name, app.outboxes[cell].rules.encrypted
+        rules = SlotRules(persistent=True, encrypted=is_encrypted)
+        self.table = RunTable(app.engine.table(name + w.RUNTIME, rules))
+        self.jobs = RunJobs(cell, spec)
+        self.watches = Watches(spec, self.table, self.jobs)
+        self._owners = app.policies and RunOwners(app.policies.owners, self.machine)
+        self._steps = {step.stored: step for step in spec.steps}
+
+    def _slot(self, role: str) -> Slot:
+        decl = self.cell.soma_slots[w.generated_name(self.spec.name, role)]
+        bound = getattr(self.cell, decl.attribute)
+        return cast("Slot", getattr(bound, "local", bound))
+
+    @property
+    def notes(self) -> dict[Value, RunNotes]:
+        return notes_of(CURRENT.get(), self)
+
+    def _notes(self, run: Value) -> RunNotes:
+        return self.notes.setdefault(run, RunNotes())
+
+    def _record(self, run: Value) -> RunRecord:
+        return self.table.record(run) or RunRecord(self._generation(run))
+
+    def _generation(self, run: Value) -> str:
+        return self._new_generation(f"{self.runs.table.name} {run}")
+
+    def _position(self, run: Value) -> str:
+        row = uncounted().get(self.runs.table, self.runs.stored_key(text(run)))
+        return "" if row is None else str(row.value[w.POSITION])
+
+    def _state(self, run: Value) -> str:
+        """Return the stored state of a run, or "" if it has none."""
+        entry = uncounted().get(self.machine.table, self.machine.stored_key(uncounted(), text(run)))
+        return "" if entry is None else str(entry.value)
+
+    def _prefetch(self, run: Value) -> None:
+        gather(partial(read, run) for read in (self.table.record, self._position, self._state))
+
+    def step_of(self, run: Value) -> w.StepSpec | None:
+        """Return the step that a run is at, if it has not ended and this version has that step."""
+        name = self._state(run) if self.spec.adopts else w.step_at(self._position(run))
+        return self._steps.get(name)
+
+    # --- the owner --------------------------------------------------------------------------------
+
+    def start(self, run: Value, may_precede_row: bool) -> None:
+        """Give a new run its generation and its owner. Raises SomaError with status 403."""
+        if "forget" in self.spec.handlers:  # `keep` was meant for an earlier run
+            reads = partial(self.jobs.of, run), partial(self.jobs.former, run, "forget")
+            self.jobs.delete(row for rows in gather(reads) for row in rows)
+        record, notes = RunRecord(self._generation(run)), self._notes(run)
+        if self._owners:
+            caller = current_caller()
+            record = record._replace(caller=fields_of(caller) if is_restricted(caller) else None)
+            if may_precede_row and self._owners.lacks_row(run):
+                notes.needs_admission = record
+            else:
+                record = record._replace(audience=[*self._owners.admit(run)])
+        notes.is_starting = True
+        self.table.save(run, record)
+
+    def _admit_late(self, run: Value, started: RunRecord) -> None:
+        state = self.machine.stored_key(uncounted(), text(run))
+        if not (self._owners and is_written(self.machine.table, state)):
+            return  # the start was rolled back
+        audience = [*call_as(started.identity, CURRENT.get().cause, self._owners.admit, run)]
+        if self.step_of(run):
+            self.table.save(run, self._record(run)._replace(audience=audience))
+            self.jobs.update(self.jobs.of(run), audience=audience)
+
+    def resume(self, run: Value) -> None:
+        """Give the rights of a run to a job that something else has enqueued for it."""
+        self._prefetch(run)
+        record, cause = self._record(run), CURRENT.get().cause
+        if self._owners and cause is not None:
+            cause.caller = SYSTEM if self.spec.bypasses else record.identity
+            cause.audience = None if record.owner.user is None else record.owner
+
+    def check_cancel(self, run: Value) -> None:
+        """Raise SomaError with status 403 unless the caller may cancel a run."""
+        if self._owners:
+            record = self.table.record(run)
+            self._owners.check_cancel(run, record.owner if record else JobAudience())
+
+    # --- steps and their jobs ---------------------------------------------------------------------
+
+    def enter(self, run: Value, step: str) -> None:
+        """Begin the next round of a step, given its stored name."""
+        record = self._leave(run)
+        number = record.rounds.get(step, 0) + 1
+        rounds = {} if CURRENT.get().trial else {**record.rounds, step: number}
+        has_parts = self._steps[step].kind == w.ALL
+        self.table.save(run, record._replace(step=step, rounds=rounds, has_parts=has_parts))
+        self._notes(run).parts = None
+
+    def end(self, run: Value) -> None:
+        """Delete what a run has left. Its failures stay for as long as its state."""
+        record = self._leave(run)
+        if record.failures and self._state(run):
+            kept = RunRecord(record.generation, rounds=record.rounds, failures=record.failures)
+            self.table.save(run, kept)
+        else:
+            self.table.delete(key_beside(run))
+
+    def _leave(self, run: Value) -> RunRecord:
+        self._prefetch(run)
+        record, step = self._record(run), self.step_of(run)
+        if step and not step.callee:  # the jobs of a call have all ended
+            self.jobs.delete(self.jobs.of(run))
+            if not record.step and (position := self._position(run)):
+                self.jobs.delete(self.jobs.former(run, f"{w.job_stem(position)}_timeout"))
+        self.watches.remove(run, record.watches)
+        if record.has_parts:
+            self._fan_out(run).delete()
+        return record._replace(has_parts=False, watches=(), timer="")
+
+    def enqueue(self, job: Job, role: str) -> None:
+        """Enqueue a job of the step that a run is at."""
+        run = job.args[0]
+        record, step = self._record(run), self.step_of(run)
+        if role == "call" and record.has_parts:
+            notes = self._notes(run)
+            notes.parts = notes.parts or NewParts(record.derived_key(), job)
+            notes.parts.add(job)
+        elif role == "done" and step and step.kind == w.ALL:
+            self.jobs.enqueue(job, record, role, job.args[1])
+        else:
+            self.jobs.enqueue(job, record, role)
+
+    def _jobs_at(self, run: Value, step: w.StepSpec) -> list[Item]:
+        return self.jobs.of(run) if self._record(run).step else self.jobs.searched(run, step)
+
+    def abort(self, run: Value) -> int:
+        """Stop the attempts of a run's step. Return the number of parts that will never report."""
+        step, cause = self.step_of(run), CURRENT.get().cause
+        assert step is not None
+        if cause is not None and cause.handler == BY_HAND:
+            self._note_failure(run, f"aborted by {cause.by}")
+        else:
+            self._note_failure(run, f"cancelled by {cause.handler if cause else 'the program'}")
+        if not step.callee:
+            return 0
+        if parts := self._notes(run).parts:  # this transaction has also begun the step
+            self._begin_parts(run, parts)
+        self.jobs.withdraw(self._jobs_at(run, step))
+        return self._fan_out(run).withdraw(self._stored_call(step)) if step.kind == w.ALL else 0
+
+    def terminate(self, run: Value, state: str, by: str) -> None:
+        """End a run for an operator, without running any of its code. Raises SomaError."""
+        if (step := self.step_of(run)) is None:
+            raise SomaError("the run has ended, or belongs to another version", REQUIRE_FAILED)
+        self._note_failure(run, f"ended by {by}, without compensation")
+        self.jobs.delete(self._jobs_at(run, step))
+        self.end(run)
+        if step.kind == w.ALL:
+            self._slot("pending").delete(run)
+            self._slot("parts").delete([run, w.ERROR_PART])
+        self.runs.delete(run)
+        if self._state(run):
+            self.machine.place(run, state)
+        if forget := self.spec.handlers.get("forget"):
+            self.jobs.schedule(forget, run, due=self._app.engine.clock() + self.spec.keep)
+
+    def is_running(self, entity: str) -> bool:
+        return bool(self._position(entity))
+
+    def forget(self, entity: str) -> None:
+        """Delete the failures of an ended run, whose state is being deleted."""
+        if not self.is_running(entity):
+            self.table.delete(key_beside(entity))
+
+    # --- outcomes ---------------------------------------------------------------------------------
+
+    def accept(self, run: Value, result: Value) -> None:
+        """Raise SomaError if the result of a step's handler is a failure."""
+        check_step_result(result)
+        self._prefetch(run)  # for the job that reports it
+
+    def assign(self, run: Value, name: str, value: Value) -> None:
+        self._notes(run).assigned[name] = value
+
+    def assigned(self, run: Value, name: str, before: Value) -> Value:
+        """Return the value that a variable had when its code was rejected."""
+        return self._notes(run).assigned.get(name, before)
+
+    def check(self, run: Value, handler: str, _result: Value = None) -> None:
+        """Raise now what the commit would, so that the run can compensate.
+
+        The caller who starts a run gets such a violation instead, and may yet resolve it.
+        """
+        notes, rules = self._notes(run), self._app.rules
+        if rules is not None and not notes.is_starting and handler not in notes.blameless:
+            drive(rules.before_commit(CURRENT.get()), "a rule")
+
+    def pass_undo(self, run: Value, handler: str) -> None:
+        """Note whether a later violation may be blamed on the code above an `undo`."""
+        try:
+            self.check(run, handler)
+        except SomaError as error:
+            if error.kind in TRANSIENT:
+                raise
+        else:
+            self._notes(run).blameless.add(handler)
+
+    def rejected(self, run: Value, outcome: Value) -> None:
+        """Record the failed `try` for which a run aborts."""
+        error = error_of(outcome)
+        reason = self._reason({"error": str(error), "status": error_status(error)})
+        self._note_failure(run, f"the code after it was rejected: {reason}")
+        self._warn(run, "aborts after", reason, *trace_lines(error, self._app.spec.source_map))
+
+    def failed(self, run: Value, error: Value) -> None:
+        """Record why the call of a step has failed."""
+        reason = self._reason(error)
+        if error.get(OUTCOME_UNKNOWN):
+            reason += " (it may have taken effect)"
+        elif error.get("cancelled"):
+            return
+        self._note_failure(run, reason)
+        self._warn(run, "has failed at", reason)
+
+    def _reason(self, error: Value) -> str:
+        if self.table.handle.rules.encrypted:  # a message may quote the run's variables
+            return f"status {error.get('status', 'unknown')}; its message may hold encrypted data"
+        return public_error(error)
+
+    def _warn(self, run: Value, event: str, reason: str, *trace: str) -> None:
+        if step := self.step_of(run):
+            head = f"run {excerpt(run)} {event} step '{step.name}' of '{self.spec.name}'"
+            self._notes(run).warnings += (f"[later] warning: {head}: {reason}", *trace)
+
+    def _note_failure(self, run: Value, reason: str) -> None:
+        record, step = self._record(run), self.step_of(run)
+        if step and not CURRENT.get().trial:
+            failure = [step.stored, record.rounds.get(step.stored, 0), reason]
+            if failure not in record.failures:
+                failures = [*record.failures, failure][-limits.RUN_FAILURES :]
+                self.table.save(run, record._replace(failures=failures))
+
+    # --- fan-outs ---------------------------------------------------------------------------------
+
+    def _fan_out(self, run: Value) -> FanOut:
+        return FanOut(self.table, self.jobs, run, self._record(run))
+
+    def _stored_call(self, step: w.StepSpec) -> str:
+        return self._app.stored_call(self.cell.soma_path, step.handlers["call"], [])[1]
+
+    def _begin_parts(self, run: Value, parts: NewParts) -> None:
+        record, fan_out = self._record(run), self._fan_out(run)
+        if record.has_parts and record.derived_key() == parts.round_key and not fan_out.has_begun:
+            fan_out.begin(parts)  # otherwise a rollback has taken the run out of that step
+
+    def add_item(self, run: Value, item: Value) -> None:
+        """Keep the item of the part that was just enqueued, for the step's `else`."""
+        parts = self._notes(run).parts
+        assert parts is not None
+        parts.items.append(storable(item))
+
+    def report(self, run: Value, index: int, result: Value, error: Value, pending: int) -> None:
+        """Store the outcome of a part, of which `pending` others are still to come."""
+        self._prefetch(run)
+        if self._record(run).has_parts and (step := self.step_of(run)):
+            self._fan_out(run).report(index, [result, error], pending, self._stored_call(step))
+        elif result is not None:  # where a node of version 0.4 looks for it
+            self._slot("parts").set([run, index], result)
+
+    def results(self, run: Value, count: int) -> list[Value]:
+        """Return the results of a run's parts, in the order of their items."""
+        if self._record(run).has_parts:
+            outcomes = self._fan_out(run).outcomes()
+            return [outcomes.get(index, [None])[0] for index in range(count)]
+        slot = self._slot("parts")
+        results = gather(partial(slot.get, [run, index]) for index in range(count))
+        for index in range(count):
+            slot.delete([run, index])
+        return results
+
+    def with_parts(self, run: Value, error: Value, results: list[Value]) -> Value:
+        """Return the error of an `all` with the item, the result and the error of each part."""
+        fan_out = self._fan_out(run)
+        outcomes, items = fan_out.outcomes(), dict(enumerate(fan_out.items()))
+        if self._record(run).has_parts:
+            unreported = {**CANCELLED_ERROR, OUTCOME_UNKNOWN: False}
+        else:  # version 0.4 has kept only the results and one error
+            unreported = {**error, OUTCOME_UNKNOWN: True}
+        parts = []
+        for index, result in enumerate(results):
+            _, failure = outcomes.get(index, [None, unreported if result is None else None])
+            parts.append({"item": items.get(index), "value": result, "error": failure})
+        return {**error, "parts": parts}
+
+    # --- waits ------------------------------------------------------------------------------------
+
+    def watch(self, run: Value) -> None:
+        """Have a run whose condition is false woken when that may have changed."""
+        self._notes(run).needs_watches = True
+
+    def notify(self, watches: list[str], after: str) -> None:
+        self.watches.notify(watches, after)
+
+    def evaluate_wait(self, run: Value) -> None:
+        """Wake a run if its condition holds, and otherwise watch what that has read."""
+        record, reads = self._record(run), ConditionReads()
+        handler = self.cell.soma_find(w.generated_name(self.spec.name, "holds"))
+        assert handler is not None
+        caller = SYSTEM if self.spec.bypasses else record.identity
+        holds = reads.evaluate(partial(handler[1], run), caller)
+        if holds:
+            self.jobs.schedule(self.spec.handlers["wake"], run)
+        elif holds is not None:  # else it is at another step, or belongs to another version
+            own_state = self.machine.table, self.machine.stored_key(uncounted(), text(run))
+            reads.rows = {x: None for x in reads.rows if x != own_state and self._is_data(x[0])}
+            updated = self.watches.register(run, record, reads, self._app.engine.clock())
+            if updated != record:
+                self.table.save(run, updated)
+
+    def _is_data(self, table: TableHandle) -> bool:
+        """Return whether a table holds rows or states of the program, and no bookkeeping."""
+        is_internal = table.name.startswith("#") or table.name.endswith(IDENTITY)
+        return table is not self.runs.table and not is_internal
+
+    def settle(self, run: Value) -> None:
+        """Do what has to wait until the transaction's code has ended."""
+        notes = self.notes[run]
+        if notes.needs_admission:
+            self._admit_late(run, notes.needs_admission)
+        if notes.parts:
+            self._begin_parts(run, notes.parts)
+        if notes.needs_watches:
+            self.evaluate_wait(run)
