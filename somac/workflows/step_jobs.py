@@ -33,8 +33,6 @@ from .outline import Variables
 from .syntax import Lines
 from .transactions import ERROR_PART, Caller, Header, Transactions
 
-_IS_UNKNOWN = s.equal(s.field("_error", "outcome_unknown"), n.Bool(True))
-
 
 class StepJobs:
     """Adds the jobs of one step to the `code` of its workflow."""
@@ -107,15 +105,7 @@ class StepJobs:
         return lines if self.step.callee else [*lines, s.later(layout.name("wake"), run)]
 
     def _fail_call(self) -> Lines:
-        """An `else` sees an aborted call only if it can learn of an effect that it must handle."""
-        node, lines = self._node, Lines([s.do(self._layout.operation("failed", "_error"))])
-        if node.otherwise and not (self.step.spec.in_undo or (node.error and node.kind == w.ALL)):
-            is_cancelled = s.equal(s.field("_error", "cancelled"), n.Bool(True))
-            skips = s.both(self._code.is_aborting, is_cancelled)
-            if node.error:
-                skips = s.both(skips, s.negated(_IS_UNKNOWN))
-            lines.append(s.when(skips, [self.abort(), s.returning()]))
-        return [*lines, *self._fail()]
+        return [s.do(self._layout.operation("failed", "_error")), *self._fail()]
 
     def _fail(self) -> Lines:
         """Return code that handles a timeout, or the failure in the variable `_error`."""
@@ -199,7 +189,8 @@ class StepJobs:
             join.append(s.let("_result", layout.operation("results", count)))
         self._job("done", params | {"_result": result}, self._count_part(kept, n.Unit()))
         if self.step.may_fail:
-            is_kept = s.either(s.negated(self._error_row("has")), _IS_UNKNOWN)
+            is_unknown = s.equal(s.field("_error", "outcome_unknown"), n.Bool(True))
+            is_kept = s.either(s.negated(self._error_row("has")), is_unknown)
             note = s.when(is_kept, [s.do(self._error_row("set", "_error"))])
             counted = self._count_part(n.Unit(), "_error")
             self._job("failed", params | {"_error": s.MAP}, [note, *counted])

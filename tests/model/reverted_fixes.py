@@ -13,7 +13,6 @@ from model_backends import BACKENDS
 from model_trial import Trial
 
 from somac.check.types import type_errors
-from somac.codegen.lowering import calls
 from somac.resolve import routes
 from somart.cluster.eventual.replicated_memory import ReplicatedStore
 from somart.cluster.strong import transactions
@@ -33,6 +32,7 @@ from somart.core.txn.caught_failures import result_of
 from somart.core.txn.slot import Slot
 from somart.core.txn.slot_rows import SlotRows
 from somart.core.txn.transaction import CURRENT
+from somart.core.workflows import workflow
 
 
 class Bug(NamedTuple):
@@ -251,7 +251,7 @@ def transition_drops_the_failure_of_its_effect(patch):
 
 @bug(None, "the step stores [true", trial=EntryPointTrial)
 def step_takes_a_failure_for_its_result(patch):
-    patch.setattr(calls, "is_step_job", lambda program, body: False)
+    patch.setattr(workflow, "check_step_result", lambda result: None)
 
 
 @bug(None, "sort_by(xs, \"key\")', '$') of String", first=3, trial=GenericTrial)

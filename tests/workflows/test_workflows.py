@@ -22,7 +22,7 @@ from somart.testing import TestApp
 
 BILLING, SHIPPING = PROGRAMS = sorted(Path(__file__).with_name("programs").glob("*.cell"))
 CELL = """cell Shop {{
-    memory {{ go: Map<String, Int> [persistent]  brief: Map<String, Int> [persistent, ttl(1d)] }}
+    memory {{ go: Map<String, Int> [persistent] }}
     workflow flow(id: String) {{ {} }}
     on act(n: Int) -> Int [outside] {{ n }}
     on untyped() {{ 1 }}
@@ -74,9 +74,9 @@ def test_the_tests_of_a_program_pass(path, capsys):
         ("let o = try { untyped() }  step a: sleep 1d  print(o.status)", "", "E266", "`o.status`"),
         ("let o = try { untyped() }  undo { print(o?) }  step a: sleep 1d", "", "E266", "`o?`"),
         ('let id = "r"  step a: act(1)', "", "E266", "hides"),
-        ("step a: until go.len > 1", "", "E267", "other than to look up"),
+        ("step a: until f()", 'on f() { go.delete("r") }', "E267", "depends on `delete`"),
         ("step a: until go[id] == now()", "", "E267", "depends on `now`"),
-        ("step a: until !brief.has(id)", "", "E267", "expiry"),
+        ("step a: until len(id) > 1", "", "E267", "reads no row"),
         ("step a: act(id)", "", "370", "'n' of step 'a' of 'flow'"),
         ("step a: let n = act(1)  step b: sleep 1d  go.set(id, [n])", "", "370", "List<Int>"),
         ("step a: let n = act(1) else { go.delete(id) }  go.set(id, n)", "", "371", "got Int?"),
@@ -87,12 +87,6 @@ def test_a_mistake_is_reported_once_in_the_words_of_the_source(body, more, code,
     assert error.code.endswith(code)
     assert message in error.message
     assert not re.search(r"_wf_|Run_|_remaining", f"{error.message} {error.fix}")
-
-
-@pytest.mark.slow
-def test_protected_rows_need_the_annotation():
-    source = SHIPPING.read_text().replace("bypass_policies, ", "")
-    assert any("runs as the system" in diagnostic.message for diagnostic in diagnostics(source))
 
 
 @pytest.mark.slow

@@ -12,14 +12,14 @@ from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic, Severity
-from ...frontend.program import LoweredWorkflow, Program, sections
+from ...frontend.program import Program, sections
 from ...resolve.bodies import Body
 from ...resolve.effects import effects_of
-from ...resolve.jobs import is_outside
+from ...resolve.jobs import job_calls
 from ...resolve.name_resolution import resolve
-from ...workflows.control_flow import free_names, steps_in
 from ..context import CheckContext, advice, error
 from ..types.sum_types import states
+from .compensation import check_compensation
 
 _JOB_PARAMETER = re.compile(r"'_(\w+)_'")
 
@@ -37,7 +37,9 @@ def check_workflows(context: CheckContext) -> Iterator[Diagnostic]:
         if isinstance(node, n.Name | n.Call | n.Later | n.Handler) and is_generated(node.name):
             yield error("E265", "other", "this name is reserved for workflows", node, "rename it")
     for flow in program.workflows:
-        yield from _uncovered_outcomes(context, flow)
+        yield from check_compensation(context, flow)
+    yield from _unnamed_forgets(context)
+    yield from _cancelled_starts(program)
 
 
 def foreign_transitions(program: Program, body: Body) -> Iterator[n.Node]:
@@ -54,17 +56,23 @@ def foreign_transitions(program: Program, body: Body) -> Iterator[n.Node]:
             yield call.node
 
 
-def _uncovered_outcomes(context: CheckContext, flow: LoweredWorkflow) -> Iterator[Diagnostic]:
-    """Advise on external calls whose compensation needs a result that may be lost."""
-    undone = free_names(node for node in walk(flow.node) if isinstance(node, n.Undo))
-    outside = {body.name for body in context.bodies if is_outside(body)}
-    for step, spec in zip(steps_in(flow.node), flow.spec.steps, strict=True):
-        is_handled = step.otherwise or any(isinstance(x.value, n.Forever) for x in step.options)
-        is_undone = step.result and step.result.name in undone
-        if is_undone and not is_handled and spec.handlers["call"] in outside:
-            message = f"if step '{step.name}' fails after taking effect, its `undo` does not run"
-            fix = "add `else error { … }` and test `error.outcome_unknown`, or undo by id above it"
-            yield advice("A268", message, step.value, fix)
+def _unnamed_forgets(context: CheckContext) -> Iterator[Diagnostic]:
+    for call in context.effects.in_bodies(context.bodies, Effect.FORGET):
+        owner = context.resolution.machine_cell(call.body.cell)
+        flows = context.program.workflows_of(owner) if owner else {}
+        if owner and flows and sections(owner, n.Machine)[1:] and len(call.args) == 1:
+            names = ", ".join(f"'{machine.name}'" for machine in sections(owner, n.Machine))
+            fix = f'name what it should forget, as in `forget(id, "{next(iter(flows))}")`'
+            yield advice("A486", f"this forgets the id in all of {names}", call.node, fix)
+
+
+def _cancelled_starts(program: Program) -> Iterator[Diagnostic]:
+    for call in job_calls(program):
+        callee = call.callee
+        if call.cancels and callee and callee.name in program.workflows_of(callee.cell):
+            message = f"this cancels a pending `later {callee.name}`, but no run that has started"
+            fix = "enqueue a handler that starts the run; `cancel` of the workflow then stops a run"
+            yield advice("A489", message, call.node, fix)
 
 
 def worded_in_steps(program: Program, diagnostics: Iterable[Diagnostic]) -> Iterator[Diagnostic]:

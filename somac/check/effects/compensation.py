@@ -1,0 +1,88 @@
+"""Finds the `undo` blocks that may miss an effect, or compensate one that was rolled back."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from somart.core.model.workflow_spec import generated_name
+
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ...frontend.builtins import Effect
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import LoweredWorkflow, sections
+from ...resolve.bodies import Body
+from ...resolve.call_syntax import literal_string
+from ...resolve.jobs import is_outside
+from ...resolve.rule_reads import rule_reads
+from ...workflows.control_flow import free_names, steps_in
+from ..context import CheckContext, advice
+
+
+def check_compensation(context: CheckContext, flow: LoweredWorkflow) -> Iterator[Diagnostic]:
+    """Advise on the `undo` blocks of a workflow."""
+    bodies = [x for x in context.bodies if x.cell.name == flow.cell and x.name in flow.names]
+    undos = [node for node in walk(flow.node) if isinstance(node, n.Undo)]
+    yield from _uncovered_outcomes(context, flow, undos)
+    yield from _violations_above_undo(context, flow, bodies)
+    for undo in undos:
+        yield from dict.fromkeys(_undone_twice(context, bodies, undo))
+
+
+def _uncovered_outcomes(
+    context: CheckContext, flow: LoweredWorkflow, undos: list[n.Undo]
+) -> Iterator[Diagnostic]:
+    """Advise on external calls whose compensation needs a result that may be lost."""
+    undone = free_names(undos)
+    outside = {body.name for body in context.bodies if is_outside(body)}
+    for step, spec in zip(steps_in(flow.node), flow.spec.steps, strict=True):
+        is_endless = any(isinstance(option.value, n.Forever) for option in step.options)
+        is_handled = step.otherwise or (is_endless and not flow.is_cancellable)
+        is_undone = step.result and step.result.name in undone
+        if is_undone and not is_handled and spec.handlers["call"] in outside:
+            message = f"if step '{step.name}' fails after taking effect, its `undo` does not run"
+            fix = "add `else error { … }` and test `error.outcome_unknown`, or undo by id above it"
+            yield advice("A268", message, step.value, fix)
+
+
+def _writes(context: CheckContext, body: Body) -> Iterator[tuple[n.Node, n.Slot]]:
+    """Yield each node of the workflow's own code in a body, with a slot whose rows it changes."""
+    for node in context.nodes(body.root):
+        if node.span not in context.program.generated_spans:
+            for write in context.effects.within(body, [node]):
+                if write.slot and write.effects & Effect.WRITE_SLOT and write.name != "append":
+                    yield node, write.slot[1]
+
+
+def _undone_twice(context: CheckContext, bodies: list[Body], undo: n.Undo) -> Iterator[Diagnostic]:
+    spans, read = {node.span for node in walk(undo)}, free_names([undo])
+    for body in bodies:
+        notes = (x for x in context.effects.own(body) if x.name == "run assign")
+        if not (assigned := read & {literal_string(note.args[1]) for note in notes}):
+            continue
+        undone = {slot.span for x in bodies for at, slot in _writes(context, x) if at.span in spans}
+        for node, slot in (write for write in _writes(context, body) if write[1].span in undone):
+            message = (
+                f"a rejection rolls back this write to '{slot.name}' but not '{min(assigned)}',"
+                " so `undo` may revert it a second time"
+            )
+            yield advice("A487", message, node, "move the write to a handler that a step calls")
+
+
+def _violations_above_undo(
+    context: CheckContext, flow: LoweredWorkflow, bodies: list[Body]
+) -> Iterator[Diagnostic]:
+    program, calls = context.program, (step for step in flow.spec.steps if step.callee)
+    steps = {generated_name(flow.spec.name, "next_body", step.name): step for step in calls}
+    for body in (body for body in bodies if body.name in steps):
+        if all(operation.name != "run pass_undo" for operation in context.effects.own(body)):
+            continue
+        rules = (
+            (cell, x) for cell in program.live for x in sections(cell, n.DataRule) if x.enforced
+        )
+        checked = {x.member.span for rule in rules for x in rule_reads(program, *rule).reads}
+        for node, _ in (write for write in _writes(context, body) if write[1].span in checked):
+            message = "if a rule or a foreign key rejects this write, the next `undo` does not run"
+            fix = f"put what undoes step '{steps[body.name].name}' above this write"
+            yield advice("A488", message, node, fix)
+            break
