@@ -195,6 +195,7 @@ def entity_lines(found: Json) -> Iterator[str]:
             line = f" (line {step['line']})" if "line" in step else ""
             cause = step.get("reason", step["handler"])
             yield f"  {at}  {step['state']}{line}  {cause}{by}{node}".rstrip()
+            yield from (f"      {reason}" for reason in step.get("failures", ()))
         yield from _run_lines(found["run"]) if "run" in found else ()
     yield from (f"  {name} = {value}" for name, value in found["data"].items())
 

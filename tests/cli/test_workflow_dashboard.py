@@ -88,6 +88,17 @@ def test_a_parked_run_keeps_its_job_until_it_is_aborted(server):
     assert act(server, "abort run", run=1).status_code == 409
 
 
+def test_an_operator_can_end_a_parked_run_without_compensation(server):
+    assert sorted(parked(server, 5)["run"]["ends"]) == ["done", "failed"]
+    assert act(server, "end run", run=5, to="waiting").status_code == 409
+    assert act(server, "end run", run=5).is_success
+    ended = run_of(server, 5)
+    assert [entry["state"] for entry in ended["history"]] == ["paying", "booking", "failed"]
+    assert "ended by ann, without compensation" in "\n".join(entity_lines(ended))
+    assert act(server, "retry run", run=5).json() == {"done": "5 is not parked."}
+    assert act(server, "end run", run=5).status_code == 409
+
+
 def test_steps_share_the_pause_switch_of_their_handler(server):
     parked(server, 2)
     assert act(server, "pause", kind="calls", what="Trips.provider").is_success
@@ -127,4 +138,6 @@ def test_the_timeline_offers_retry_and_abort(server):
         page.get_by_role("button", name="Retry run").click()
         expect(steps.last).to_contain_text("waiting")
         page.get_by_role("button", name="Abort run").click()
-        expect(steps).to_contain_text(["paying", "booking", "waiting", "aborted by ann", "failed"])
+        expect(steps).to_contain_text(
+            ["paying", "booking", "aborted by ann", "refunding", "failed"]
+        )

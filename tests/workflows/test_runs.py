@@ -1,0 +1,243 @@
+"""What the runtime does for a run: its owner, outcomes, waits, identity and width."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+from migration_programs import spec_of
+
+from somac.cli import run_command
+from somart.core.base import limits
+from somart.core.errors import SomaError
+from somart.core.workflows.registry import Workflows
+from somart.testing import TestApp
+
+pytestmark = pytest.mark.slow
+
+PATTERNS = sorted(Path(__file__).with_name("runs").glob("*.cell"))
+CELL = """cell type Seat {{ room: Int }}
+cell Shop {{
+    memory {{
+        rooms: Map<Int, Int> [persistent]
+        seats: Map<Int, Seat> [persistent, references(room -> rooms, cascade)]
+        holds: Map<Int, Bool> [persistent, ttl(10s)]
+        recent: Map<Int, Int> [persistent, capacity(1), evict(lru)]
+        notes: List<String> [persistent]
+    }}
+    state ticket {{ initial: open  open -> closed }}
+    workflow flow(id: Int) {head} {{ {body} }}
+    on key() -> String [outside] {{ call_key() }}
+    on note(text: String) {{ notes.append(text) }}
+    on report() {{ [get_status(1, "flow"), ...notes.values] }}
+    {more}
+}}"""
+
+
+def shop(body, more="", head="", data=None):
+    return TestApp(spec_of(CELL.format(body=body, more=more, head=head), "2028"), data)
+
+
+def report(app, seconds=1):
+    app.clock.move(seconds=seconds)
+    return app.Shop.report()
+
+
+def outcome(body, more="", seconds=1):
+    with shop(body, more) as app:
+        app.Shop.flow(1)
+        return report(app, seconds)
+
+
+def leftovers(app):
+    running = app.portal.value
+    tables = [flow.table.handle for flow in running.workflows.by_name.values()]
+    return [key for x in (*tables, *running.outboxes.values()) for key in running.hints().keys(x)]
+
+
+@pytest.mark.parametrize("path", PATTERNS, ids=lambda path: path.stem)
+def test_a_pattern_needs_no_workaround(path):
+    assert run_command(["test", str(path)]) == 0
+
+
+@pytest.mark.parametrize(
+    ("condition", "change"),
+    [
+        ("rooms.len > 1", "rooms.set(2, 0)"),
+        ("sum(rooms.values) > 0", "rooms.set(1, 5)"),
+        ("len(seats.values |> filter(seat => seat.room == 1)) > 1", "seats.set(2, { room: 1 })"),
+        ("any(range(2, 200), room => rooms.has(room))", "rooms.set(150, 0)"),
+        ("seats.has(rooms[id] ?? 0)", "rooms.set(1, 1)"),
+        ("!seats.has(id)", "rooms.delete(1)"),
+        ("!recent.has(id)", "recent.set(2, 0)"),
+        ("!holds.has(id)", "holds.set(1, true)"),
+        ("holds.len == 0", ""),
+        ("len(notes.values) > 0", 'note("")'),
+        ('get_status(7, "ticket") == "closed"', 'transition(7, "closed")'),
+        ("rooms.has(2)", "rooms.set(sum(map([2], rooms => rooms)), 0)"),
+    ],
+)
+def test_any_change_of_what_a_condition_has_read_wakes_its_run(condition, change):
+    rows = "rooms.set(1, 0)  seats.set(1, { room: 1 })  holds.set(1, true)  recent.set(1, 0)"
+    with shop(f"{rows}\nstep a: until {condition}", f"on change() {{ {change} }}") as app:
+        app.Shop.flow(1)
+        assert report(app, 5)[0] == "a"
+        app.Shop.change()
+        assert report(app, 11)[0] == "done"  # before any poll
+        assert leftovers(app) == []
+
+
+def test_a_wait_that_times_out_leaves_the_watches_of_other_runs():
+    body = "step a: until rooms.has(9) [timeout (2 - id) * 1h + 1s]"
+    with shop(body, "on change() { rooms.set(9, 0) }") as app:
+        app.Shop.flow(1)
+        app.Shop.flow(2)
+        assert report(app, 5) == ["a"]
+        app.Shop.change()
+        assert (report(app), leftovers(app)) == (["done"], [])
+
+
+def test_a_start_evaluates_the_waits_again(tmp_path, monkeypatch):
+    program = "step a: until rooms.has(9)", "on change() { rooms.set(9, 0) }"
+    with shop(*program, data=tmp_path) as app:
+        app.Shop.flow(1)
+        assert report(app) == ["a"]
+        monkeypatch.setattr(Workflows, "is_awaited", lambda *_: False)  # as in another version
+        app.Shop.change()
+        assert report(app) == ["a"]
+    with shop(*program, data=tmp_path) as app:
+        assert report(app) == ["done"]
+
+
+@pytest.mark.parametrize("step", ["reserve()", "all reserve() for n in [1, 2]"])
+@pytest.mark.parametrize(
+    "refusal",
+    [
+        'response(409, "sold out")',
+        'fail(409, "sold out")',
+        'let tried = try { fail(409, "sold out") }  tried?',
+        "seats.set(1, { room: 9 })",
+    ],
+)
+def test_a_refused_step_fails_at_once_and_is_rolled_back(step, refusal, caplog):
+    body = f'step a: {step} else error {{ note("{{error.status}} {{error.tries}}")  abort }}'
+    assert outcome(body, f'on reserve() {{ note("kept")  {refusal} }}') == ["failed", "409 1"]
+    assert len([x for x in caplog.messages if "run 1 has failed at step 'a' of 'flow'" in x]) == 1
+
+
+def test_a_step_with_tries_repeats_a_rejected_call():
+    body = 'step a: reserve() [tries 3] else error { note("{error.tries}") }'
+    assert outcome(body, 'on reserve() { fail(409, "no") }', 60) == ["done", "3"]
+
+
+@pytest.mark.parametrize("rejection", ['require id < 0 else 409 "no"', "seats.set(1, { room: 9 })"])
+@pytest.mark.parametrize(
+    ("first", "change", "seen"),
+    [
+        ("[0]", "x = push(x, 1)", "[0, 1]"),
+        ("0", "for n in [1, 2] { x += n }", "3"),
+        ("{ n: 0 }", "x = { ...x, n: 1 }", '{"n": 1}'),
+        ("0", "if id > 0 { let x = 1  x += 1 }", "0"),
+        ("()", "x = decimal(1.5)", '"1.5"'),
+    ],
+)
+def test_a_rejection_rolls_back_writes_but_not_variables(first, change, seen, rejection):
+    body = f"""let x = {first}
+        undo {{ note(to_json(x)) }}
+        step a: key()
+        {change}
+        note("kept")
+        {rejection}"""
+    state, note = outcome(body)
+    assert (state, note.replace(" ", "")) == ("failed", seen.replace(" ", ""))
+
+
+@pytest.mark.parametrize(
+    ("above", "below", "expected"),
+    [
+        ("", "seats.set(1, { room: 9 })", ["failed", "written", "second", "first"]),
+        ("seats.set(1, { room: 9 })", "", ["failed", "first"]),
+        ("seats.set(1, { room: 9 })", "rooms.set(9, 0)", ["done", "written"]),
+    ],
+)
+def test_a_violation_rolls_back_only_the_code_that_is_to_blame(above, below, expected):
+    body = f"""undo {{ note("first") }}
+        step a: key()
+        note("written")  {above}
+        undo {{ note("second") }}
+        {below}"""
+    assert outcome(body) == expected
+
+
+def test_a_violation_in_an_undo_parks_the_run_instead_of_skipping_that_block():
+    body = 'step a: key()  note("written")  undo { seats.set(1, { room: 9 }) }  abort'
+    assert outcome(body) == ["a"]
+
+
+def test_keys_survive_a_restore_and_differ_between_rounds_parts_and_runs(tmp_path):
+    body = """step a: until rooms.has(1)
+        child(id)
+        for n in [1, 2] {
+            step b: let keys = all key() for part in [1, 2]
+            for x in keys { note(x) }
+        }"""
+    more = """workflow child(id: Int) { step c: let x = key()  note(x) }
+        on change() { rooms.set(1, 0) }
+        on again() { forget(1, "flow")  forget(1, "child")  flow(1) }"""
+    with shop(body, more, data=tmp_path / "data") as app:
+        app.Shop.flow(1)
+    shutil.copytree(tmp_path / "data", tmp_path / "backup")
+    keys = []
+    for folder in ("data", "backup"):
+        with shop(body, more, data=tmp_path / folder) as app:
+            app.Shop.change()
+            keys.append({*report(app)[1:]})
+            app.Shop.again()
+            assert len({*report(app)[1:]}) == 10
+    assert keys[0] == keys[1]
+
+
+def test_keep_and_forget_touch_only_their_own_run():
+    more = """on again() { forget(1, "flow")  flow(1) }
+        on close() { transition(1, "closed") }
+        on ticket_state() { get_status(1, "ticket") }"""
+    with shop('step a: sleep 1s  fail(409, "no")', more, "[keep(30s)]") as app:
+        app.Shop.close()
+        app.Shop.flow(1)
+        with pytest.raises(SomaError, match="has not ended"):
+            app.Shop.again()
+        assert report(app, 29) == ["failed"]
+        app.Shop.again()
+        assert report(app, 10) == ["failed"]
+        assert (report(app, 30), app.Shop.ticket_state(), leftovers(app)) == (["new"], "closed", [])
+
+
+@pytest.fixture
+def narrow(monkeypatch):
+    for name, value in {"PARTS_AS_JOBS": 6, "PARTS_PER_PAGE": 4, "OUTCOME_PAGE_BYTES": 60}.items():
+        monkeypatch.setattr(limits, name, value)
+
+
+@pytest.mark.usefixtures("narrow")
+def test_only_a_window_of_parts_are_jobs_and_the_earliest_come_first():
+    body = """step a: let xs = all twice(n) for n in range(0, 30) [in (30 - n) * 1s]
+        note(to_string(xs == map(range(0, 30), n => 2 * n)))"""
+    with shop(body, 'on twice(n: Int) -> Int { note("{n}")  2 * n }') as app:
+        app.Shop.flow(1)
+        running = app.portal.value
+        for second in range(1, 30):
+            assert report(app)[-1] == str(30 - second)
+            assert running.hints().count(*running.outboxes.values()) <= 6
+        assert (report(app)[-1], leftovers(app)) == ("true", [])
+
+
+@pytest.mark.usefixtures("narrow")
+def test_a_cancelled_fan_out_reports_each_item():
+    body = """step a: all twice(n) for n in range(1, 30) [in n * 1s] else error {
+        for part in error.parts { note("{part.item} {part.value ?? part.error.status ?? "-"}") }
+    }"""
+    more = 'on twice(n: Int) { require n != 2 else 404 ""  2 * n }  on stop() { cancel flow(1) }'
+    with shop(body, more) as app:
+        app.Shop.flow(1)
+        assert report(app, 3) == ["a"]
+        app.Shop.stop()
+        assert report(app) == ["failed", "1 2", "2 404", "3 6", *(f"{n} -" for n in range(4, 30))]
