@@ -43,6 +43,7 @@ def codes(body, result="", edition="2028"):
         "let r = _attempt(n)?  return { r }",
         "let r = _pass(n)?  return { r }",
         "_pass(n)",
+        'delegate("Shop", "_pass", n)',
         "let r = _pass(n)  sleep(1)  return r",
         "let r = _pass(n)  let same = r  same",
         "let r = if n > 0 { _pass(n) } else { _pass(0) }  r",
@@ -63,6 +64,8 @@ def test_the_response_is_that_of_the_uncaught_error(body, result):
         ("return { problem: _pass(n).error }", 1),
         ('let r = _pass(n)  if r.error != () { orders.set("failed", 1) }  r', 2),
         ("let _ = _pass(n)  n", 1),
+        ('delegate("Shop", "_pass", n).error', 1),
+        ('delegate("Shop", "_is_ok", _pass(n)) } on _is_ok(r: Any) { r.error == ()', 1),
         ("for r in [n] |> map(k => _pass(k)) { print(r.error) }  n", 1),
         ('_pass(n)["error"]', 1),
         ("let { error } = _pass(n)  error", 1),
@@ -80,6 +83,8 @@ def test_a_handled_failure_commits(body, rows):
     ("body", "edition"),
     [
         ("_pass(n)  n", "2028"),
+        ('delegate("Shop", "_pass", n)  n', "2028"),
+        ('_via(n)  n } on _via(n: Int) { delegate("Shop", "_pass", n)', "2028"),
         ("let r = _pass(n)  return { r }", "2028"),
         ("[n] |> map(k => _pass(k))", "2028"),
         ("[n] |> map(k => _pass(k)?)", "2028"),
@@ -159,6 +164,12 @@ def test_a_timer_or_an_effect_gets_a_warning_only_if_it_commits(section, ending,
 )
 def test_a_guard_a_step_and_a_callback_that_fail_get_no_warning(section):
     assert "A456" not in codes(f"n }} {section} on other() {{ 1")
+
+
+@pytest.mark.parametrize(("use", "is_lost"), [("print(r.error)", False), ("print(r)", True)])
+def test_a_workflow_may_test_a_result_after_a_step(use, is_lost):
+    flow = f"workflow flow(id: String) {{ let r = _pass(9)  step waiting: sleep 1s  {use} }}"
+    assert ("A456" in codes(f"n }} {flow} on other() {{ 1")) == is_lost
 
 
 @pytest.fixture

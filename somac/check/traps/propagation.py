@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
@@ -12,7 +13,7 @@ from ...resolve.call_syntax import calls
 from ...resolve.jobs import is_step_job
 from ..context import CheckContext
 from .findings import insert, trap
-from .result_uses import ResultUses
+from .result_uses import ResultUses, called_handler
 from .statements import discarded, tails
 
 
@@ -53,7 +54,7 @@ def origins(context: CheckContext, body: Body, value: n.Node) -> Iterator[tuple[
             writes = (write for write in nodes if isinstance(write, n.Let | n.Assign))
             sources += (write.value for write in writes if write.name == node.name)
         pending += ((body, source, is_passed) for source in sources)
-        if callee := context.resolution.callee(body, node):
+        if callee := called_handler(context, body, node):
             pending.append((callee, callee.root, is_passed))
         elif not sources:
             yield node, is_passed
@@ -84,10 +85,10 @@ def _ignored_failures(context: CheckContext, body: Body) -> Iterator[Diagnostic]
     nodes, uses = context.resolution.nodes(body), ResultUses(context, body)
     dropped = set(map(id, discarded(body, nodes)))
     for node in nodes:
-        callee = context.resolution.callee(body, node)
+        callee = called_handler(context, body, node)
         if not (callee and (errors := _passed_errors(context, body, node))):
             continue
-        if uses.is_examined(node):
+        if uses.is_examined(node) or _is_examined_after_step(context, node):
             continue
         if uses.is_returned(node) and _reports_result(context, body, errors):
             continue
@@ -100,6 +101,20 @@ def _ignored_failures(context: CheckContext, body: Body) -> Iterator[Diagnostic]
         # `?` also unwraps a `value`, so only a result that is unused is sure to stay the same.
         edits = [insert(node.span.end, "?")] if id(node) in dropped else []
         yield trap("A456", message, node, fix, *edits)
+
+
+def _is_examined_after_step(context: CheckContext, call: n.Node) -> bool:
+    """Return whether a workflow tests a result, which its lowered code may only store."""
+    if context.program.sequential is None:
+        return False
+    sequential = replace(context, program=context.program.sequential)
+    return any(
+        ResultUses(sequential, body).is_examined(node)
+        for body in sequential.bodies
+        if isinstance(body.handler, n.Workflow)
+        for node in calls(sequential.resolution.nodes(body))
+        if node.span == call.span
+    )
 
 
 def _failing_receivers(context: CheckContext, body: Body) -> Iterator[Diagnostic]:

@@ -19,6 +19,15 @@ from ..context import CheckContext
 _ERROR_FIELDS = ("error", "status", "reason")
 
 
+def called_handler(context: CheckContext, body: Body, node: n.Node) -> Body | None:
+    """Return the handler whose result `node` is, by a call or a `delegate` with literal names."""
+    callee = context.resolution.callee(body, node)
+    match node:
+        case n.Call("delegate", args) if not callee and all(map(literal_string, args[:2])):
+            return next(iter(context.resolution.delegates(body.cell, args)), None)
+    return callee
+
+
 class ResultUses:
     """Follows the values of one body to their uses."""
 
@@ -125,7 +134,8 @@ class ResultUses:
         match user:
             case n.Let() | n.Assign():
                 yield from self._reads(self._scopes.var(user), is_list)
-            case n.Call(args=args) if callee := resolution.callee(self._body, user):
+            case n.Call(args=args) if callee := called_handler(self._context, self._body, user):
+                args = args if resolution.callee(self._body, user) else args[2:]
                 uses = ResultUses(self._context, callee)
                 names = [
                     name for name, arg in zip(callee.params, args, strict=False) if arg is value
