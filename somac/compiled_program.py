@@ -13,6 +13,7 @@ from types import ModuleType
 from typing import TYPE_CHECKING, NamedTuple, cast
 
 if TYPE_CHECKING:
+    from somart.core.model.program_spec import StageRow
     from somart.core.txn.program import ProgramSpec
 
 _NUMBERS = itertools.count(1)
@@ -28,6 +29,7 @@ class CompiledModules(NamedTuple):
     texts: dict[str, str]
     lines: dict[str, list[tuple[int, str, int, int]]]
     sources: dict[str, str]
+    stages: dict[str, list[StageRow]]
 
     def load(self) -> ProgramSpec:
         """Execute the modules under a unique package name, which stays importable."""
@@ -47,6 +49,6 @@ class CompiledModules(NamedTuple):
             sys.modules[name] = loaded
             execute_module(loaded, text)
         spec = cast("ProgramSpec", sys.modules[f"{package}.program"].__dict__["PROGRAM"])
-        source_map = SourceMap(lines=self.lines, sources=self.sources, root=root)
+        source_map = SourceMap(self.lines, self.sources, root, self.stages)
         beside = Path(next(iter(self.sources))).resolve().parent
         return replace(spec.with_tests(), source_map=source_map, modules=str(beside))

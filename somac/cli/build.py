@@ -145,10 +145,11 @@ def _formatted(
 ) -> tuple[dict[str, str], dict[str, Any]]:
     """Return the modules formatted with black, and the source map adjusted to match."""
     from ..codegen.package import format_module
-    from ..codegen.source_map import remap_lines
+    from ..codegen.source_map import remap_extents, remap_lines
 
     modules: dict[str, str] = {}
     lines: dict[str, Any] = {}
+    stages: dict[str, Any] = {}
     every = (*generated.modules, generated.client)
     for number, module in enumerate(every, 1):
         with progress(f"building: formatting module {number} of {len(every)}"):
@@ -159,7 +160,11 @@ def _formatted(
         ]
         if moved := remap_lines(module.text, text, rows):
             lines[module.filename] = [[line, *location] for line, location in moved]
-    return modules, {"lines": lines, "sources": sorted(names.values())}
+        extents = remap_extents(module.text, text, [extent for extent, _ in module.stages])
+        for extent, (_, span) in zip(extents, module.stages, strict=True):
+            row = [*extent, names[span.source.path], span.line, span.column]
+            stages.setdefault(module.filename, []).append(row)
+    return modules, {"lines": lines, "stages": stages, "sources": sorted(names.values())}
 
 
 def _python_files(program: Program) -> Iterator[tuple[str, bytes]]:

@@ -63,12 +63,16 @@ def _compile(path: str) -> CompiledProgram | None:
 def _restored(data: Any) -> CompiledProgram | None:
     """Rebuild a program from cached JSON, restoring tuples. Return None if it is malformed."""
     try:
-        texts, lines, sources = data["modules"]
-        locations = {name: [tuple(location) for location in some] for name, some in lines.items()}
+        texts, lines, sources, stages = data["modules"]
+        modules = CompiledModules(texts, _rows(lines), sources, _rows(stages))
         evidence = {name: _evidence(**fields) for name, fields in data["evidence"].items()}
-        return CompiledProgram(CompiledModules(texts, locations, sources), evidence, data["static"])
+        return CompiledProgram(modules, evidence, data["static"])
     except (TypeError, ValueError, KeyError, AttributeError):
         return None
+
+
+def _rows(table: Any) -> dict[str, list[Any]]:
+    return {name: list(map(tuple, rows)) for name, rows in table.items()}
 
 
 def _evidence(unbounded: list[str], promises: list[str], **others: Any) -> CellEvidence:

@@ -20,6 +20,7 @@ from ..frontend.source import Source
 from .cell_classes import CellLowering
 from .lowering import ModuleContext
 from .nesting_limits import check_nesting
+from .stage_marks import StageTable, stage_table, unmarked
 from .templates import LineTable, render, render_mapped
 
 _Imports = list[tuple[str, list[str]]]
@@ -32,18 +33,19 @@ class GeneratedModule(Frozen):
     filename: str
     text: str
     lines: LineTable = ()
+    stages: StageTable = ()
 
 
 class _Classes:
     """The rendered classes of one module."""
 
     def __init__(self, text: str, lines: LineTable) -> None:
-        self.text, self.lines = text, lines
+        self.marked, self.text, self.lines = text, unmarked(text), lines
 
     def __add__(self, other: _Classes) -> _Classes:
         offset = self.text.count("\n")
         moved = ((line + offset, span) for line, span in other.lines)
-        return _Classes(self.text + other.text, (*self.lines, *moved))
+        return _Classes(self.marked + other.marked, (*self.lines, *moved))
 
     def uses(self, name: str) -> bool:
         """Return whether the code refers to a global name. Only doubtful cases are parsed."""
@@ -86,7 +88,7 @@ class CellModules:
 
     def _rendered(self, template: str) -> _Classes:
         text, lines = render_mapped(template, cells=self._classes)
-        check_nesting(text, lines, self._cell.span)
+        check_nesting(unmarked(text), lines, self._cell.span)
         paths = {source.path for source in self._context.routines.program.sources}
         # The rules of soma.toml are in no source file.
         located = ((at, x if x.source.path in paths else self._cell.span) for at, x in lines)
@@ -114,7 +116,8 @@ class CellModules:
             subclasses=any(names for _, names in type_only[1:]),
         )
         whole = _Classes(head, ()) + classes
-        return GeneratedModule(f"{name}.py", whole.text, whole.lines)
+        stages = stage_table(whole.marked, context.routines.program.sources)
+        return GeneratedModule(f"{name}.py", whole.text, whole.lines, stages)
 
 
 def _sorted(imports: Sequence[tuple[str, list[str]]]) -> _Imports:

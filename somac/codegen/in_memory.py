@@ -24,5 +24,12 @@ def modules_of(generated: GeneratedProgram) -> CompiledModules:
         ]
         for module in generated.modules
     }
+    stages = {
+        module.filename: [
+            (*extent, span.source.path, span.line, span.column) for extent, span in module.stages
+        ]
+        for module in generated.modules
+    }
     texts = {module.filename: module.text for module in generated.modules}
-    return CompiledModules(texts, lines, {source.path: source.text for source in generated.sources})
+    sources = {source.path: source.text for source in generated.sources}
+    return CompiledModules(texts, lines, sources, stages)

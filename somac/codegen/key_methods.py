@@ -20,6 +20,7 @@ from ..resolve.scopes import Var
 from .code_writer import CodeWriter, Method
 from .py_expr import PyExpr
 from .routines import Routine, Routines
+from .stage_marks import unmarked
 from .unused_variables import mark_unused
 
 _KEYS = "soma_keys"
@@ -130,7 +131,7 @@ class KeyMethods:
             values = [lowering.expr(one) if one else PyExpr("None") for one in step.values]
             texts, var = [value.text for value in values], self._routine.scopes.var(step.node)
             if step.operation or step.callee:
-                if (line := self._request(step, texts)) not in written:
+                if (line := unmarked(self._request(step, texts))) not in written:
                     written.add(line)
                     out.add(line)
             elif var is None:

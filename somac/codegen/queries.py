@@ -8,6 +8,7 @@ from typing import Protocol
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.builtins import Effect
+from ..frontend.source import Span
 from ..plan.columns import Term, inlined_terms
 from ..plan.conditions import Comparison, Condition, Junction, Split
 from ..plan.fixed_plans import fixed_plan
@@ -51,6 +52,8 @@ class Lowering(Protocol):
     def kind(self, node: n.Node) -> str: ...
     def py(self, var: Var) -> str: ...
     def temp(self, hint: str) -> str: ...
+    def located(self, ex: PyExpr, span: Span) -> PyExpr: ...
+
     def use(self, name: str) -> str: ...
     def awaited(self, text: str, waits: bool, kind: str = k.ANY) -> PyExpr: ...
     def slot_path(self, cell: n.Cell, slot: n.Slot) -> str: ...
@@ -92,7 +95,15 @@ class QueryLowering:
         stage = self._instance.stages.get(id(node))
         if run is None or (stage and stage[1].method == "response"):
             return value
-        text = self._as_query(node, value)
+        if not (isinstance(node, n.Call) and node.piped):
+            return self._run(node, run, value)
+        result = self._run(node, run, lowering.located(value, node.site))
+        while isinstance(given := node.args[0], n.Call) and given.piped and given in self:
+            node = given
+        return lowering.located(result, node.site)  # the first stage reads the rows
+
+    def _run(self, node: n.Node, run: Run, query: PyExpr) -> PyExpr:
+        lowering, text = self._lowering, self._as_query(node, query)
         if run.last is not None:
             text += self._consumer(run.last)
             if run.last.method == "loop":
@@ -130,8 +141,6 @@ class QueryLowering:
 
     def _value(self, node: n.Node) -> PyExpr:
         lowering, instance = self._lowering, self._instance
-        if isinstance(node, n.Call) and node.piped:
-            lowering.out.span = node.site
         if source := self._code.source(self._body, node):
             pipeline, *_ = instance.deferred.get(id(node)) or instance.runs[id(node)].pipelines
             args = [lowering.slot_path(*source.slot), string(source.part)]

@@ -1,4 +1,4 @@
-"""Updates the line table of a generated module after formatting.
+"""Updates the source map of a generated module after formatting.
 
 Formatting moves lines but preserves the AST, so walking both ASTs in parallel maps each old line to
 its new position.
@@ -12,6 +12,8 @@ from collections.abc import Iterator, Sequence
 from typing import TypeVar
 
 Location = TypeVar("Location")
+Extent = tuple[int, int, int, int]
+"""The line and column at which some code starts, and those of its end. Columns count bytes."""
 
 
 def remap_lines(
@@ -29,6 +31,22 @@ def remap_lines(
         if index >= 0 and (known is None or new.col_offset < known[0]):
             first[new.lineno] = (new.col_offset, rows[index][1])
     return _deduplicated([(line, first[line][1]) for line in sorted(first)])
+
+
+def remap_extents(before: str, after: str, extents: Sequence[Extent]) -> list[Extent]:
+    """Translate the extents of expressions, each on one line of `before`, to the source `after`."""
+    by_line: dict[int, list[tuple[Extent, Extent]]] = {}
+    for old, new in _pairs(ast.parse(before), ast.parse(after)) if extents else ():
+        by_line.setdefault(old.lineno, []).append((_extent(old), _extent(new)))
+    moved = []
+    for line, start, _, end in extents:
+        inside = [new for old, new in by_line[line] if start <= old[1] and old[2:] <= (line, end)]
+        moved.append((*min(new[:2] for new in inside), *max(new[2:] for new in inside)))
+    return moved
+
+
+def _extent(node: ast.expr) -> Extent:
+    return node.lineno, node.col_offset, node.end_lineno or 0, node.end_col_offset or 0
 
 
 def _pairs(before: ast.AST, after: ast.AST) -> Iterator[tuple[ast.expr, ast.expr]]:

@@ -11,7 +11,6 @@ from hashlib import shake_256
 from itertools import cycle, islice
 from pathlib import Path
 from time import perf_counter
-from traceback import walk_tb
 from typing import TYPE_CHECKING, Any, TextIO
 
 from ..core import ops
@@ -20,7 +19,7 @@ from ..core.base import limits
 from ..core.context.call_context import SYSTEM, UNDER_TEST
 from ..core.errors import FAILURES, SomaError, as_soma_error, type_error
 from ..core.executor.app import App, configured
-from ..core.model.error_location import trace_lines
+from ..core.model.error_location import trace_lines, traceback_entries
 from ..core.model.program_spec import TestAssert, TestBlock, TestProperty
 from ..core.node.doubles import Doubles
 from ..core.std.randomness import generator
@@ -260,12 +259,10 @@ class _TestRunner:
 
     def _detail_position(self, error: BaseException, module: str) -> None:
         """Show the innermost line of the test's own module that `error` passed through."""
-        lines = [
-            n for frame, n in walk_tb(error.__traceback__) if frame.f_code.co_filename == module
-        ]
-        source_map = self._app.spec.source_map
-        if lines and (found := source_map.find(module, lines[-1])) is not None:
-            self._detail(f"{found[0]}:{found[1]}: {source_map.source_line(*found[:2]).strip()}")
+        entries, source_map = traceback_entries(error), self._app.spec.source_map
+        own = [entry for entry in entries if entry.tb_frame.f_code.co_filename == module]
+        if own and (at := source_map.find_instruction(own[-1])) is not None:
+            self._detail(f"{at[0]}:{at[1]}: {source_map.source_line(*at[:2]).strip()}")
 
     # --- property --------------------------------------------------------------------------------
 

@@ -120,7 +120,7 @@ def _current_rows(lowering: Lowering, source: RowSource) -> tuple[str, bool]:
         for stage in source.filters:
             lowering.out.add(f"{rows} = {selected.text}")
             lowering.substitutes[id(stage.args[0])] = PyExpr(rows, k.LIST, pure=True)
-            selected = lowering.call_of(stage)
+            selected = lowering.located(lowering.call_of(stage), stage.site)
             del lowering.substitutes[id(stage.args[0])]
         lowering.out.add(f"return {selected.text}")
     return name, waits

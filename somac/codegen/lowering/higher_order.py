@@ -15,6 +15,7 @@ from ..literals import string
 from ..py_expr import (
     PyExpr,
 )
+from ..stage_marks import unmarked
 from .calls import suggestion_argument
 from .state import Lowering
 from .syntax import needs_statements
@@ -74,7 +75,9 @@ def _comprehension(
         over = f"list[{lowering.use('Value')}]()"
     if not proven:
         meant = suggestion_argument(lowering, name, piped)
-        over = f"{lowering.use('std')}.items({string(name)}, {source.text}{meant})"
+        # The check keeps its location if a later stage takes over this loop.
+        checked = PyExpr(f"{lowering.use('std')}.items({string(name)}, {source.text}{meant})")
+        over = lowering.located(checked, lowering.out.span).text if piped else checked.text
     param = lowering.py(lowering.routine.scopes.variables[id(body)])
     return _generated(lowering, name, param, over, value, lowering.kind(items))
 
@@ -84,7 +87,7 @@ def _generated(
 ) -> PyExpr:
     """Return the comprehension or generator expression for a higher-order builtin."""
     loop = f"for {param} in {lowering.use('preempt')}.paced({over})"
-    before = lowering.filtered.get(over)
+    before = lowering.filtered.get(unmarked(over))
     if before is not None and before[0] == param:
         loop = before[1]  # the filter is pure, so fuse the loops
     if name == "map":
@@ -95,7 +98,7 @@ def _generated(
     if name == "filter":
         loop = f"{loop} if {condition.at(1)}"
         if condition.pure:
-            lowering.filtered[f"[{param} {loop}]"] = (param, loop)
+            lowering.filtered[unmarked(f"[{param} {loop}]")] = (param, loop)
         return PyExpr(f"[{param} {loop}]", kind if kind == k.LIST else k.LIST)
     if name == "find":
         return PyExpr(f"next(({param} {loop} if {condition.at(1)}), None)")

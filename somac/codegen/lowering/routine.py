@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cached_property
 from typing import assert_never
 
 from ...frontend import nodes as n
@@ -33,7 +34,6 @@ from . import (
     matches,
     members,
     operators,
-    pipelines,
     signals,
     strings,
     variables,
@@ -52,8 +52,21 @@ class RoutineLowering(Lowering):
         return inner
 
     def expr(self, node: n.Node) -> PyExpr:
-        if id(node) in self.stages and id(node) not in self.substitutes:
-            return pipelines.lower_stage(self, node, self.expr)
+        if id(node) not in self._pipeline_parts or id(node) in self.substitutes:
+            return self._unlocated(node)
+        outer, self.out.span = self.out.span, node.site
+        ex = self._unlocated(node)
+        if not ex.error:  # which becomes a `raise` on the next line
+            self.out.span = outer
+        return self.located(ex, node.site)
+
+    @cached_property
+    def _pipeline_parts(self) -> set[int]:
+        """The ids of the stages of pipelines, and of the values that they start with."""
+        stages = (node for node in self.routine.nodes if isinstance(node, n.Call) and node.piped)
+        return {id(part) for stage in stages for part in (stage, stage.args[0])}
+
+    def _unlocated(self, node: n.Node) -> PyExpr:
         out = self.out
         before = awaits, assignments, lookups = out.awaits, out.assignments, out.lookups
         ex = self._converted(node, self._unconverted(node))
@@ -96,8 +109,6 @@ class RoutineLowering(Lowering):
             case n.Lambda():
                 return lambdas.lambda_value(self, node)
             case n.Call():
-                if node.piped:
-                    self.out.span = node.site
                 return self.call_of(node)
             case n.Field():
                 return members.field(self, node)
@@ -156,9 +167,7 @@ class RoutineLowering(Lowering):
 
     def statement(self, node: n.Stmt, dest: Dest) -> bool:
         """Lower a statement. Return True if it diverges."""
-        value = located_part(node)
-        self.out.span = value.span
-        pipelines.separate_stages(self, value)
+        self.out.span = located_part(node).span
         if node is self.first_recursion:
             self.poll()
         ends = self._statement(node, dest)

@@ -31,6 +31,7 @@ from ..py_expr import (
 )
 from ..queries import QueryLowering
 from ..routines import Routine
+from ..stage_marks import marked
 from ..type_inference import INTS
 from ..typed_values import SCALARS, as_result
 from .context import ModuleContext
@@ -66,8 +67,6 @@ class Lowering(ABC):
         self.annotated: set[Var] = set()
         # comprehensions that only filter, for loop fusion
         self.filtered: dict[str, tuple[str, str]] = {}
-        # By id, the parts of pipelines: where each is written, and the stage that takes its value
-        self.stages: dict[int, tuple[Span, Span | None]] = {}
         self.loops = 0
         self.first_recursion = self.routines.first_recursion(routine)
         self.in_async = routine.is_async
@@ -120,6 +119,10 @@ class Lowering(ABC):
     def awaited(self, text: str, waits: bool, kind: str = k.ANY) -> PyExpr:
         self.out.awaits += waits
         return PyExpr(f"await {text}", kind, AWAIT, awaits=True) if waits else PyExpr(text, kind)
+
+    def located(self, ex: PyExpr, span: Span) -> PyExpr:
+        """Return an expression whose errors are reported at `span`, and not at its statement."""
+        return ex._replace(text=marked(ex.text, span, self.routines.program.sources))
 
     def deliver(self, ex: PyExpr, dest: Dest) -> bool:
         """Emit code that sends a value to `dest`. Return True if that code diverges."""

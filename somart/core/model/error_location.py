@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
-from traceback import walk_tb
-from types import FrameType
+from collections.abc import Iterator
+from types import CodeType, FrameType, TracebackType
 from typing import NamedTuple
 
 from .program_spec import SourceMap
@@ -30,8 +30,8 @@ class Location(NamedTuple):
 
 def locate(error: BaseException, source_map: SourceMap) -> Location | None:
     """Return the location of the innermost generated frame of an error or its causes, or None."""
-    for frame, number in _frames(error):
-        if (location := _location(frame, number, source_map)) is not None:
+    for entry in _frames(error):
+        if (location := _location(source_map.find_instruction(entry), source_map)) is not None:
             return location
     return None
 
@@ -43,19 +43,20 @@ def callers(error: BaseException, source_map: SourceMap) -> list[str]:
     """
     frames = _frames(error)
     del frames[_EXAMINED_FRAMES:-_EXAMINED_FRAMES]
-    chain: list[tuple[Location, FrameType]] = []
-    for frame, number in frames:
-        at = _location(frame, number, source_map)
+    chain: list[tuple[Location, CodeType]] = []
+    for entry in frames:
+        at = _location(source_map.find_instruction(entry), source_map)
         if at is None or (chain and _handler_at(at)):  # a wrapper of the same handler
             continue
         if chain and _UNDO.match(at.text, at.column - 1):  # the run has only passed this block
             continue
         if chain and chain[-1][0] == at:
             chain.pop()
-        chain.append((at, frame))
+        chain.append((at, entry.tb_frame.f_code))
     lines = []
-    for at, frame in chain[1:]:
-        name = _handler_at(_location(frame, frame.f_code.co_firstlineno, source_map))
+    for at, code in chain[1:]:
+        start = source_map.find(code.co_filename, code.co_firstlineno)
+        name = _handler_at(_location(start, source_map))
         lines.append(f"called from {name}{' at ' if name else ''}{at}")
     if len(lines) > SHOWN_CALLERS:
         lines[SHOWN_CALLERS // 2 : -SHOWN_CALLERS // 2] = ["… more calls"]
@@ -69,21 +70,28 @@ def trace_lines(error: BaseException, source_map: SourceMap) -> list[str]:
     return [f"  {line}" for line in lines]
 
 
-def _frames(error: BaseException) -> list[tuple[FrameType, int]]:
-    """Return the frames of an error and its causes with their lines, innermost first."""
-    found: dict[FrameType, int] = {}
+def traceback_entries(error: BaseException) -> Iterator[TracebackType]:
+    """Yield the entries of an error's traceback, outermost first."""
+    entry = error.__traceback__
+    while entry is not None:
+        yield entry
+        entry = entry.tb_next
+
+
+def _frames(error: BaseException) -> list[TracebackType]:
+    """Return an entry for each frame of an error and its causes, innermost first."""
+    entries: dict[FrameType, TracebackType] = {}
     seen: set[int] = set()
     cause: BaseException | None = error
     while cause is not None and id(cause) not in seen:
         seen.add(id(cause))
-        found.update(walk_tb(cause.__traceback__))
+        entries.update((entry.tb_frame, entry) for entry in traceback_entries(cause))
         cause = cause.__cause__
-    return list(reversed(found.items()))
+    return list(reversed(entries.values()))
 
 
-def _location(frame: FrameType, number: int, source_map: SourceMap) -> Location | None:
-    found = source_map.find(frame.f_code.co_filename, number)
-    return None if found is None else Location(*found, source_map.source_line(*found[:2]))
+def _location(at: tuple[str, int, int] | None, source_map: SourceMap) -> Location | None:
+    return None if at is None else Location(*at, source_map.source_line(*at[:2]))
 
 
 def _handler_at(at: Location | None) -> str:

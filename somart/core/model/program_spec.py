@@ -93,6 +93,8 @@ import os
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import islice
+from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
 from ..base import limits
@@ -625,6 +627,10 @@ class StorageFacts:
         return any(counter in sources for sources in self.id_sources.values())
 
 
+StageRow = tuple[int, int, int, int, str, int, int]
+"""A stage of a pipeline: the line and column of its code's start and end, and its location."""
+
+
 @dataclass(frozen=True)
 class SourceMap:
     """A mapping from lines of generated Python to locations in `.cell` files.
@@ -632,11 +638,13 @@ class SourceMap:
     `lines` maps a Python file's base name to ascending rows `(python line, cell file, line,
     column)`; each row applies until the next. `root` is the directory of those files, which is
     synthetic for a program compiled in memory. Files elsewhere do not belong to the program.
+    `stages` overrides `lines` for parts of lines, and lists inner parts first.
     """
 
     lines: Mapping[str, Sequence[tuple[int, str, int, int]]] = field(default_factory=dict)
     sources: Mapping[str, str] = field(default_factory=dict)
     root: str = ""
+    stages: Mapping[str, Sequence[StageRow]] = field(default_factory=dict)
 
     def find(self, filename: str, line: int) -> tuple[str, int, int] | None:
         """Return the cell file, line and column for a line of a Python file, or None if unknown."""
@@ -646,6 +654,18 @@ class SourceMap:
             return None
         index = bisect_right(rows, line, key=lambda row: row[0]) - 1
         return rows[index][1:] if index >= 0 else None
+
+    def find_instruction(self, entry: TracebackType) -> tuple[str, int, int] | None:
+        """Return the location of a traceback's entry: its stage, or else that of its line."""
+        code = entry.tb_frame.f_code
+        if (statement := self.find(code.co_filename, entry.tb_lineno)) is None:
+            return None
+        first, last, start, end = next(islice(code.co_positions(), entry.tb_lasti // 2, None))
+        if start is not None:  # `python -X no_debug_ranges` has no columns
+            for row in self.stages.get(os.path.basename(code.co_filename), ()):
+                if row[:2] <= (first, start) and (last, end) <= row[2:4]:
+                    return row[4:]
+        return statement
 
     def source_line(self, file: str, line: int) -> str:
         """Return a line of a cell file, or an empty string if the file or line is unknown."""

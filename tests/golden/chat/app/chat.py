@@ -67,17 +67,19 @@ class Chat(_ChatBase):
         async def _step(m: Value) -> Value:
             return m["room"] == room and await self.get_status_async(m["id"]) != "expired"
 
-        _stage: Value = await _value.filter(
-            Lambda("m", _step, batched=True), condition=("&&", (".room:String", "==", room), None)
-        ).run_async()
-        _stage_2: Value = std.sort_by_keys(
-            _stage, std.Order({}), (Lambda("m", lambda m: m["sent_ms"]), "asc")
+        _value_2: Value = std.sort_by_keys(
+            await _value.filter(
+                Lambda("m", _step, batched=True),
+                condition=("&&", (".room:String", "==", room), None),
+            ).run_async(),
+            std.Order({}),
+            (Lambda("m", lambda m: m["sent_ms"]), "asc"),
         )
 
         async def _step_2(m: Value) -> Value:
             return await self.view(m["id"])
 
-        return ops.typed(await std.map_async(_stage_2, Lambda("m", _step_2, batched=True)))
+        return ops.typed(await std.map_async(_value_2, Lambda("m", _step_2, batched=True)))
 
     @handler("room_list", http_route="GET /room_list", returns="List<Room>")
     async def room_list(self) -> list[Room]:

@@ -41,6 +41,7 @@ def _source_map() -> SourceMap:
         lines={name: [tuple(row) for row in rows] for name, rows in data["lines"].items()},
         sources={name: (root / name).read_text("utf-8") for name in data["sources"]},
         root=str(root),
+        stages={name: [tuple(row) for row in rows] for name, rows in data["stages"].items()},
     )
 
 

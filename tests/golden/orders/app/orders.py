@@ -112,7 +112,7 @@ class Orders(_OrdersBase):
     @handler("mine", "req: Request", http_route="GET /mine", returns="List<OrderView>", user=True)
     async def mine(self, req: Value) -> list[OrderView]:
         """on mine(req: Request) — app.cell:53"""
-        _stage: Value = (
+        _value: Value = (
             await std.planned_async(
                 self.orders,
                 "values",
@@ -132,7 +132,7 @@ class Orders(_OrdersBase):
         async def _step(o: Value) -> Value:
             return await self.view(o["id"])
 
-        return ops.typed(await std.map_async(_stage, Lambda("o", _step, batched=True)))
+        return ops.typed(await std.map_async(_value, Lambda("o", _step, batched=True)))
 
     @handler(
         "cancel",

@@ -175,9 +175,8 @@ class PricingEngine(_PricingEngineBase):
     async def freeze(self) -> int:
         """on freeze() — app.cell:93"""
         frozen: int = 0
-        _stage: Value = await self.blotter()
         for id_ in read_ahead.items(
-            [t["id"] for t in preempt.paced(_stage)], self.soma_keys_1_freeze
+            [t["id"] for t in preempt.paced(await self.blotter())], self.soma_keys_1_freeze
         ):
             if preempt.due:
                 preempt.poll()
