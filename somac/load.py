@@ -12,7 +12,7 @@ from somart.core.base.text_decoding import TextDecodingError, decode_text, norma
 
 from .frontend import limits
 from .frontend import nodes as n
-from .frontend.constant_types import ConstantTypes
+from .frontend.constant_types import ConstantTypes, FieldDefault
 from .frontend.desugar import desugar
 from .frontend.diagnostics import Diagnostic, Severity
 from .frontend.editions import edition_of
@@ -97,11 +97,11 @@ def os_message(error: OSError) -> str:
     return f"{os.strerror(error.errno)} (os error {error.errno})"
 
 
-def type_constant(constant: n.Expr, program: Program) -> ConstantTypes:
+def type_constant(constant: n.Expr, program: Program, default: FieldDefault) -> ConstantTypes:
     """Return what the type checker decides for a constant."""
     from .typecheck.checked_constant import CheckedConstant  # few programs need it
 
-    return CheckedConstant(constant, program)
+    return CheckedConstant(constant, program, default)
 
 
 class _Loader:

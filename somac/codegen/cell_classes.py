@@ -41,13 +41,13 @@ from .literals import value_of
 from .lowering import ModuleContext, RoutineLowering, specialized_method
 from .migrations import Migration, migrations_of
 from .native_handlers import NativeHandler, NativeLowering
+from .parameter_facts import declared_param
 from .policies import runs_as
 from .py_expr import RETURN, PyExpr
 from .routines import Routine
 from .rules import RuleLowering
 from .scenario_lowering import ScenarioLowering
 from .specialization import specialized_types
-from .type_facts import declared_param
 from .type_inference import PYTHON_TYPES, TypeInference
 from .unused_variables import mark_unused
 

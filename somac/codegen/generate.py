@@ -6,10 +6,8 @@ from collections.abc import Callable
 from functools import partial
 
 from ..check.http.exposure import exposure_diagnostics
-from ..frontend.decimals import has_decimals
 from ..frontend.identity_handlers import AUTHENTICATE, FIRST_LOGIN, LOGIN, identity_handlers
 from ..frontend.lazy_dataclass import Frozen
-from ..frontend.printer import type_text
 from ..frontend.program import Program
 from ..frontend.source import Source
 from ..manifest import DATA_KEYS, Manifest
@@ -17,10 +15,12 @@ from ..resolve.access_control import credential_source
 from ..resolve.claims import claims_record
 from ..resolve.effects import has_external_calls
 from ..resolve.event_offers import restricting_offers, socket_events
+from ..resolve.type_facts import declared_types
 from .api_comments import api_comments
 from .cell_modules import CellModules, GeneratedModule, file_name
 from .effect_analysis import EffectAnalysis
 from .lowering import ModuleContext
+from .parameter_facts import setting_facts
 from .parameters import ParameterWriter
 from .python_types import MODULE, is_plain_type
 from .reserved_keys import slots_with_any_key, slots_without_reserved_keys
@@ -28,7 +28,6 @@ from .response_types import ResponseAnalysis
 from .routines import Routines
 from .storage_facts import storage_facts
 from .templates import render
-from .type_facts import setting_facts
 from .type_inference import TypeInference
 
 
@@ -123,13 +122,8 @@ def _program_module(
         imports=sorted((cell.module, cell.class_name, cell.cell.kind == "test") for cell in names),
         cells=[one.class_name for one in names if one.cell.kind != "test"],
         tests=[one.class_name for one in names if one.cell.kind == "test"],
-        variants={name: info.type_name for name, info in program.variants.items()},
-        records={
-            name: [(field.name, type_text(field.type)) for field in record.fields]
-            for name, record in program.records.items()
-        },
+        **declared_types(program),
         comments=api_comments(program) if manifest.serve.docs else {},
-        decimals=has_decimals(program),
         edition=program.edition,
         storage=storage_facts(program),
         exposure=_exposure(program, manifest),

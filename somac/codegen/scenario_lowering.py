@@ -10,12 +10,12 @@ from collections.abc import Sequence
 from functools import cached_property
 
 from ..frontend import nodes as n
-from ..frontend.builtins import IN_TESTS, SETTING
+from ..frontend.builtins import IN_TESTS, SETTING, std_name
 from ..frontend.operators import COMPARISONS
 from ..resolve.name_resolution import BuiltinCall, HandlerCall
 from . import type_inference as k
 from .literals import string
-from .lowering import RoutineLowering, std_name
+from .lowering import RoutineLowering
 from .py_expr import Dest, PyExpr, argument_list
 
 
@@ -55,7 +55,7 @@ class ScenarioLowering(RoutineLowering):
         ):
             return super().builtin_call(target, name, args, piped)
         else:
-            function = f"{self.scenario}.remote({self.use('std')}.{std_name(name)})"
+            function = f"{self.scenario}.remote({self.use('std')}.{std_name(target.builtin)})"
         return PyExpr(f"{function}({argument_list(self.operands(args))})")
 
     def ensure(self, node: n.Ensure, dest: Dest) -> bool:

@@ -5,25 +5,22 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 
-from somart.core.storage.value_codec import encode
+from somart.core.storage.default_codec import encode_default
 
 from ..frontend import nodes as n
 from ..frontend.program import Program, sections
 from ..resolve.constant_values import NotConstant, default_of
 from ..resolve.id_flow import id_sources, seeded_id_tables
 from ..resolve.jobs import job_calls
-from ..resolve.runtime_types import runtime_type
 from ..resolve.stored_names import Named, stored_name, stored_names
-from .type_facts import type_facts
+from ..resolve.type_facts import type_facts
 
 
 def storage_facts(program: Program) -> dict[str, object]:
     """Return the arguments of `StorageFacts` that are not empty."""
-    payloads = {name: _payload(info.decl) for name, info in program.variants.items()}
     facts = {
         "former_names": dict(_former_names(program)),
         "field_defaults": dict(_defaults(program)),
-        "payloads": {name: fields for name, fields in payloads.items() if fields},
         "enqueued": sorted(set(_enqueued(program))),
         "id_sources": id_sources(program),
         "seeded_id_tables": seeded_id_tables(program),
@@ -48,12 +45,7 @@ def _defaults(program: Program) -> Iterator[tuple[str, tuple[str, str]]]:
     for name, record in program.records.items():
         for field in (field for field in record.fields if field.default is not None):
             with suppress(NotConstant):  # `check` has reported it
-                yield f"{name}.{field.name}", encode(default_of(field, program))
-
-
-def _payload(variant: n.VariantDecl) -> list[tuple[str, str]]:
-    fields = variant.fields or [(str(at), one) for at, one in enumerate(variant.types)]
-    return [(name, runtime_type(declared)) for name, declared in fields]
+                yield f"{name}.{field.name}", encode_default(default_of(field, program))
 
 
 def _enqueued(program: Program) -> Iterator[tuple[str, str, int]]:

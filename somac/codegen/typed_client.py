@@ -282,7 +282,7 @@ class _ClientTypes:
     def _sent(self, value: Value, declared: n.TypeRef) -> Value:
         """Return a default with the wire names of its fields and variants."""
         item = declared.args[-1] if declared.args else n.TypeRef("Any")
-        if isinstance(value, Variant):
+        if isinstance(value, Variant) and value.type_name in self._program.sums:  # not markup
             wire = _wire(self._program.sums[value.type_name][value.name])
             tag = wire_options(self._program).get(value.type_name, NO_OPTIONS).tag
             return self._sent_variant(value, wire, tag)

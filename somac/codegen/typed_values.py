@@ -5,28 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from ..frontend import nodes as n
-from ..resolve.runtime_types import runtime_type
 from ..typecheck.conversions import Action, Conversion
 from . import type_inference as k
-from .literals import literal, string
+from .literals import literal
 from .py_expr import Form, PyExpr
 
 SCALARS = frozenset({*k.INTS, k.FLOAT, k.STRING, k.BOOL})
-_HELPERS = {
-    Action.CONDITION: "condition",
-    Action.UNMARK: "unmarked",
-    Action.INT_KEYS: "by_int_keys",
-}
-_WITH_LAYOUT = {
-    Action.COMPARE: "without_nulls",
-    Action.COMPLETE: "completed",
-    Action.ENTITY_ID: "entity_id",
-    Action.PATCH: "nested_patch",
-    Action.WHOLE: "whole",
-    Action.RENAME: "to_wire.renamed",
-    Action.SIGNAL: "to_wire.signal_argument",
-    Action.RESPOND: "to_wire.response",
-}
 
 Use = Callable[[str], str]
 """Imports a name of the runtime into the generated module, and returns it."""
@@ -36,25 +20,13 @@ def converted(ex: PyExpr, how: Conversion, handler: str, use: Use) -> PyExpr:
     """Return an expression that applies a conversion to `ex`, in the handler of that name."""
     if how.first is not None:
         ex = converted(ex, how.first, handler, use)
-    if how.action in _WITH_LAYOUT:
-        call = f"self.app.codecs.{_WITH_LAYOUT[how.action]}({ex.text}, {literal(how.layout)})"
-        return PyExpr(call, static="Value")
-    if how.action is Action.LOWERCASE:
-        return PyExpr(f"{use('std')}.lowercase({ex.text})", static="Value")
-    if how.action in (Action.CHECK, Action.ADAPT):
-        assert how.wanted.ref is not None
-        method, label = ("returned", handler) if how.returned else ("typed", how.label)
-        declared = string(runtime_type(how.wanted.ref))
-        return PyExpr(
-            f"self.app.codecs.{method}({ex.text}, {declared}, {string(label)})", static="Value"
-        )
-    helper = _HELPERS.get(how.action) or f"as_{how.wanted.kind.lower()}"
-    text = f"{use('ops')}.{helper}({ex.text})"
-    return (
-        PyExpr(text, k.BOOL, static="bool")
-        if helper == "condition"
-        else PyExpr(text, static="Value")
-    )
+    function, args = how.runtime_call(handler)
+    owner, _, name = function.partition(".")
+    owner = "self.app.codecs" if owner == "codecs" else use(owner)
+    text = f"{owner}.{name}({', '.join([ex.text, *map(literal, args)])})"
+    if how.action is Action.CONDITION:
+        return PyExpr(text, k.BOOL, static="bool")
+    return PyExpr(text, static="Value")
 
 
 def as_result(ex: PyExpr, annotation: str, use: Use) -> str:

@@ -15,7 +15,7 @@ The places say where the builtin may run besides its handler:
   yet, so the cost must be linear. A clock must be so coarse that the handler nearly always gets
   the same reading.
 * `I`: in an index, which stores scalars and Lists of them.
-* `C`: in the compiler, for a default. The result must be data.
+* `C`: in the compiler, for a default.
 
 The notes are the `Effect`s in capitals, and words for the other members of `Builtin`.
 """
@@ -177,11 +177,11 @@ word_count        0..1  Map        -      --C  rare
 par_word_count    0..1  Map        -      --C
 
 [responses]
-response          0..   Map        -      ---  pairs=2
-html              0..2  Map        -      ---
-redirect          0..1  Map        -      ---
-sse               0..   Map        -      ---
-markup            1..1  Any        -      ---  late
+response          0..   Map        -      --C  pairs=2
+html              0..2  Map        -      --C
+redirect          0..1  Map        -      --C
+sse               0..   Map        -      --C
+markup            1..1  Any        -      --C  late
 stream_csv        1..2  Map        -      ---  ENVIRONMENT late
 stream_jsonl      1..2  Map        -      ---  ENVIRONMENT late
 

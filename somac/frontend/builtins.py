@@ -308,3 +308,10 @@ def _distance(a: bytes, b: bytes) -> int:
             current.append(min(previous[j] + 1, current[-1] + 1, change))
         previous = current
     return previous[-1]
+
+
+def std_name(builtin: Builtin) -> str:
+    """Return the name of a builtin's function in `somart.std`."""
+    if builtin is ROUND_PLACES:
+        return "round_places"
+    return "with_" if builtin.name == "with" else builtin.name

@@ -77,7 +77,7 @@ def with_folded_default(param: n.Param, program: Program) -> n.Param:
 
     Stored digests of rules and migrations cover the result, so no more may be folded here.
     """
-    if param.default is None or not has_named_default(param):
+    if param.default is None or not has_named_default(param) or _has_markup(param.default):
         return param
     default = rewrite(param.default, partial(_folded, program))
     match default:
@@ -87,6 +87,18 @@ def with_folded_default(param: n.Param, program: Program) -> n.Param:
             literal = default if is_valid else _evaluated(default, program)
             default = text if literal is default else literal
     return param if default is param.default else replace(param, default=default)
+
+
+def digested_default(param: n.Param, program: Program) -> n.Expr | None:
+    """Return a default in the form that stored digests cover, in which markup is folded too."""
+    if param.default and has_named_default(param) and _has_markup(param.default):
+        return rewrite(param.default, partial(_folded, program))
+    return param.default
+
+
+def _has_markup(default: n.Expr) -> bool:
+    """Return whether a default calls `markup`, which could not escape a folded interpolation."""
+    return any(isinstance(x, n.Call | n.Name) and x.name == "markup" for x in walk(default))
 
 
 def _makes(name: str, declared: n.TypeRef) -> bool:

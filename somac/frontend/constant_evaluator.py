@@ -12,25 +12,25 @@ defaults. The standard library is loaded only for a constant that calls a builti
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from decimal import Decimal
 
 from somart.core import ops
-from somart.core.errors import FAILURES
 from somart.core.values import Value, Variant, text
 from somart.core.values.decimals import parse_decimal
 from somart.core.values.scalars import FORMATS
 
 from . import limits
 from . import nodes as n
-from .ast_walk import rewrite, walk
+from .ast_walk import children, rewrite, walk
 from .builtin_types import formatted_types
-from .builtins import BUILTINS, ROUND_PLACES, Builtin
+from .builtins import BUILTINS, ROUND_PLACES, Builtin, std_name
 from .constant_types import ConstantTypes, NotConstant
 from .constants import constant_problem
 from .decimals import has_decimals
 from .program import Program
+from .shorthands import spread_binding
 from .typed_literals import ANY, field_types, inner_type, is_inline_list, with_typed_literals
 
 __all__ = ["NotConstant", "evaluate"]
@@ -39,7 +39,6 @@ _OPERATORS: dict[str, Callable[[Value, Value], Value]] = {
     **{"+": ops.add, "-": ops.sub, "*": ops.mul, "/": ops.div, "%": ops.mod},
     **{"==": ops.eq, "!=": ops.ne, "<": ops.lt, "<=": ops.le, ">": ops.gt, ">=": ops.ge},
 }
-_USES_WIRE_NAMES = ("to_json", "to_csv", "url_encode")
 
 
 def evaluate(node: n.Expr, program: Program, declared: n.TypeRef = ANY) -> Value:
@@ -49,9 +48,9 @@ def evaluate(node: n.Expr, program: Program, declared: n.TypeRef = ANY) -> Value
     """
     try:
         return _Evaluator(program).typed(node, declared)
-    except FAILURES as failure:
-        if isinstance(failure, NotConstant):
-            raise
+    except NotConstant:
+        raise
+    except Exception as failure:  # of any class, as `check` has not validated the types yet
         raise NotConstant(f'it fails with "{failure}"') from None
 
 
@@ -63,6 +62,16 @@ def _is_type_free(node: n.Node, program: Program) -> bool:
         case n.Unary(op) | n.Binary(op):
             return op in ("+", "-", "*")
     return isinstance(node, n.Literal | n.Unit | n.Hole | n.ListLit | n.Name | n.Record)
+
+
+def _written_nodes(constant: n.Node) -> Iterator[n.Node]:
+    """Yield the nodes of a constant, without those that the expansion of a spread has added."""
+    pending = [constant]
+    while pending:
+        node = pending.pop()
+        node = binding.value if (binding := spread_binding(node)) else node
+        yield node
+        pending += reversed(list(children(node)))
 
 
 class _Evaluator:
@@ -81,15 +90,15 @@ class _Evaluator:
         return value
 
     def _types_of(self, constant: n.Expr) -> ConstantTypes | None:
-        program, nodes = self._program, list(walk(constant))
-        if all(_is_type_free(node, program) for node in nodes):
+        program = self._program
+        if all(_is_type_free(node, program) for node in walk(constant)):
             return None
-        for node in nodes:
+        for node in _written_nodes(constant):
             if problem := constant_problem(node, program):
                 raise NotConstant(f"it {problem}")
         if program.type_constant is None:
             raise NotConstant("its types are unknown")
-        return program.type_constant(constant, program)
+        return program.type_constant(constant, program, self._inner_default)
 
     # --- Decimal literals -------------------------------------------------------------------------
 
@@ -124,7 +133,7 @@ class _Evaluator:
 
     def _value(self, node: n.Node) -> Value:
         value = self._unconverted(node)
-        return self._types.converted(node, value, self._converted) if self._types else value
+        return self._types.converted(node, value) if self._types else value
 
     def _unconverted(self, node: n.Node) -> Value:
         match node:
@@ -134,13 +143,16 @@ class _Evaluator:
                 return value
             case n.Unit():
                 return None
-            case n.Str(type=None):
-                return "".join(map(self._text, node.parts))
+            case n.Str():
+                parts = _parts(node)
+                return "".join(x if isinstance(x, str) else text(self._hole(x)) for x in parts)
+            case n.Match() if binding := spread_binding(node):
+                return self._value(binding.value)
             case n.ListLit(items):
                 return self._values(items)
             case n.Name() | n.Call() | n.Record() if node.name in self._program.variants:
                 return self._variant(node)
-            case n.Record(name, fields) if name in self._program.records:
+            case n.Record(name, fields):
                 return self._record(name, fields)
             case n.Call():
                 return self._call(node)
@@ -159,17 +171,14 @@ class _Evaluator:
     def _values(self, nodes: Iterable[n.Node]) -> list[Value]:
         return list(map(self._value, nodes))
 
-    def _text(self, part: str | n.Hole) -> str:
-        if isinstance(part, str):
-            return part
-        if part.expr is None:
-            return f"{{{part.text}}}"
+    def _hole(self, part: n.Hole) -> Value:
+        assert part.expr is not None
         names = (node.name for node in walk(part.expr) if isinstance(node, n.Call))
         if not self._program.has.resolved_names and any(
             name in BUILTINS and BUILTINS[name].late for name in names
         ):
             raise NotConstant(f"this edition does not evaluate `{{{part.text}}}` in a string")
-        return text(self._value(part.expr))
+        return self._value(part.expr)
 
     def _binary(self, node: n.Binary) -> Value:
         left = self._value(node.left)
@@ -193,8 +202,10 @@ class _Evaluator:
                 written = digits.digits if isinstance(digits, n.Float) else digits.value
                 if (exact := parse_decimal(written or repr(digits.value))) is not None:
                     return exact
-            case "from_json", (source, n.Str(type=n.TypeRef("Any"))):  # as edition 2028 reads it
-                return _function("typed_from_json")(self._value(source), "Any")
+            case "markup", (template, *_) if self._types:
+                if not isinstance(template, n.Str):
+                    raise NotConstant("`markup` needs a string literal")
+                return self._types.markup(_parts(template), self._hole)
         builtin, values = self._builtin(call), self._values(args)
         if name == "decimal" and isinstance(args[0], n.Float) and args[0].digits:
             values[0] = args[0].digits
@@ -202,9 +213,11 @@ class _Evaluator:
             return values
         if name == "range" and ops.gt(ops.sub(*values[1::-1]), limits.CONSTANT_NODES):
             raise NotConstant(f"it has more than {limits.CONSTANT_NODES} parts")
-        typed = self._types.ordered(call) if self._types else None
-        function = typed or _function("round_places" if builtin is ROUND_PLACES else name)
-        return self._apply(function, values)
+        if self._types:
+            return self._types.call(call, std_name(builtin), values)
+        from somart.core import std
+
+        return getattr(std, name)(*values)
 
     def _builtin(self, call: n.Call) -> Builtin:
         if problem := constant_problem(call, self._program):
@@ -214,25 +227,8 @@ class _Evaluator:
             raise NotConstant(f"`{name}` runs only in a handler")
         if len(call.args) < max(builtin.min_args, 2 if name == "range" else 0):
             raise NotConstant(f"`{name}` has too few arguments")
-        if name in _USES_WIRE_NAMES and any(map(self._is_declared, walk(call))):
-            raise NotConstant(f"`{name}` of a declared type runs only in a handler")
         has_places = name == "round" and call.args[1:] and self._program.has.decimals
         return ROUND_PLACES if has_places else builtin
-
-    def _is_declared(self, node: n.Node) -> bool:
-        is_named = isinstance(node, n.Name | n.Call) and node.name in self._program.variants
-        return is_named or isinstance(node, n.Record)
-
-    def _apply(self, function: Callable[..., Value], values: list[Value]) -> Value:
-        from somart.core.model.stored_types import StoredTypes
-        from somart.core.validation.codecs import TESTED_CODECS, Codecs
-
-        # Some builtins read the edition from the codecs of their caller.
-        token = TESTED_CODECS.set(Codecs(StoredTypes(strict=self._program.has.enforced_types)))
-        try:
-            return function(*values)
-        finally:
-            TESTED_CODECS.reset(token)
 
     def _variant(self, node: n.Name | n.Call | n.Record) -> Value:
         info = self._program.variants[node.name]
@@ -289,13 +285,15 @@ class _Evaluator:
         for field in record.fields if record else ():
             if field.name in entries:
                 continue
-            if field.default is not None and not any(field is outer for outer in self._expanding):
-                values[field.name] = self._inner_default(field, field.default)
+            if (default := self._inner_default(field)) is not None:
+                values[field.name] = default
             elif is_complete and (field.type.optional or field.type == ANY):
                 values[field.name] = None
         return values
 
-    def _inner_default(self, field: n.Param, default: n.Expr) -> Value:
+    def _inner_default(self, field: n.Param) -> Value:
+        if field.default is None or any(field is outer for outer in self._expanding):
+            return None
         self._expansions += 1
         if (
             self._expansions > limits.RECORD_EXPANSIONS
@@ -303,13 +301,14 @@ class _Evaluator:
         ):
             raise NotConstant("its records have too many nested defaults")
         self._expanding.append(field)
-        value = self.typed(default, field.type)
+        value = self.typed(field.default, field.type)
         self._expanding.pop()
         return value
 
 
-def _function(name: str) -> Callable[..., Value]:
-    from somart.core import std
-
-    function: Callable[..., Value] = getattr(std, "with_" if name == "with" else name)
-    return function
+def _parts(node: n.Str) -> list[str | n.Hole]:
+    """Return the parts of a string. Braces that contain no expression are text."""
+    return [
+        f"{{{part.text}}}" if isinstance(part, n.Hole) and part.expr is None else part
+        for part in node.parts
+    ]

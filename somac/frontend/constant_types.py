@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Protocol
 
 from somart.core.values import Value
 
 from . import nodes as n
 
-Store = Callable[[Value, n.TypeRef], Value]
-"""Returns a value in the form that a declared type stores."""
+FieldDefault = Callable[[n.Param], Value]
+"""Returns the default of a field, or None if it has none or is being evaluated."""
 
 
 class NotConstant(ValueError):
@@ -20,7 +20,7 @@ class NotConstant(ValueError):
 class ConstantTypes(Protocol):
     """What the type checker has decided for the nodes of one constant."""
 
-    def converted(self, node: n.Node, value: Value, store: Store) -> Value:
+    def converted(self, node: n.Node, value: Value) -> Value:
         """Return the value of a node after its conversions. Raises NotConstant."""
 
     def operator(self, node: n.Binary) -> Callable[[Value, Value], Value] | None:
@@ -29,5 +29,8 @@ class ConstantTypes(Protocol):
     def field(self, node: n.Field, target: Value) -> Value:
         """Return the entry or the property that a node reads. Raises NotConstant."""
 
-    def ordered(self, call: n.Call) -> Callable[..., Value] | None:
-        """Return the function of a builtin that sorts or groups by typed keys, or else None."""
+    def call(self, node: n.Call, name: str, values: list[Value]) -> Value:
+        """Return the result of a builtin. `name` is its function in `std` for untyped values."""
+
+    def markup(self, parts: Sequence[str | n.Hole], value: Callable[[n.Hole], Value]) -> Value:
+        """Return markup, with each interpolation escaped for its context. Raises NotConstant."""

@@ -103,6 +103,14 @@ def record_with_spread(record: n.Record) -> n.Match:
     return _match(n.Unit(span=span), span, (n.Wildcard(), _block(span, typed, _result(span))))
 
 
+def spread_binding(node: n.Node) -> n.Let | None:
+    """Return the `let` in a result of `record_with_spread`, or None for another node."""
+    match node:
+        case n.Match(n.Unit(), (n.Arm(body=n.Block((n.Let(name) as binding, _))),)):
+            return binding if name == _VALUE else None
+    return None
+
+
 def type_value(ref: n.TypeRef) -> n.Str:
     """Return the argument that stands for a type in `from_json(text, T)`."""
     return replace(_string(type_text(ref, constraints=True), ref.span), type=ref)

@@ -8,12 +8,12 @@ from somart.core.values import Value
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtin_types import formatted_types
 from ..frontend.constant_defaults import has_named_default, is_literal, scalar_literal
 from ..frontend.constant_evaluator import NotConstant, evaluate
 from ..frontend.decimals import has_decimals
 from ..frontend.program import Program, per_program
 from .runtime_types import runtime_type
+from .type_facts import codecs_for
 
 __all__ = ["NotConstant", "default_literal", "default_of", "default_problem", "param_default"]
 
@@ -82,34 +82,10 @@ def _literal(param: n.Param, program: Program) -> n.Expr | None:
 
 
 def _validate(value: Value, declared: n.TypeRef, program: Program) -> None:
-    # Few programs get here, and `check` starts faster without the codecs.
-    from somart.core.model.stored_types import StoredField, StoredRecord, StoredSum, StoredTypes
-    from somart.core.validation.codecs import Codecs
-    from somart.core.validation.declared_types import WITHIN
-    from somart.core.validation.mismatch import TypeMismatch
+    from somart.core.validation.declared_types import WITHIN  # few programs get here
 
-    def record(name: str, types: dict[str, n.TypeRef], partial: bool = False) -> StoredRecord:
-        fields = (StoredField(key, key, runtime_type(ref)) for key, ref in types.items())
-        return StoredRecord(name, name, tuple(fields), partial)
-
-    def variant(decl: n.VariantDecl) -> StoredRecord:
-        positions = {str(at): ref for at, ref in enumerate(decl.types)}
-        return record(decl.name, positions | dict(decl.fields))
-
-    types = StoredTypes(
-        {
-            name: record(name, {field.name: field.type for field in shape.fields}, shape.partial)
-            for name, shape in program.records.items()
-        },
-        {
-            name: StoredSum(name, tuple(map(variant, variants.values())))
-            for name, variants in program.sums.items()
-        },
-        has_decimals(program),
-        tuple(formatted_types(program)),
-        program.has.enforced_types,
-    )
+    text = runtime_type(declared)
     try:
-        Codecs(types).of(runtime_type(declared)).convert(value, WITHIN)
-    except TypeMismatch as mismatch:
+        codecs_for([text], program).of(text).convert(value, WITHIN)
+    except Exception as mismatch:  # or an invalid declaration, which `check` reports too
         raise NotConstant(str(mismatch)) from None

@@ -10,6 +10,7 @@ from hashlib import sha256
 from ..frontend import nodes as n
 from ..frontend.ast_dump import written_class
 from ..frontend.ast_walk import bound_names, walk
+from ..frontend.constant_defaults import digested_default
 from ..frontend.printer import expr_text
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from .bodies import Body, handler_body
@@ -86,7 +87,8 @@ class _NormalForm:
         return {field.name: field for one in records if one for field in one.fields}
 
     def whole(self) -> object:
-        return self._of((*((one.type, one.default) for one in self._params), self._body.root))
+        params = ((param.type, digested_default(param, self._program)) for param in self._params)
+        return self._of((*params, self._body.root))
 
     def _of(self, node: object) -> object:
         match node:

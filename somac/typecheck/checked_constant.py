@@ -9,31 +9,40 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
-from functools import partial
-from typing import TYPE_CHECKING, cast
+from functools import cached_property, partial
+from operator import attrgetter
+from types import SimpleNamespace
+from typing import TYPE_CHECKING
 
 from somart.core import ops
-from somart.core.model.stored_types import StoredTypes
+from somart.core.model.stored_types import Encoded
+from somart.core.storage.default_codec import encode_default
 from somart.core.values import Value
+from somart.core.values.response_marker import response_property
 
 from ..frontend import nodes as n
-from ..frontend.constant_types import NotConstant, Store
+from ..frontend.ast_walk import walk
+from ..frontend.constant_types import FieldDefault, NotConstant
 from ..frontend.decimals import BUILTIN, has_decimals
 from ..frontend.program import Program, sections
-from .conversions import Action, Conversion
+from ..resolve.html_contexts import read_template
+from ..resolve.runtime_types import runtime_type
+from ..resolve.type_facts import codecs_for
+from .conversions import Conversion
 from .model import Type
 from .orders import enums_in, has_typed_items, key_count, named_fields, sort_keys
 from .program_types import infer
 
 if TYPE_CHECKING:
     from somart.core.std.sorting import Order
+    from somart.core.validation.codecs import Codecs
 
-_HELPERS: dict[Action, Callable[[Value], Value]] = {
-    Action.CONDITION: ops.condition,
-    Action.UNMARK: ops.unmarked,
-    Action.INT_KEYS: ops.by_int_keys,
+_FIELD_READERS: dict[str, Callable[[Value, str], Value]] = {
+    "entry": ops.entry,
+    "property": ops.field,
+    "either": ops.own_field,
+    "response": response_property,
 }
-_FIELD_READERS = {"entry": ops.entry, "property": ops.field, "either": ops.own_field}
 
 
 def _program_of(constant: n.Expr, program: Program) -> Program:
@@ -56,12 +65,61 @@ def _program_of(constant: n.Expr, program: Program) -> Program:
 class CheckedConstant:
     """The `ConstantTypes` of one constant. Each of its nodes must occur in it only once."""
 
-    def __init__(self, constant: n.Expr, program: Program) -> None:
-        self._program = program
+    def __init__(self, constant: n.Expr, program: Program, default: FieldDefault) -> None:
+        self._constant, self._program, self._default = constant, program, default
         self._types = infer(_program_of(constant, program))
 
-    def converted(self, node: n.Node, value: Value, store: Store) -> Value:
-        return _applied(self._types.conversion(node), value, store)
+    @cached_property
+    def _codecs(self) -> Codecs:
+        """The codecs of the constant's own types, since the defaults of others may need it."""
+        variants, declared = self._program.variants, []
+        for node in walk(self._constant):
+            match node:
+                case n.Name(name) | n.Call(name) | n.Record(name):
+                    declared.append(variants[name].type_name if name in variants else name)
+                case n.Str(type=n.TypeRef() as ref) | n.Let(type=n.TypeRef() as ref):
+                    declared.append(runtime_type(ref))
+        return codecs_for(declared, self._program, self._encoded_default)
+
+    def _encoded_default(self, field: n.Param) -> Encoded | None:
+        value = self._default(field)
+        return None if value is None else encode_default(value)
+
+    def converted(self, node: n.Node, value: Value) -> Value:
+        return self._applied(self._types.conversion(node), value)
+
+    def _applied(self, how: Conversion | None, value: Value) -> Value:
+        if how is None:
+            return value
+        from somart.core import std
+
+        name, args = how.runtime_call("")
+        function = attrgetter(name)(SimpleNamespace(ops=ops, std=std, codecs=self._codecs))
+        return function(self._applied(how.first, value), *args)
+
+    def call(self, node: n.Call, name: str, values: list[Value]) -> Value:
+        from somart.core import std
+        from somart.core.validation.codecs import TESTED_CODECS
+
+        match node.args:
+            case _, n.Str(type=n.TypeRef() as declared), *_:
+                name, values = f"typed_{name}", [values[0], runtime_type(declared), *values[2:]]
+        function = self._ordered(node) or getattr(std, name)
+        token = TESTED_CODECS.set(self._codecs)
+        try:
+            return function(*values)
+        finally:
+            TESTED_CODECS.reset(token)
+
+    def markup(self, parts: Sequence[str | n.Hole], value: Callable[[n.Hole], Value]) -> Value:
+        from somart.core import std
+
+        template = read_template(parts)
+        if template.problems:
+            raise NotConstant(template.problems[0].message)
+        escapes = (getattr(std, context) for context in template.contexts)
+        texts = [part if isinstance(part, str) else next(escapes)(value(part)) for part in parts]
+        return std.markup("".join(texts))
 
     def operator(self, node: n.Binary) -> Callable[[Value, Value], Value] | None:
         if function := self._types.time_function(node):
@@ -88,7 +146,7 @@ class CheckedConstant:
 
     # --- Orders -----------------------------------------------------------------------------------
 
-    def ordered(self, call: n.Call) -> Callable[..., Value] | None:
+    def _ordered(self, call: n.Call) -> Callable[..., Value] | None:
         match call.name, call.args:
             case "sort", (rows, *_) if self._program.has.typed_sort:
                 return self._sorted_items(self._types.of(rows))
@@ -150,22 +208,3 @@ class CheckedConstant:
         from somart.core.std.sorting import Order
 
         return Order(kinds or {}, {name: tuple(self._program.sums[name]) for name in enums})
-
-
-def _applied(how: Conversion | None, value: Value, store: Store) -> Value:
-    """Return a value after a conversion. Raises NotConstant if that needs a running program."""
-    if how is None:
-        return value
-    value = _applied(how.first, value, store)
-    match how.action:
-        case Action.WIDEN:
-            return ops.as_float(value) if how.wanted.kind == "Float" else ops.as_decimal(value)
-        case Action.CHECK | Action.ADAPT if how.wanted.ref is not None:
-            return store(value, how.wanted.ref)
-        case Action.COMPARE:
-            from somart.core.validation.codecs import Codecs
-
-            return Codecs(StoredTypes()).without_nulls(value, cast(tuple[str, ...], how.layout))
-        case action if action in _HELPERS:
-            return _HELPERS[action](value)
-    raise NotConstant("it needs a conversion that runs only in a handler")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import NamedTuple
 
+from ..resolve.runtime_types import runtime_type
 from . import model as t
 from .declarations import RECORD_MARK, Declarations
 from .model import Type
@@ -30,6 +31,24 @@ class Action(Enum):
     RESPOND = auto()  # a response remembers the layout of its body
 
 
+_FUNCTIONS = {
+    Action.CONDITION: "ops.condition",
+    Action.UNMARK: "ops.unmarked",
+    Action.INT_KEYS: "ops.by_int_keys",
+    Action.LOWERCASE: "std.lowercase",
+}
+_WITH_LAYOUT = {
+    Action.COMPARE: "without_nulls",
+    Action.COMPLETE: "completed",
+    Action.ENTITY_ID: "entity_id",
+    Action.PATCH: "nested_patch",
+    Action.WHOLE: "whole",
+    Action.RENAME: "to_wire.renamed",
+    Action.SIGNAL: "to_wire.signal_argument",
+    Action.RESPOND: "to_wire.response",
+}
+
+
 class Conversion(NamedTuple):
     """A conversion of one value. `label` names the value in an error message.
 
@@ -44,6 +63,16 @@ class Conversion(NamedTuple):
     returned: bool = False
     layout: object = None
     first: Conversion | None = None
+
+    def runtime_call(self, handler: str) -> tuple[str, tuple[object, ...]]:
+        """Return the function in `ops`, `std` or `codecs`, and its arguments after the value."""
+        if self.action in _WITH_LAYOUT:
+            return f"codecs.{_WITH_LAYOUT[self.action]}", (self.layout,)
+        if self.action in (Action.CHECK, Action.ADAPT):
+            assert self.wanted.ref is not None
+            method, label = ("returned", handler) if self.returned else ("typed", self.label)
+            return f"codecs.{method}", (runtime_type(self.wanted.ref), label)
+        return _FUNCTIONS.get(self.action) or f"ops.as_{self.wanted.kind.lower()}", ()
 
 
 def action_for(declarations: Declarations, found: Type, wanted: Type) -> Action | None:

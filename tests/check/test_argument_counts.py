@@ -7,9 +7,8 @@ import pytest
 from checked_programs import app_of, errors
 
 from somac.check.names.argument_counts import METHODS
-from somac.codegen.lowering import std_name
 from somac.codegen.lowering.cell_operations import ARGUMENT_COUNTS as CONTEXT_CALLS
-from somac.frontend.builtins import BUILTINS, Effect
+from somac.frontend.builtins import BUILTINS, Effect, std_name
 from somac.frontend.slot_operations import OPERATIONS
 from somart import std
 from somart.core.errors import SomaError
@@ -124,7 +123,7 @@ LIBRARY = {
 def outcome(name, args):
     """Return a builtin's result or its error."""
     try:
-        result = getattr(std, std_name(name))(*args)
+        result = getattr(std, std_name(BUILTINS[name]))(*args)
     except SomaError as error:
         return str(error)
     # No two streams are equal, so their headers are compared.
@@ -147,7 +146,7 @@ def test_declared_arity_matches_the_runtime(name, tmp_path, monkeypatch):
     if builtin.min_args == builtin.max_args:  # a fixed argument count
         named = [
             p
-            for p in inspect.signature(getattr(std, std_name(name))).parameters.values()
+            for p in inspect.signature(getattr(std, std_name(BUILTINS[name]))).parameters.values()
             if p.kind is p.POSITIONAL_OR_KEYWORD
         ]
         assert len(named) == builtin.max_args

@@ -138,6 +138,26 @@ def test_the_compiler_gets_the_result_of_the_runtime_or_none(name, args):
             evaluate(call, program_and_app()[0])
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("edition", [None, "2028"])
+def test_each_pure_builtin_gives_a_default_the_value_that_it_has_in_a_handler(edition):
+    pure = [f"{name}({args})" for name, args in CALLS if not BUILTINS[name].effects]
+    constants = [call for call in pure if "=>" not in call]
+    source = "\n".join(f"""const C{at} = [{call}]
+        setting S{at}: List = C{at}
+        cell type R{at} {{ x: List = C{at} }}
+        cell A{at} {{
+            on given(x: List = C{at}) {{
+                [x, from_json("{{}}", R{at}).x, S{at}, C{at}]
+            }}
+        }}""" for at, call in enumerate(constants))
+    program = load_text(source, edition=edition).program
+    app = App(load_in_memory(generate(program, Manifest(), runtime="somart")))
+    for at, call in enumerate(constants):
+        *defaults, constant = map(repr, app.call(f"A{at}", "given"))
+        assert defaults == [constant] * 3, call
+
+
 def test_an_index_can_call_exactly_the_builtins_that_may_run_in_one():
     rows = {name for name, builtin in BUILTINS.items() if builtin.runs_in_index}
     assert rows == row_expression.BUILTINS - {"round_places", "add_time", "time_between"}

@@ -10,6 +10,8 @@ from somac.check import check
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
 from somac.manifest import Manifest
+from somac.resolve.meaning import condition_digest
+from somac.resolve.name_resolution import resolve
 from somart import App
 
 CONSTANTS = [
@@ -59,6 +61,19 @@ CONSTANTS = [
     ("Any", 'max_by(ROWS, "size")'),
     ("List", 'agg(ROWS, "size", "code:max")'),
     ("List", 'agg(ROWS, "size", "code", "count")'),
+    # These need the codecs of declared types.
+    ("String", "to_json(ITEM)"),
+    ("String", "to_json({ items: [ITEM], shapes: [Circle(1), Box { width: 2 }], size: Small })"),
+    ("String", "to_csv([ITEM, ITEM])"),
+    ("String", "url_encode(ITEM)"),
+    ("List", 'distinct([Note { text: "a" }, { text: "a" }])'),
+    ("List", "distinct([Point { x: 1.0 }, { x: 1.0 }, { x: 2.0 }])"),
+    ("Item", "Item { ...ITEM, unit_count: SIZE }"),
+    ("Any", 'markup("<a href=\\"/{TAG}\\" title=\\"{TAG}\\">{TAG}{SIZE}{BOLD}</a>")'),
+    ("Any", '"<b>{TAG}</b>" |> markup'),
+    ("Any", "html(BOLD)"),
+    ("Any", "response(201, { items: [ITEM] })"),
+    ("Any", "response(201, ITEM).status"),
 ]
 SHARED = """const WORD = "tea"
 const SIZE = 7
@@ -68,6 +83,10 @@ cell type Point { x: Float, day: Date = "2028-01-01" }
 cell type Hold { m: Map<Int, String> }
 cell type Note { text: String, tag: String? }
 cell type Price { net: Decimal }
+cell type Item [camel_case, omit_null] { item_code: String, unit_count: Int = 1, note: String? }
+const ITEM = Item { item_code: "a" }
+const TAG = "<i> &"
+const BOLD = markup("<b>{TAG}</b>")
 const HOLD = Hold { m: { "10": "a", "9": "b" } }
 const ROWS = [{ code: "9", size: Small }, { code: "10", size: Large }, { code: "8", size: Large }]
 """
@@ -113,7 +132,6 @@ def test_a_default_equals_its_constant_at_run_time():
         ("Int", "idiv(SIZE, 0)", ["W384"]),
         ("List<Int>", "range(0, 1000000000000)", ["W384"]),
         ("Point", "{ x: uppercase(WORD) }", ["W384"]),
-        ("List", 'distinct([Note { text: "a" }, { text: "a" }])', ["W384"]),
         ("Decimal", "-19.90", ["E113"]),
         ("Date", "()", []),
         ("Date", 'date("2000-02-30")', ["E187"]),
@@ -123,6 +141,60 @@ def test_a_default_equals_its_constant_at_run_time():
 )
 def test_a_constant_that_gives_no_valid_default_is_reported(kind, value, codes):
     assert reported(f"{SHARED}const C = {value}\ncell A {{ on f(x: {kind} = C) {{ x }} }}") == codes
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        "response(201, { items: [ITEM] })",
+        "response(404, ITEM)",
+        'redirect("/a")',
+        "html(BOLD)",
+        "BOLD",
+    ],
+)
+def test_a_default_is_sent_as_its_constant_is(value):
+    source = f"""{SHARED}const C = {value}
+        setting S: Any = C
+        cell type R {{ x: Any = C }}
+        cell A {{
+            on constant() [POST "/constant"] {{ C }}
+            on parameter(x: Any = C, n: Int = 0) [POST "/parameter"] {{ x }}
+            on inner() [POST "/inner"] {{ parameter() }}
+            on field(r: R) [POST "/field"] {{ r.x }}
+            on configured() [POST "/setting"] {{ S }}
+        }}"""
+    assert reported(source) == []
+    service = Service(source)
+    for path in ("/parameter", "/inner", "/field", "/setting"):
+        assert service.post(path, {}) == service.post("/constant", {}), path
+    assert service.post("/field", {"x": {"_status": 404, "_body": ""}}).status == 200
+    assert service.get("/openapi.json").status == 200
+    ast.parse(generate(load_text(source, edition="2028").program, Manifest()).client.text)
+
+
+@pytest.mark.parametrize(
+    ("declared", "value"),
+    [
+        ('{ s: String [pattern("(")] }', 'T { s: trim("a") }'),
+        ('{ s: String [pattern("(")] }', '{ s: trim("a") }'),
+        ('{ variants { X = 1, Y = "y" } }', "first([X])"),
+        ('[tag("t")] { variants { X(Int, Int) } }', "from_json(to_json(X(1, 2)))"),
+    ],
+)
+def test_an_invalid_type_in_a_default_gets_its_own_error(declared, value):
+    source = f"cell type T {declared}\nconst C = {value}\ncell A {{ on f(x: T = C) {{ x }} }}"
+    [error] = reported(source.replace(" = C", ""))
+    assert error in reported(source)
+
+
+def test_markup_in_a_default_keeps_its_released_digest():
+    source = (
+        'const TAG = "<i>"  const C = markup("<b>{TAG}</b>")  cell A { on f(x: Any = C) { x } }'
+    )
+    program = load_text(source, edition="2028").program
+    [body] = resolve(program).bodies()
+    assert condition_digest(program, body) == "283ef849182a"
 
 
 def test_a_negative_decimal_keeps_its_digits():
@@ -137,7 +209,9 @@ def test_a_negative_decimal_keeps_its_digits():
 
 
 @pytest.mark.parametrize("edition", [None, "2027", "2028"])
-@pytest.mark.parametrize("value", ["Circle(SIZE)", 'sort_by([{ a: "9" }, { a: "10" }], "a")'])
+@pytest.mark.parametrize(
+    "value", ["Circle(SIZE)", "Undeclared { a: 1 }", 'sort_by([{ a: "9" }, { a: "10" }], "a")']
+)
 def test_a_default_follows_the_edition(edition, value):
     source = f"""{SHARED}const C = {value}
         cell A {{ on given(x: Any = C) {{ [x, C] }} }}"""

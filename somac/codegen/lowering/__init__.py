@@ -7,9 +7,8 @@ calls the runtime's `ops`. A statement's value is computed only where it is used
 `routine.py` selects the module for each construct, whose functions take a `state.Lowering`.
 """
 
-from .builtin_calls import std_name
 from .calls import specialized_method
 from .context import ModuleContext
 from .routine import RoutineLowering
 
-__all__ = ["ModuleContext", "RoutineLowering", "specialized_method", "std_name"]
+__all__ = ["ModuleContext", "RoutineLowering", "specialized_method"]

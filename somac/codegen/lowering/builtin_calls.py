@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...frontend import nodes as n
-from ...frontend.builtins import HIGHER_ORDER, ROUND_PLACES, SETTING
+from ...frontend.builtins import HIGHER_ORDER, SETTING, std_name
 from ...frontend.typed_literals import is_inline_list
 from ...resolve.name_resolution import BuiltinCall
 from ...resolve.runtime_types import runtime_type
@@ -22,6 +22,7 @@ from ..py_expr import (
     PyExpr,
     argument_list,
 )
+from ..stage_marks import unmarked
 from .cell_operations import context_call
 from .higher_order import higher_order_call
 from .state import Lowering
@@ -71,9 +72,8 @@ def builtin_call(
         return lowering.string_of(values[0])
     kind = lowering.kinds.builtin(lowering.routine, target, name, args)
     listed = ", ".join(v.text for v in values)
-    name = "round_places" if target.builtin is ROUND_PLACES else name
     return lowering.awaited(
-        f"{lowering.use('std')}.{std_name(name)}({listed})",
+        f"{lowering.use('std')}.{std_name(target.builtin)}({listed})",
         target.builtin.convention == "async",
         kind,
     )
@@ -103,13 +103,8 @@ def _may_map(lowering: Lowering, args: Sequence[n.Expr]) -> bool:
 def _map_display(lowering: Lowering, args: Sequence[n.Expr]) -> PyExpr:
     values = lowering.operands(args)
     keys = [lowering.string_of(v).text for v in values[::2]]
-    if len(set(keys)) < len(keys):
+    if len(set(map(unmarked, keys))) < len(keys):
         listed = ", ".join(v.text for v in values)
         return PyExpr(f"{lowering.use('std')}.map({listed})", k.MAP)
     items = [f"{key}: {v.text}" for key, v in zip(keys, values[1::2], strict=True)]
     return PyExpr("{" + ", ".join(items) + "}", k.MAP)
-
-
-def std_name(name: str) -> str:
-    """Return a builtin's name in `somart.std`."""
-    return f"{name}_" if name in ("with",) else name

@@ -35,9 +35,10 @@ from ..model.retry_policy import DONE, FAILED, RetryPolicy
 from ..model.rule_spec import RuleSpec
 from ..model.wire_form import received
 from ..model.workflow_spec import WorkflowSpec
+from ..storage.default_codec import decode_default
 from ..storage.interface import TableHandle
 from ..storage.rows import Key, TableEntry
-from ..storage.value_codec import decode, storable
+from ..storage.value_codec import storable
 from ..values import Value, text
 from ..values.response_marker import PROGRESS_STREAM, STREAM, response_property
 from .caught_failures import (
@@ -156,7 +157,9 @@ def _parse_params(params: Sequence[str]) -> tuple[list[str], list[str], dict[str
         names.append(name)
         types.append(declared.strip())
         if default:
-            defaults[name] = decode("json", default) if "{" in default else json.loads(default)
+            defaults[name] = (
+                decode_default("json", default) if "{" in default else json.loads(default)
+            )
     return names, types, defaults
 
 

@@ -14,8 +14,8 @@ from ..model.normalizer import Convert, Normalizer
 from ..model.program_spec import HandlerInfo
 from ..model.stored_types import StoredRecord, StoredTypes, TypeName, parse_type
 from ..model.wire_form import WireForm
+from ..storage.default_codec import decode_default
 from ..storage.interface import TableHandle
-from ..storage.value_codec import decode
 from ..txn.transaction import CURRENT
 from ..values import Value, equal
 from ..values.response_marker import as_data
@@ -51,10 +51,14 @@ class Codecs:
         self._conversions: dict[str, Convert] = {}
         # Types may be recursive, so all exist before any gets its fields.
         for record, stored in [*self._declare_sums(), *self._declare_records()]:
-            record.fields = as_data({one.name: self._build(one.declared) for one in stored.fields})
+            record.fields = as_data(
+                {field.name: self._build(field.declared) for field in stored.fields}
+            )
             install_form_test(record)
             record.defaults = {
-                one.name: decode(*one.default) for one in stored.fields if one.default
+                field.name: decode_default(*field.default)
+                for field in stored.fields
+                if field.default
             }
             record.wire_defaults = {
                 name: self.to_wire.renamed(default, record.fields[name].name)

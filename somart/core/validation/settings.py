@@ -15,7 +15,7 @@ from ..base.log_escaping import SECRETS
 from ..base.text_decoding import TextDecodingError, decode_text
 from ..errors import SomaError
 from ..model.program_spec import SettingSpec
-from ..storage.value_codec import decode
+from ..storage.default_codec import decode_default
 from ..txn.program import ProgramSpec
 from ..values import Value, text
 from ..values.from_python import from_python
@@ -69,7 +69,7 @@ def default_of(setting: SettingSpec, codec: Type) -> Value:
     """Return a setting's default, or `()` if it has none. Raises TypeMismatch."""
     if setting.default is None:
         return None
-    value = decode(*setting.default)
+    value = decode_default(*setting.default)
     return codec.accept(value) if type(value) in (int, float) else codec.convert(value, WITHIN)
 
 

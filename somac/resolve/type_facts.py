@@ -1,0 +1,120 @@
+"""Describes a program's declared types for the runtime's codecs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from somart.core.model.stored_types import Encoded, StoredRecord, StoredTypes, parse_type
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import children, walk
+from ..frontend.builtin_types import formatted_types
+from ..frontend.decimals import has_decimals
+from ..frontend.printer import type_text
+from ..frontend.program import Program, per_program
+from .runtime_types import runtime_type
+from .wire_options import wire_options
+
+if TYPE_CHECKING:
+    from somart.core.validation.codecs import Codecs
+
+
+def codecs_for(
+    declared: Iterable[str],
+    program: Program,
+    default: Callable[[n.Param], Encoded | None] = lambda _field: None,
+) -> Codecs:
+    """Return the codecs that the running program has for these types and those inside them."""
+    # Few programs get here, and `check` starts faster without the codecs.
+    from somart.core.validation.codecs import Codecs
+
+    def with_defaults(record: StoredRecord) -> StoredRecord:
+        pairs = zip(record.fields, program.records[record.name].fields, strict=True)
+        fields = (replace(stored, default=default(field)) for stored, field in pairs)
+        return replace(record, fields=tuple(fields))
+
+    types = _stored_types(program)
+    names = {inner.name for text in declared for inner in types.reachable(parse_type(text))}
+    records = {name: with_defaults(types.records[name]) for name in types.records if name in names}
+    sums = {name: types.sums[name] for name in types.sums if name in names}
+    return Codecs(replace(types, records=records, sums=sums))
+
+
+@per_program
+def _stored_types(program: Program) -> StoredTypes:
+    from somart.core.model.program_spec import StorageFacts
+    from somart.core.txn.program import ProgramSpec
+
+    return ProgramSpec(
+        "", (), storage=StorageFacts(**type_facts(program)), **declared_types(program)
+    ).types
+
+
+def declared_types(program: Program) -> dict[str, Any]:
+    """Return the arguments of `ProgramSpec` that list the types."""
+    return {
+        "variants": {name: info.type_name for name, info in program.variants.items()},
+        "records": {
+            name: [(field.name, type_text(field.type)) for field in record.fields]
+            for name, record in program.records.items()
+        },
+        "decimals": has_decimals(program),
+    }
+
+
+def type_facts(program: Program) -> dict[str, Any]:
+    """Return the arguments of `StorageFacts` that configure the codecs."""
+    fields = {
+        f"{name}.{field.name}": runtime_type(field.type)
+        for name, record in program.records.items()
+        for field in record.fields
+    }
+    payloads = {name: _payload(info.decl) for name, info in program.variants.items()}
+    return {
+        "payloads": {name: fields for name, fields in payloads.items() if fields},
+        "constrained": {name: declared for name, declared in fields.items() if "[" in declared},
+        "wire_names": {
+            f"{owner}.{name}": str(variant.wire)
+            for owner, variants in program.sums.items()
+            for name, variant in variants.items()
+            if variant.wire is not None
+        },
+        "patches": [name for name, record in program.records.items() if record.partial],
+        "formats": sorted(formatted_types(program)),
+        "strict_types": program.has.enforced_types,
+        "unchecked_sums": _unchecked_sums(program),
+        "wire": {
+            name: {option: value for option, value in vars(options).items() if value}
+            for name, options in wire_options(program).items()
+        },
+    }
+
+
+def _unchecked_sums(program: Program) -> list[str]:
+    """Return the sum types that a program without an edition treats as Strings.
+
+    They were documentation, so code such as `plan == "Paid"` has worked on their parameters.
+    """
+    if program.has.checked_sums or not program.sums:
+        return []
+    strings = {
+        child.value.casefold()
+        for cell in program.cells
+        for node in walk(cell)
+        if isinstance(node, n.Binary | n.LiteralPattern | n.Method | n.Param)
+        for child in children(node)
+        if isinstance(child, n.Str)
+    }
+    return [
+        owner
+        for owner, variants in program.sums.items()
+        if all(variant.wire is None for variant in variants.values())
+        and not strings.isdisjoint(map(str.casefold, variants))
+    ]
+
+
+def _payload(variant: n.VariantDecl) -> list[tuple[str, str]]:
+    fields = variant.fields or [(str(at), ref) for at, ref in enumerate(variant.types)]
+    return [(name, runtime_type(declared)) for name, declared in fields]
