@@ -194,27 +194,30 @@ def _print_plan(plan: DeployPlan) -> None:
     print_stdout(f"  rollback: {plan.rollback}")
 
 
-def _print(found: Sequence[MigrationFinding], plan: DeployPlan | None, compatible: str) -> None:
-    from ..data.migration_check import DEPENDS_ON_DATA, NO_OLD_FORM, NOT_READY
+def _print(findings: Sequence[MigrationFinding], plan: DeployPlan | None, compatible: str) -> None:
+    from ..data.migration_check import DEPENDS_ON_DATA, NO_OLD_FORM, NOT_READY, REVIEW
 
-    for one in found:
-        print_stdout(f"{_WORDS[one.weight]}: {one.text}{_rows(one.rows)}")
-        if one.hint:
-            print_stdout(f"  = hint: {one.hint}")
-    if plan and (found or plan.steps or plan.downtime):
+    for finding in findings:
+        word = "warning" if finding.hint.startswith(REVIEW) else _WORDS[finding.weight]
+        print_stdout(f"{word}: {finding.text}{_rows(finding.rows)}")
+        if finding.hint:
+            print_stdout(f"  = hint: {finding.hint}")
+    if plan and (findings or plan.steps or plan.downtime or plan.rollback != "yes"):
         _print_plan(plan)
-    weights = {one.weight for one in found}
-    if "breaks" in weights:
-        number = sum(one.weight == "breaks" for one in found)
+    weights = [finding.weight for finding in findings]
+    if number := weights.count("breaks"):
         print_stdout(
             f"not compatible: {number} {'change breaks' if number == 1 else 'changes break'} data"
         )
         return
-    if any(one.text.startswith(NOT_READY) for one in found):
+    if any(finding.text.startswith(NOT_READY) for finding in findings):
         compatible = f"the data fits, but {NOT_READY}"
     elif "stop" in weights:
         compatible = "compatible, but no rolling upgrade: stop all nodes first"
-    elif any(one.hint.startswith(NO_OLD_FORM) for one in found):
+    elif any(finding.hint.startswith(NO_OLD_FORM) for finding in findings):
         compatible += ", as long as every written value has an exact old form"
-    is_open = any(one.hint.startswith(DEPENDS_ON_DATA) for one in found)
-    print_stdout(compatible + " (confirm with `soma migrate DATA NEW.cell`)" * is_open)
+    if any(finding.hint.startswith(REVIEW) for finding in findings):
+        compatible += ", unless a warning above applies"
+    if any(finding.hint.startswith(DEPENDS_ON_DATA) for finding in findings):
+        compatible += " (confirm with `soma migrate DATA NEW.cell`)"
+    print_stdout(compatible)

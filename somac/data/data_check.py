@@ -35,7 +35,7 @@ from somart.core.schema.model import (
     digest_of,
     schema_of,
 )
-from somart.core.schema.survey import Survey
+from somart.core.schema.survey import Finding, Survey
 from somart.core.schema.type_changes import ORPHANS
 from somart.core.storage.hints import pages, yield_to_requests
 from somart.core.txn.job_outbox import decode_job
@@ -49,6 +49,8 @@ if TYPE_CHECKING:
 
 EXAMPLES = 3
 """The keys of a violated constraint that are shown with their reasons."""
+NAMED_RUNS = 10
+"""The ids that are shown of the runs that would not go on from a step."""
 
 
 class DataCheck:
@@ -104,18 +106,32 @@ class DataCheck:
             record = decode_record(entry.value).recognizing(self._schema)
             for finding in scale_findings(record.schemas[0], self._schema, self._members):
                 yield finding
-        judge = Judge(self._app, self._schema, await SchemaCheck(self._app, print).pending())
+        check = SchemaCheck(self._app, print)
+        check.admit_known_runs()
+        judge = Judge(self._app, self._schema, await check.pending())
         verdict = await judge.verdict(record, digest_of(self._schema), None)
-        for one in (*verdict.fatal, *verdict.tolerated):
-            old = next(old for old in record.schemas if one.difference.table in old.tables)
-            found = finding_of(old, self._schema, *one)
-            if (
-                self._schema.has.enforced_schema
-                and one in verdict.tolerated
-                and one.difference.harm == ORPHANS
-            ):
-                found = replace(found, weight="adds", hint="a rollback leaves this data unused")
-            yield found
+        for counted in (*verdict.fatal, *verdict.tolerated, *verdict.continuing):
+            difference = counted.difference
+            old = next(old for old in record.schemas if difference.table in old.tables)
+            finding = finding_of(old, self._schema, *counted)
+            is_kept = self._schema.has.enforced_schema and counted in verdict.tolerated
+            if difference.stops_runs:
+                finding = replace(finding, hint=finding.hint + await self._run_ids(counted))
+            elif is_kept and difference.harm == ORPHANS:
+                finding = replace(finding, weight="adds", hint="a rollback leaves this data unused")
+            yield finding
+
+    async def _run_ids(self, finding: Finding) -> str:
+        """Return the end of a hint that names the first affected runs, if they can be read."""
+        ids, affects = list[str](), finding.difference.affects
+        if affects is None:
+            return ""
+        async for page in pages(self._app.engine, self._survey.tables[finding.difference.table][0]):
+            ids += [f"'{key}'" for key, entry in page if affects(key, entry.value)]
+            if len(ids) > NAMED_RUNS:
+                ids[NAMED_RUNS:] = ["…"]
+                break
+        return f": {', '.join(ids)}"
 
     async def _inferred_schema(self) -> Schema:
         """Return what data without a stored schema shows: its tables, and the states in use."""

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from somart.core.migrations.history import held_back
 from somart.core.model.index_spec import parse_index
 from somart.core.model.migration_spec import MigrationSpec
+from somart.core.schema.comparison import differences
 from somart.core.schema.model import Declaration, Schema, converted_tables, schema_of
 
 from ..plan.descriptions import column_text
@@ -66,6 +67,8 @@ def plan_of(old: Deployed, spec: ProgramSpec, findings: Sequence[MigrationFindin
     unreadable = list(unreadable_findings(old.schema, new))
     obstacles = [*findings, *declaration_findings(old.schema, new), *unreadable]
     rollback = "until a row is written that the old version cannot read" if unreadable else "yes"
+    if any(change.stops_runs for change in differences(new, old.schema)):
+        rollback += ", but the old version cannot continue all workflow runs of the new one"
     for cell, migration, is_held in migrations:
         title = f"migration {migration.number} of '{cell.soma_name}'"
         obstacles.append(rollout_finding(title, migration, is_held))

@@ -34,7 +34,7 @@ from somart.core.schema.comparison import (
     is_validated_later,
     unsafe_writes,
 )
-from somart.core.schema.difference import Difference
+from somart.core.schema.difference import CONTINUES, Difference
 from somart.core.schema.job_changes import callbacks, positions
 from somart.core.schema.migrated import PendingMigrations
 from somart.core.schema.model import JOBS, SLOT, Declaration, Schema, Table, schema_of
@@ -55,6 +55,8 @@ NO_OLD_FORM = "a write that has no exact old form"
 """Begins the hint of a migration whose way back may not cover every value."""
 NOT_READY = "new nodes will not be ready"
 """Begins the text of a finding that stopping all nodes does not settle."""
+REVIEW = "check this before the deploy"
+"""Begins the hint of a finding that is a warning."""
 
 _VALIDATED = f"{DEPENDS_ON_DATA} whether stored rows violate it; old nodes do not enforce it"
 
@@ -79,18 +81,21 @@ class MigrationFinding:
 
 
 def finding_of(
-    old: Schema, new: Schema, found: Difference, rows: int | None = None
+    old: Schema, new: Schema, change: Difference, rows: int | None = None
 ) -> MigrationFinding:
     """Return a difference of schemas as a finding."""
-    if found.harm == WIDENS:
-        return MigrationFinding("stop", f"{found.text}, which old nodes cannot read", STOP)
-    if rows is None and is_validated_later(old, found):
-        return MigrationFinding("adds", found.text, _VALIDATED)
-    draft = draft_of(old, new, found)
-    if found.is_legacy and rows is None:
-        hint = f"{DEPENDS_ON_DATA} whether there are any; if so, {found.remedy}"
-        return MigrationFinding("adds", found.text, hint, draft)
-    return MigrationFinding("breaks", found.text, found.remedy, draft, rows)
+    if change.harm == CONTINUES:
+        hint = change.advice and f"{REVIEW}; {change.advice}"
+        return MigrationFinding("adds", change.text, hint, rows=rows)
+    if change.harm == WIDENS:
+        return MigrationFinding("stop", f"{change.text}, which old nodes cannot read", STOP)
+    if rows is None and is_validated_later(old, change):
+        return MigrationFinding("adds", change.text, _VALIDATED)
+    draft = draft_of(old, new, change)
+    if change.is_legacy and rows is None:
+        hint = f"{DEPENDS_ON_DATA} whether there are any; if so, {change.remedy}"
+        return MigrationFinding("adds", change.text, hint, draft)
+    return MigrationFinding("breaks", change.text, change.remedy, draft, rows)
 
 
 def version_finding(message: str) -> MigrationFinding:
@@ -169,14 +174,24 @@ def rollout_finding(title: str, migration: MigrationSpec, is_held: bool) -> Migr
 def _schema_findings(old: Schema, new: Schema, spec: ProgramSpec) -> Iterator[MigrationFinding]:
     last = {path: old.migrations.get(path, 0) for path in new.migrations}
     pending = PendingMigrations(spec, new, {path: Fence(n, n, n) for path, n in last.items()})
-    found = differences(old, new)
-    remaining = pending.remaining(old, found, is_new=True)
-    yield from (finding_of(old, new, one) for one in remaining)
-    for one in (one for one in found if one not in remaining):
-        number = pending.covered[one.table][0]
-        yield MigrationFinding("adds", f"{one.text}; migration {number} covers it")
-    reported = {one.table for one in found if not (one.is_legacy or is_validated_later(old, one))}
+    changes = differences(old, new)
+    remaining = pending.remaining(old, changes, is_new=True)
+    yield from (finding_of(old, new, change) for change in remaining)
+    if any(change.harm == CONTINUES for change in remaining):
+        yield from _proof_warnings(spec)
+    harmful = [change for change in changes if change.harm != CONTINUES]
+    for change in (change for change in harmful if change not in remaining):
+        number = pending.covered[change.table][0]
+        yield MigrationFinding("adds", f"{change.text}; migration {number} covers it")
+    reported = {x.table for x in harmful if not (x.is_legacy or is_validated_later(old, x))}
     yield from unreadable_findings(old, new, reported)
+
+
+def _proof_warnings(spec: ProgramSpec) -> Iterator[MigrationFinding]:
+    hint = f"{REVIEW}: `soma migrate DATA NEW.cell` tests what it assumes on the stored runs"
+    for rule in (rule for cell in spec.all_cells for rule in cell.soma_rules if not rule.enforced):
+        text = f"the proof of {rule.title} may assume that every run has passed the new code"
+        yield MigrationFinding("adds", text, hint)
 
 
 def unreadable_findings(

@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from hashlib import sha256
 
 from somart.core.model import workflow_spec as w
 from somart.core.model.workflow_spec import StepSpec, generated_name
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.printer import expr_text, type_text
+from ..frontend.printer import type_text
 from ..frontend.program import python_of, sections
 from ..resolve.name_resolution import Resolution
 from ..resolve.policies import BYPASS
 from . import syntax as s
 from .control_flow import Boundary, Code, free_names, head_of, stored_name
 from .errors import MISPLACED, UNSTORABLE, InvalidWorkflow
+from .fingerprints import Fingerprints, digest
 from .outline import Outline, Point, Variables
 from .stored_variables import StoredVariables
 
@@ -35,38 +35,57 @@ class StepLayout:
         condition = node.value if node.kind == w.UNTIL else n.Unit()
         waiting = n.Step("", "", condition, node.result, otherwise=n.Block(point.otherwise))
         self.variables = outline.variables(point, (waiting, *point.rest))
-        before = tuple(sorted(point.context.passed))
-        undos = tuple(f"{x.name}?" if x.context.is_conditional else x.name for x in point.undos)
-        past = (
-            before,
-            undos,
-            point.context.in_undo,
-            self.may_fail,
-            self._form(),
-            expr_text(condition),
-        )
-        digest = sha256(ascii(past).encode()).hexdigest()[:8]
+        spec = self._with_fingerprints(layout, self._unplaced_spec(layout))
+        past = spec.before, spec.behind, spec.undo_contents, spec.in_undo
+        call = spec.callee, spec.arguments, self.may_fail, self._form()
+        version = digest(w.RUN_FORMAT, past, call, spec.variables, spec.origins, spec.shapes)
         roles = [*self._roles()]
         if any(move.target == node.name for move in layout.moves):
             roles.append("enter")
-        self.roles = {x: f"v{digest}" if x == "call" else f"v{digest}_{x}" for x in roles}
+        self.roles = {x: f"v{version}" if x == "call" else f"v{version}_{x}" for x in roles}
+        self.spec = spec._replace(
+            position=f"{point.name} {version} {self._form()}",
+            handlers={role: layout.name(name, node.name) for role, name in self.roles.items()},
+        )
+
+    def _unplaced_spec(self, layout: Layout) -> StepSpec:
+        """Describe the step without its position and handlers, which depend on the rest."""
+        point, node = self.point, self.node
         own = (free_names([node]) & point.scope.keys()) - {layout.id}
         inputs = tuple(sorted(own | self.variables.keys()))
         types = {name: layout.stored.type_at(point.scope[name], node) for name in inputs}
-        self.spec = StepSpec(
+        return StepSpec(
             node.name,
             node.kind,
             node.span.line,
-            f"{point.name} {digest} {self._form()}",
-            before,
-            undos,
+            "",
+            tuple(sorted(point.context.passed)),
+            tuple(f"{x.name}?" if x.context.is_conditional else x.name for x in point.undos),
             {name: type_text(declared) for name, declared in self.variables.items()},
             inputs,
-            {role: layout.name(name, node.name) for role, name in self.roles.items()},
+            {},
             _queue(*self.callee) if self.callee else "",
             point.context.in_undo,
             point.context.branch,
             tuple(name for name in inputs if types[name] != s.optional(types[name])),
+        )
+
+    def _with_fingerprints(self, layout: Layout, spec: StepSpec) -> StepSpec:
+        """Add what only a deploy needs."""
+        point, node, code = self.point, self.node, layout.fingerprints
+        undos = dict(zip(spec.undos, point.undos, strict=True))
+        uses = {name: {undo.flag, *free_names([undo.node])} for name, undo in undos.items()}
+        carried = (name for name in self.variables if name not in point.context.scope)
+        shapes = {name: layout.stored.shape_at(point.scope[name], node) for name in self.variables}
+        return spec._replace(
+            arguments=code.arguments(node, self.callee[1].params if self.callee else ()),
+            behind=code.behind(point),
+            ahead=code.ahead(point),
+            trailing=code.trailing(point),
+            undo_contents={name: code.contents(undo) for name, undo in undos.items()},
+            carried={name: tuple(x for x in undos if name in uses[x]) for name in carried},
+            origins={name: code.origin(name, point) for name in self.variables},
+            shapes={name: shape for name, shape in shapes.items() if shape},
         )
 
     @property
@@ -147,6 +166,7 @@ class Layout:
         self.moves = [move for step in self.conversions for move in step.moves]
         self.skipped = {name for move in self.moves for name in move.skipped}
         self._check_placement(self.outline.code)
+        self.fingerprints = Fingerprints(flow, self.handler)
         self.steps = self._steps()
         if mixed := _mixed_names(step.variables for step in self.steps.values()):
             stored.untyped |= mixed

@@ -25,6 +25,7 @@ from ..typecheck.conversions import action_for
 from ..typecheck.suspensions import Suspension, has_lambda
 from .control_flow import free_names, head_of
 from .errors import MISPLACED, UNSTORABLE, InvalidWorkflow
+from .shapes import shape_of
 from .syntax import ANY, LIST, MAP, item_of, list_of, optional, plain
 
 _KEEP_ITEM_TYPE = ("filter", "sort", "sort_by", "reverse", "distinct", "take", "drop", "slice")
@@ -113,6 +114,11 @@ class StoredVariables:
         exact = optional(self._written(kind))
         says_more = exact not in (ANY, optional(self.type_at(variable, boundary)))
         return exact if says_more and self._holds(exact, kind) else None
+
+    def shape_at(self, variable: Variable, step: n.Step) -> dict[str, str]:
+        """Return the types of the parts of a variable, if its stored type leaves them open."""
+        stored, kind = self.type_at(variable, step), self._kind_at(variable, step)
+        return shape_of(self._declarations, stored, kind)
 
     def result_type(self, step: n.Step) -> n.TypeRef:
         """Return the type under which the jobs of a step pass on its result."""

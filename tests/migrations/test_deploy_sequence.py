@@ -18,6 +18,7 @@ from somart.core.bus.program_fingerprint import difference, digests_of
 from somart.core.errors import UNAVAILABLE
 from somart.core.executor.admin.node_overview import deploy_status, state_of
 from somart.core.executor.deploy_link import Peer
+from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.schema.deploy import Deploy
 from somart.core.schema.grace_period import GracePeriod
 from somart.core.schema.validation import Validation
@@ -103,6 +104,23 @@ async def test_both_versions_serve_until_the_grace_period_has_passed(cluster):
     await until(new.is_done)
     assert await call(new.app, "one", "b") == new_user(2)
     assert (old.fenced, phase(new)) == ([], "complete")
+
+
+@on_cluster
+async def test_an_old_node_continues_the_run_of_a_withdrawn_version(cluster):
+    def with_workflow(first):
+        flow = f"workflow flow(id: Int) {{ {first}  step reading: status(id) }}"
+        return PLAIN.replace(
+            "memory", f"{flow}  on status(id: Int) {{ get_status(id) }}  memory", 1
+        )
+
+    old = await cluster.start(with_workflow(""))
+    cluster.nursery.start_soon(JobDispatcher(old.app, old.log.append).run)
+    new = await cluster.start(with_workflow("if id < 0 { step resting: sleep 1h }"))
+    await call(new.app, "flow", 1)
+    new.scope.cancel()
+    await trio.sleep(GRACE)
+    assert await call(old.app, "status", 1) == "done"
 
 
 @on_cluster

@@ -1,12 +1,16 @@
-"""A change that a run in flight would notice is refused, and its drafted migration works."""
+"""A change behind a run lets it continue. One that would harm it is refused, with a draft."""
 
 import re
 
 import pytest
+import trio
+import workflow_trial as trial
 from migration_programs import one_quick, spec_of
 
+from somac.cli.commands import invoke
 from somac.data.migration_check import compare
 from somart.core.errors import SomaError
+from somart.core.schema.check import SchemaCheck
 from somart.testing import TestApp
 
 pytestmark = pytest.mark.slow
@@ -17,8 +21,8 @@ def step(name, undo=False):
     return code + (f"undo {{ {step('un' + name)} }}\n" if undo else "")
 
 
-def spec(body, more="", head="flow(id: Int)"):
-    source = f"""cell Shop {{
+def source(body, more="", head="flow(id: Int)", types=""):
+    return f"""{types}\ncell Shop {{
         memory {{ go: Map<Int, Bool> [persistent]  notes: List<String> [persistent] }}
         workflow {head} {{ {body}\nabort }}
         on act() [outside] {{ http_request("POST", "https://a.example/", {{ json: call_key() }}) }}
@@ -27,7 +31,10 @@ def spec(body, more="", head="flow(id: Int)"):
         on report() {{ join([...notes.list, get_status(1)], " ") }}
         {more}
     }}"""
-    return spec_of(source, "2028")
+
+
+def spec(*parts, **named):
+    return spec_of(source(*parts, **named), "2028")
 
 
 A, W, B = step("a", undo=True), "step w: until go.has(id) [timeout 30d]\n", step("b")
@@ -36,11 +43,11 @@ CHANGES = {
     "add later": (A + W + step("c") + B, "", "a c b una"),
     "drop later": (A + W, "", "a una"),
     "drop current": (A + B, "have lost that step", "a b una"),
-    "add variable": (A + SEVEN + W + SHOW + B, "have not stored 'n'", "a 8 b una"),
-    "add earlier": (A + Z + W + B, "would skip 'z'", "a z b unz una"),
+    "add variable": (A + SEVEN + W + SHOW + B, "have not stored 'n'", "a 8 b una", "7"),
+    "add earlier": (A + step("z") + W + B, "", "a b una"),
     "drop earlier": (W + B, "would not compensate with 'una'", "a b"),
     "move later": (W + A + B, "would repeat 'a'", "a b una"),
-    "move earlier": (A + B + W, "would skip 'b'", "a b una"),
+    "move earlier": (A + B + W, "would skip 'b'", "a b una", "b"),
 }
 URL = "POST https://a.example/"
 
@@ -73,10 +80,12 @@ def draft(program, data, reason):
 @pytest.mark.parametrize("around", one_quick("{}", "if id > 0 {{ {} }}"))
 @pytest.mark.parametrize("change", CHANGES)
 def test_a_change_during_a_wait(tmp_path, change, around):
-    body, reason, effects = CHANGES[change]
+    body, reason, effects, *decisions = CHANGES[change]
     body = around.format(body)
     begin(spec(around.format(A + W + B)), tmp_path)
     migration = reason and draft(spec(body), tmp_path, reason)
+    assert migration.count("…") == len(decisions)
+    migration = migration.replace("…", "".join(decisions))
     assert finish(spec(body, migration), tmp_path)[0] == effects
 
 
@@ -117,13 +126,10 @@ def test_a_new_variable_needs_a_value(tmp_path):
     assert finish(spec(body, migration.replace("…", "id + 3")), tmp_path)[0] == "5"
 
 
-@pytest.mark.parametrize(
-    ("wait", "reason"), [("!go.has(id)", "new condition"), ("go.has(id) [timeout 1d]", "again")]
-)
-def test_a_changed_wait_needs_no_signal(tmp_path, wait, reason):
+def test_a_new_timeout_begins_the_wait_again(tmp_path):
     begin(spec(f"step w: until go.has(id)\n{B}"), tmp_path)
-    body = f"step w: until {wait}\n{B}"
-    assert finish(spec(body, draft(spec(body), tmp_path, reason)), tmp_path, False)[0] == "b"
+    body = f"step w: until go.has(id) [timeout 1d]\n{B}"
+    assert finish(spec(body, draft(spec(body), tmp_path, "again")), tmp_path, False)[0] == "b"
 
 
 def test_renaming_needs_no_migration(tmp_path):
@@ -136,9 +142,233 @@ def test_renaming_needs_no_migration(tmp_path):
 def test_a_migration_covers_only_the_steps_that_it_names(tmp_path):
     begin(spec(A + W + B), tmp_path)
     other = "migrate 1 { convert workflow flow { b -> b } }"
-    assert "w -> z" in draft(spec(A + Z + W + B, other), tmp_path, "would skip 'z'")
+    assert "w -> w [skip unz]" in draft(spec(A + Z + W + B, other), tmp_path, "without cause")
 
 
-def test_a_step_at_the_end_allows_a_rolling_upgrade():
-    findings = compare(spec(A + W), spec(A + W + B))
+@pytest.mark.parametrize("body", [A + W + B, B + A + W])
+def test_a_new_step_allows_a_rolling_upgrade(body):
+    findings = compare(spec(A + W), spec(body))
     assert {finding.weight for finding in findings} <= {"adds"}, findings
+
+
+def deploy(program, data, status=503):
+    """Start a version twice, because the second start forgets the schemas that no run needs."""
+    for _ in range(2):
+        with TestApp(program, data) as app:
+            app.stub(URL, {"status": status})
+            app.clock.move(hours=2)
+
+
+NOTE, UNDO = 'notes.append("x")\n', 'undo { notes.append("u") }\n'
+BEHIND = {
+    "removed step": (B + W, W, "b"),
+    "removed variable": (SEVEN + W + SHOW, W + NOTE, "x"),
+    "step above a plain undo": (B + UNDO + W, B + SEVEN + UNDO + W, "b u"),
+    "undo in a branch": (A + W, f"{A} if id > 0 {{ {SEVEN} undo {{ {SHOW} }} }}\n{W}", "a una"),
+    "longer undo": (A + W, A.replace("undo {", "undo {" + B) + W, "a b una"),
+    "wider condition": (W + B, W.replace("(id)", "(id) || id > 5") + B, "b"),
+    "fewer fields": (
+        f"let q = {{ n: 1, m: 2 }}\n{W} let n = q.n  {SHOW}",
+        f"let q = {{ n: 1 }}\n{W} let n = q.n  {SHOW}",
+        "2",
+    ),
+}
+
+
+@pytest.mark.parametrize("change", BEHIND)
+def test_a_run_continues_without_a_migration(tmp_path, change):
+    old, new, effects = BEHIND[change]
+    begin(spec(old), tmp_path)
+    deploy(spec(new), tmp_path)
+    assert finish(spec(new), tmp_path)[0] == effects
+
+
+def test_a_run_never_compensates_with_a_block_that_it_has_not_passed(tmp_path):
+    begin(spec(A + W + B), tmp_path)
+    body = A + Z + W + B
+    assert finish(spec(body, draft(spec(body), tmp_path, "'unz'")), tmp_path)[0] == "a b una"
+
+
+@pytest.mark.parametrize("call", ["act()", "all act() for n in [1]"])
+def test_a_call_outlasts_deploys_and_a_migration_of_other_runs(tmp_path, monkeypatch, call):
+    monkeypatch.setattr("somart.core.base.limits.SCHEMA_HISTORY", 1)
+    body, other = A.replace("act()", call, 1) + W, "migrate 1 { convert workflow flow { w -> w } }"
+    attempts = begin(spec(body), tmp_path, status=503)
+    with TestApp(spec(NOTE + body), tmp_path) as app:
+        app.stub(URL, {"status": 503})
+        app.Shop.flow(2)
+    deploy(spec(B + body, other), tmp_path)
+    effects, requests = finish(spec(SEVEN + body, other), tmp_path)
+    assert sorted(effects.split()) == ["a", "a", "una", "x"]
+    assert attempts[0] in requests
+
+
+def test_the_outcome_of_a_continued_call_survives_a_rollback(tmp_path):
+    body = f'step a: wake() [in 1h]  require FITS else 500 "fault"  {NOTE}'
+    old = spec(body.replace("FITS", "id > 0"))
+    begin(old, tmp_path)
+    with TestApp(spec(B + body.replace("FITS", "id < 0")), tmp_path) as app:
+        app.clock.move(hours=1, seconds=2)
+    for _ in range(2):
+        with TestApp(old, tmp_path) as app:
+            assert app.Shop.report() == "a"
+    assert finish(old, tmp_path)[0] == "x"
+
+
+def paying(call, head="bank(id: Int, cents: Int)", more=""):
+    amount = "euros" if "euros" in head else "cents"
+    request = f'http_request("POST", "https://a.example/", {{ json: [id, {amount}] }})'
+    handler = f"on {head} [outside] {{ {request} }}".replace("] [", ", ")
+    return spec(f"step a: {call} [tries forever, pause 1h]", handler + more)
+
+
+@pytest.mark.parametrize("form", ["{}", "all {} for n in [1]"])
+@pytest.mark.parametrize(
+    ("call", "head"),
+    [
+        ("other(id, 500)", "other(id: Int, cents: Int)"),
+        ("bank(id, 5)", "bank(id: Int, cents: Int)"),
+        ("bank(id, 500)", "bank(id: Int, euros: Int)"),
+        ("bank(id, 500)", "bank(cents: Int, id: Int)"),
+    ],
+)
+def test_a_changed_call_is_left_to_the_user(tmp_path, form, call, head):
+    begin(paying(form.format("bank(id, 500)")), tmp_path, status=503)
+    assert "a -> …" in draft(paying(form.format(call), head), tmp_path, "are calling 'Shop.bank'")
+
+
+@pytest.mark.parametrize(
+    ("program", "amount"),
+    [
+        (("bank(500, id)", "bank(cents: Int, id: Int)"), 500),
+        (("other(id, 500)", "other(id: Int, cents: Int) [was bank]"), 500),
+        (
+            (
+                "bank(id, 5)",
+                "bank(id: Int, euros: Int)",
+                "migrate 1 { convert workflow flow { a -> a } }",
+            ),
+            5,
+        ),
+    ],
+)
+def test_a_call_gets_the_arguments_that_it_means(tmp_path, program, amount):
+    begin(paying("bank(id, 500)"), tmp_path, status=503)
+    (request,) = finish(paying(*program), tmp_path)[1]
+    assert f"[1, {amount}]" in str(request)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "reason"),
+    [
+        (NOTE + W, W + NOTE, "would repeat code"),
+        (W + NOTE, NOTE + W, "would skip code"),
+        (NOTE + B + W, W + NOTE + B, "would repeat 'b'"),
+        (NOTE + W + B, SEVEN + NOTE + B, "have lost that step"),
+        (W + NOTE + B, NOTE + B, "have lost that step"),
+    ],
+)
+def test_a_draft_neither_repeats_nor_skips_plain_code(tmp_path, old, new, reason):
+    begin(spec(old), tmp_path)
+    assert "w -> …" in draft(spec(new), tmp_path, reason)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "reason"),
+    [
+        ("{ cents: 1 }", "{ euros: 1 }", "q.euros must be Int"),
+        ("{ a: { n: 1 } }", '{ a: { n: "1" } }', "q.a.n must be String"),
+        ("push([], 1)", 'push([], "1")', "q[] must be String"),
+        ("push([], { n: 1 })", "push([], { n: 1, m: 2 })", "q[].m must be Int"),
+        ("push([], Line { n: 1 })", "push([], Line { m: 1 })", "q[].m must be Int"),
+        ("{ s: Big(1) }", '{ s: Big("1") }', "q.s.Big.0 must be String"),
+    ],
+)
+def test_the_parts_of_an_undeclared_value_are_compared(tmp_path, old, new, reason):
+    types = "cell type Line {{ {}: Int }}  cell type Size {{ variants {{ Small, Big({}) }} }}"
+    begin(spec(f"let q = {old}\n{W} print(q)", types=types.format("n", "Int")), tmp_path)
+    changed = spec(f"let q = {new}\n{W} print(q)", types=types.format("m", "String"))
+    assert "{ q: … }" in draft(changed, tmp_path, reason)
+
+
+def migrate(folder, capsys, new, old=None):
+    """Return what `soma migrate` says about a source, given the old one or else the data."""
+    (folder / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (folder / "new.cell").write_text(new)
+    (folder / "old.cell").write_text(old or "")
+    invoke(
+        [
+            "migrate",
+            "--check",
+            str(folder / ("old.cell" if old else "data")),
+            str(folder / "new.cell"),
+        ]
+    )
+    return "".join(capsys.readouterr())
+
+
+def test_a_rollback_continues_a_run_that_has_passed_a_new_step(tmp_path):
+    deploy(spec(A + W), tmp_path)
+    begin(spec(A + B + W), tmp_path)
+    assert finish(spec(A + W), tmp_path)[0] == "a b una"
+
+
+def test_a_rollback_names_the_runs_that_wait_for_their_version(tmp_path, capsys):
+    data = tmp_path / "data"
+    deploy(spec(W), data)
+    begin(spec(A + W), data)
+    assert "cannot continue all" in migrate(tmp_path, capsys, source(W + B), source(W))
+    assert re.search("'una'.*\n.*: '1'\nnot compatible", migrate(tmp_path, capsys, source(W)))
+    with pytest.raises(SomaError, match="wait for a node that can run them"):
+        finish(spec(W), data)
+    assert finish(spec(A + W), data)[0] == "a una"
+
+
+def test_a_variable_that_is_computed_differently_gets_a_warning(tmp_path, capsys):
+    begin(spec(f"let n = 500\n{W}{SHOW}"), tmp_path / "data")
+    assert re.match(
+        "warning: .* keep 'n'", migrate(tmp_path, capsys, source(f"let n = 5\n{W}{SHOW}"))
+    )
+
+
+@pytest.mark.parametrize("is_screened", [False, True])
+def test_a_proof_is_tested_on_the_runs_that_continue(tmp_path, capsys, is_screened):
+    slots = "memory { screened: Map<Int, Bool> [persistent]  sent: Map<Int, Int> [persistent] }"
+    rule = 'rule "screened" [proved] for parcel in sent { screened.has(parcel) }'
+    screen, send = "screened.set(id, true)\n", f"{W} sent.set(id, id)"
+    old, new = screen + send if is_screened else send, source(B + screen + send, slots + rule)
+    begin(spec(old, slots), tmp_path / "data")
+    assert "warning: the proof of" in migrate(tmp_path, capsys, new, source(old, slots))
+    assert ("breaks: the proof of" in migrate(tmp_path, capsys, new)) != is_screened
+
+
+def test_an_aborted_call_outlasts_a_deploy(tmp_path):
+    begin(spec(A + W), tmp_path, status=503)
+    new = spec(B + A + W, "on stop() { _wf_flow__abort(1) }")
+    with TestApp(new, tmp_path) as app:
+        app.Shop.stop()
+    deploy(new, tmp_path)
+    assert finish(new, tmp_path, wakes=False)[0] == "a una"
+
+
+@pytest.mark.parametrize("backend", ["raft-3", "postgres-3"])
+def test_a_rolling_upgrade_inserts_a_step_behind_a_run(backend):
+    def program(scale, is_upgraded):
+        body = f"step s: sleep 20s\n{NOTE}"
+        start = 'on begin() { if get_status(1) == "new" { flow(1) } }'
+        return source(SEVEN + body.replace('"x"', '"y"') if is_upgraded else body, scale + start)
+
+    async def check_schemas(cluster):
+        """These nodes start without the check that `soma serve` makes."""
+        for node in range(cluster.size):
+            await cluster.run_on(node, lambda app: SchemaCheck(app, print).join(), print)
+
+    async def script(cluster):
+        await check_schemas(cluster)
+        await trial.call(cluster, 0, "begin")
+        await cluster.inject(trial.fault("upgrade"))
+        await check_schemas(cluster)
+        await trio.sleep(30)
+        return await trial.call(cluster, 1, "report")
+
+    assert trial.run_on_backend(backend, program, 1, trial.Provider(1), script) == "y failed"

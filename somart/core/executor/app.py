@@ -50,6 +50,7 @@ from ..txn.sessions import SessionRegistry
 from ..txn.transaction import CURRENT, Transaction
 from ..values import Value
 from ..values.each_steps import Steps
+from .continued_runs import ContinuedRuns
 from .deploy_link import DeployLink
 from .each_runner import run_batches
 from .job_switch import JobSwitch
@@ -165,6 +166,9 @@ class App:
         self.id_floors: dict[str, IdFloor] = {}
         self.former_handlers: dict[str, tuple[Cell, str]] = {}
         """The cell and name of each renamed handler, by its former name `Cell.handler`."""
+        self.continued_runs = ContinuedRuns(self)
+        self.changed_calls: set[str] = set()
+        """The job stems of other versions' workflow steps that make another call in this one."""
         self._resolved: dict[tuple[str, str], BoundHandler] = {}
         self.node_events = NodeEvents(self)
         self._start()
@@ -330,6 +334,10 @@ class App:
                     if found is not None:
                         return found
         raise no_handler(handler, cell)
+
+    def own_queue(self, queue: str) -> str:
+        """Return the `Cell.handler` under which this version would have stored a job."""
+        return self.continued_runs.own_queue(queue)
 
     def stored_call(
         self, cell: str, handler: str, args: list[Value]

@@ -18,10 +18,11 @@ if TYPE_CHECKING:
 
 def find_handler(app: App, job: Job, name: str) -> Handler | None:
     """Return the job's handler or one of its callbacks, given its stored name."""
-    if (renamed := app.former_handlers.get(job.queue)) is not None:
-        return renamed[0].soma_find(renamed[1] + name.removeprefix(job.handler))
+    queue, suffix = app.own_queue(job.queue), name.removeprefix(job.handler)
+    if (renamed := app.former_handlers.get(queue)) is not None:
+        return renamed[0].soma_find(renamed[1] + suffix)
     cell = app.cells.get(job.cell)
-    return None if cell is None else cell.soma_find(name)
+    return None if cell is None else cell.soma_find(queue.removeprefix(f"{job.cell}.") + suffix)
 
 
 def is_outside(app: App, job: Job) -> bool:

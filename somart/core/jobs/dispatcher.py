@@ -114,6 +114,7 @@ class JobDispatcher:
         for table in (*self._feeds, *self._maintenances):
             self._app.engine.watch(table, self._on_row_change)
         self._app.operator_actions.on_change.append(self._search_again)
+        self._app.continued_runs.on_change = self._search_again
 
     def _on_row_change(self, table: TableHandle, key: Key | None) -> None:
         if table in self._maintenances:

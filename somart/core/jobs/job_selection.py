@@ -173,7 +173,8 @@ class OutboxSelection:
         return self.maintenance.may_claim and self.is_owned(job) and not self._missing_for(job)
 
     def _missing_for(self, job: Job) -> str:
-        if (signature := job.signature) not in self._missing:
+        # The node may learn later that it can continue the run of a job.
+        if (signature := (job.signature, self._app.own_queue(job.queue))) not in self._missing:
             missing = self._missing[signature] = missing_for(self._app, job)
             if missing:
                 self.log_warning(

@@ -56,6 +56,12 @@ class RunMoves:
             return ""
         return self._targets.get(w.step_at(run[w.POSITION]), "")
 
+    def _stays(self, position: str, step: w.StepSpec) -> bool:
+        """Return whether the runs at a position keep their jobs when they move to a step."""
+        changed = self._cell.app.changed_calls
+        is_same_call = w.queue_at(self._runs.table.name, position) not in changed
+        return is_same_call and w.has_same_jobs(position, step.position)
+
     def _check(self, page: list[Item]) -> None:
         for key, entry in page:
             if step := self._steps.get(self._target(entry.value)):
@@ -80,7 +86,7 @@ class RunMoves:
         for flag in (name for name in old if name.startswith(w.UNDO_FLAG) and old[name]):
             given.pop(w.skip_mark(flag.removeprefix(w.UNDO_FLAG)), None)  # it has passed that one
         row = {name: old.get(name) for name in (w.ABORTING, w.PART_COUNT)}
-        stays = w.has_same_jobs(run[w.POSITION], step.position)
+        stays = self._stays(run[w.POSITION], step)
         for name in step.variables if stays else step.inputs:
             declared = step.variables.get(name, types[name])
             if name in given:
@@ -116,7 +122,7 @@ class RunMoves:
             if not job.handler.startswith(old := prefix + w.job_stem(position)):
                 continue
             transaction.write(self._outbox, key, None)
-            if step is not None and w.has_same_jobs(position, step.position):
+            if step is not None and self._stays(position, step):
                 suffix = job.handler.removeprefix(old)
                 callbacks = [x for x in (DONE, FAILED) if x[1:] in step.handlers and not suffix]
                 name = prefix + w.job_stem(step.position) + suffix
@@ -133,7 +139,7 @@ class RunMoves:
             step = self._steps.get(target)
             row = step and TableEntry(self._converted(key, run, step))
             transaction.write(self._runs.table, key, row)
-            if step and not w.has_same_jobs(run[w.POSITION], step.position):
+            if step and not self._stays(run[w.POSITION], step):
                 self._enqueue(step.handlers["enter"], key)
             elif step and step.kind == w.UNTIL:  # its new condition may hold already
                 self._enqueue(self._flow.handlers["wake"], key)

@@ -14,18 +14,24 @@ POSITION, ABORTING, SKIPPED, PART_COUNT = "_position", "_aborting", "_skipped", 
 """The fields of a run's row beside its variables."""
 UNDO_FLAG = "_undo_"
 """Begins the variable that is true once a run has passed an `undo` in a branch."""
+RUN_FORMAT = 2
+"""Part of every position, so that a node of Soma 0.4, with format 1, leaves these runs alone."""
+SEPARATOR, ITEMS, RECORD, VARIANT = "\t", "[]", "a record", "|"
+"""In a shape, `SEPARATOR` precedes each field name or `ITEMS` of a path. A type is that of a
+scalar or collection, `RECORD`, or the names of variants, each after `VARIANT`."""
 
 PREFIX = "_wf_"
 _GENERATED = re.compile(
     rf"(?:(?:handler|job|slot|callback) )?(['`]?)(?:\w+\.)?{PREFIX}(\w+?)__(?:(\w+?)__)?\w+\1"
 )
+_STEP_JOB = re.compile(rf"((.*{PREFIX}\w+__v)[0-9a-f]{{8}})(_[a-z]+|)")
 
 
 class StepSpec(NamedTuple):
     """A step, whose `name` is also its state.
 
-    * `position`: its stored name, a digest of its past, and the form of its jobs. A run continues
-      only in a version of the program that has its position.
+    * `position`: its stored name, a digest of its past, its call and its variables, and the form
+      of its jobs. `schema/step_change.py` decides whether a run at another position continues.
     * `before`: the stored names of the steps that a run may have passed.
     * `undos`: the `undo` blocks that an abort would run. Those in a branch end with "?".
     * `variables`: the types of the variables that a waiting run has stored.
@@ -34,6 +40,13 @@ class StepSpec(NamedTuple):
       "enter". The first argument of each is the id of the run.
     * `callee`: the stored `Cell.handler` that it calls.
     * `branch`: a path with a digest for each branch or loop around it.
+    * `arguments`: a digest of what its call passes. It is empty only in run format 1.
+    * `behind`, `ahead` and `trailing`: digests of the plain statements above it, below it, and
+      from it to the next step.
+    * `undo_contents`: the steps, or else the digests of the statements, of each of `undos`.
+    * `carried`: the variables that only `undos` in other branches use, each with those blocks.
+    * `origins`: a digest of the expressions that have computed each variable.
+    * `shapes`: the types of the parts of each variable by path, where its stored type says less.
     """
 
     name: str
@@ -49,6 +62,14 @@ class StepSpec(NamedTuple):
     in_undo: bool = False
     branch: str = ""
     required: tuple[str, ...] = ()
+    arguments: str = ""
+    behind: tuple[str, ...] = ()
+    ahead: tuple[str, ...] = ()
+    trailing: tuple[str, ...] = ()
+    undo_contents: Mapping[str, tuple[str, ...]] = {}
+    carried: Mapping[str, tuple[str, ...]] = {}
+    origins: Mapping[str, str] = {}
+    shapes: Mapping[str, Mapping[str, str]] = {}
 
     @property
     def stored(self) -> str:
@@ -86,9 +107,31 @@ def job_stem(position: str) -> str:
     return f"{step}__v{digest}"
 
 
+def queue_at(runs: str, position: str) -> str:
+    """Return the `job_stem` of a position as `Cell.handler`, given the table of the runs."""
+    return runs.removesuffix("runs") + job_stem(position)
+
+
+def split_role(job: str) -> tuple[str, str]:
+    """Split the name of a step's job into its stem and a suffix such as `_done`, or ""."""
+    parts = _STEP_JOB.fullmatch(job)
+    return (parts[1], parts[3]) if parts else (job, "")
+
+
+def without_digest(job: str) -> str:
+    """Return what the names of a job have in common in all versions of its workflow."""
+    parts = _STEP_JOB.fullmatch(job)
+    return parts[2] + parts[3] if parts else job
+
+
+def form_at(position: str) -> str:
+    """Return the form of the jobs at a position."""
+    return position.rpartition(" ")[2]
+
+
 def has_same_jobs(old: str, new: str) -> bool:
-    """Return whether the jobs of a run at one position can go on at another."""
-    return old.split()[::2] == new.split()[::2]
+    """Return whether two positions are of the same step, with the same form of jobs."""
+    return (step_at(old), form_at(old)) == (step_at(new), form_at(new))
 
 
 def skip_mark(step: str) -> str:

@@ -112,7 +112,7 @@ class _Table:
         if source.slot is not None:
             return source.value(entry)
         job = decode_job(entry.value)
-        is_own = f"{job.cell}.{job.handler}" == self._name
+        is_own = self._app.own_queue(job.queue) == self._name
         return dict(zip(self._details, job.args, strict=False)) if is_own else _MISSING
 
     def key(self, stored: Key, row: Value) -> str:

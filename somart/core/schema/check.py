@@ -13,6 +13,7 @@ from ..errors import SomaError
 from ..executor.imported_ids import apply_reserved_ids
 from ..executor.schema_tables import is_shared
 from ..jobs.transactions import transact
+from ..model.workflow_spec import queue_at
 from ..storage.hints import checkpoint
 from ..storage.interface import NotFetched, Reader, TableHandle
 from ..storage.rows import TableEntry
@@ -89,6 +90,7 @@ class SchemaCheck:
         self._log = log
         self.schema, self._digest, self._mark, self.version = identify(app)
         self._tables = [table for table in app.schema_tables if table.durable or table.strong]
+        self._workflows = [name for name, table in self.schema.tables.items() if table.workflow]
         self._warned: set[str] = set()
         self.is_shared = any(map(is_shared, self._tables))
         self.deploys = DeployTable(app.schema_tables[0])
@@ -109,6 +111,33 @@ class SchemaCheck:
             is_replicated = app.engine.has_remote_tables or self.schema.scales
             if is_replicated or versions.fields.may_exist(app.engine.hints()):
                 app.loop.attach(versions)
+
+    def admit_known_runs(self) -> None:
+        """Continue the runs of other versions that fit, without waiting for other nodes."""
+        self._admit_runs(self._hinted(KEY), ())
+
+    async def admit_runs(self) -> None:
+        """Continue the runs that fit, of all versions that have started so far."""
+        if self._workflows:
+            stored = await self.transact(self._stored)
+            self._admit_runs(stored.records, stored.schemas.values())
+
+    def _admit_runs(self, records: list[str | None], running: Collection[Schema]) -> None:
+        if not self._workflows:
+            return
+        from .step_change import step_changes
+
+        runs = self._app.continued_runs
+        schemas = [*running, *(x for text in records if text for x in decode_record(text).schemas)]
+        for table in self._workflows:
+            changes = [x for old in schemas for x in step_changes(old, self.schema, table)]
+            targets = [(change.was.position, change.continues_at) for change in changes]
+            # Versions that differ only below a step share its position, and all must fit.
+            unfit = {position for position, target in targets if not target}
+            runs.admit(table, {old: new for old, new in targets if old not in unfit})
+            self._app.changed_calls.update(
+                queue_at(table, change.was.position) for change in changes if change.has_other_call
+            )
 
     @property
     def must_migrate(self) -> bool:
@@ -229,6 +258,7 @@ class SchemaCheck:
         if await self.transact(self._is_recorded):
             return True
         stored = await self.transact(self._stored)
+        self._admit_runs(stored.records, stored.schemas.values())
         deploy = stored.deploy.joined_by(self.version)
         verdicts = await self._accepted(stored.records, has_other_writers=deploy.is_open)
         before = verdicts[0][0]

@@ -29,7 +29,7 @@ from .type_changes import (
     shape_of,
     swapped_back,
 )
-from .workflow_changes import workflow_differences
+from .workflow_changes import continued_jobs, workflow_differences
 
 REUSES_IDS, CHANGES_STATES, UNFINISHED = "ids", "initial", "unfinished"
 EXPIRES, VOLATILE = "expires", "volatile"
@@ -124,7 +124,7 @@ def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Di
     elif before.kind == MACHINE:
         yield from _of_machine(name, before, after, _steps_of(new, after))
     else:
-        yield from job_differences(old, new, name)
+        yield from job_differences(old, new, name, continued_jobs(old, new))
     yield from _of_counters(old, new, name)
 
 
@@ -155,7 +155,7 @@ def _gone(old: Schema, new: Schema, name: str, before: Table) -> Difference:
         )
     elif is_generated(before.name):
         advice = "let its runs finish first. A renamed workflow needs `[was old_name]`"
-        return Difference(name, ORPHANS, text, advice=advice)
+        return Difference(name, ORPHANS, text, advice=advice, stops_runs=bool(before.workflow))
     elif before.kind == SLOT:
         advice = f"delete its rows by `{drop_line(name, before)}`"
         if home != before.cell or home not in new.cells:

@@ -159,6 +159,8 @@ class Deploy:
         ]
         if record != before or protected != [*self._schemas]:
             self._schemas = await check.transact(lambda: self._load(protected))
+        if record != before:
+            await check.admit_runs()
         if record.versions != before.versions:
             self._grace.interrupt()
         self._record, self._peers, self._link.serial = record, peers, record.serial

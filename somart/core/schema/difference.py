@@ -10,6 +10,9 @@ from ..values import Value
 
 RowTest = Callable[[Key, Value], bool]
 
+CONTINUES = "continues"
+"""In place of a harm: runs go on from another version's position. Any `advice` is a warning."""
+
 
 @dataclass(frozen=True)
 class Difference:
@@ -18,7 +21,8 @@ class Difference:
     `line` is the source line that settles it, and `advice` the way out if there is no such line.
     `affects` tests a stored row; without it, every row is affected. `is_legacy` marks a difference
     that concerns only rows which earlier versions of Soma or older editions could store.
-    With a `lifetime`, it affects the rows that would expire earlier.
+    With a `lifetime`, it affects the rows that would expire earlier. If it `stops_runs`, the
+    rows are runs of a workflow that would not go on.
     """
 
     table: str
@@ -29,6 +33,7 @@ class Difference:
     affects: RowTest | None = field(default=None, compare=False)
     is_legacy: bool = False
     lifetime: int | None = None
+    stops_runs: bool = False
 
     @property
     def remedy(self) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 
 from ..errors import SomaError
@@ -10,7 +10,14 @@ from ..model.job_parameters import bind_arguments
 from ..model.program_spec import HandlerInfo
 from ..model.retry_policy import DONE, FAILED
 from ..model.stored_types import parse_type
-from ..model.workflow_spec import PREFIX, in_steps, is_generated, is_of_step
+from ..model.workflow_spec import (
+    PREFIX,
+    in_steps,
+    is_generated,
+    is_of_step,
+    split_role,
+    without_digest,
+)
 from ..storage.rows import Key
 from ..values import Value
 from .difference import Difference
@@ -23,11 +30,18 @@ _FINISH = "keep it as it was until `soma calls list` shows no such job"
 JobTest = Callable[[dict[str, Value]], bool]
 
 
-def job_differences(old: Schema, new: Schema, table: str) -> Iterator[Difference]:
-    """Yield the differences for the jobs in an outbox that both schemas have."""
+def job_differences(
+    old: Schema, new: Schema, table: str, stems: Mapping[str, str]
+) -> Iterator[Difference]:
+    """Yield the differences for the jobs in an outbox that both schemas have.
+
+    `stems` has the new names of the jobs of workflow steps.
+    """
     for stored, count in old.tables[table].calls:
-        if stored in new.handlers or not is_of_step(stored):  # else its run is reported
-            yield from _JobComparison(old, new, table, stored, count).differences()
+        stem, role = split_role(stored)
+        now = new.handlers.get(stems.get(stem, stem) + role)
+        if now is not None or not is_of_step(stored):  # else its run is reported
+            yield from _JobComparison(old, new, table, stored, count).differences(now)
 
 
 def positions(old: Signature, new: Signature, count: int) -> list[int | None]:
@@ -49,8 +63,7 @@ class _JobComparison:
         self._count = count
         self._was = old.handlers[stored]
 
-    def differences(self) -> Iterator[Difference]:
-        now = self._new.handlers.get(self._stored)
+    def differences(self, now: Signature | None) -> Iterator[Difference]:
         if now is None:
             text = "its handler was removed, so pending jobs would never run"
             yield self._difference(ORPHANS, text, self._renaming())
@@ -75,7 +88,8 @@ class _JobComparison:
 
     def _conversion(self) -> str:
         params = (f"{name}: {_type_at(self._was, at)}" for at, name in enumerate(self._was.params))
-        step = f"convert jobs {self._new.handlers[self._stored].name}({', '.join(params)})"
+        name = self._new.handlers.get(self._stored, self._was).name
+        step = f"convert jobs {name}({', '.join(params)})"
         return f"convert the arguments by `migrate N {{ {step} {{ … }} }}`"
 
     def _renaming(self) -> str:
@@ -124,9 +138,10 @@ class _JobComparison:
         is_legacy: bool = False,
     ) -> Difference:
         params = list(self._was.params[: self._count])
+        name = without_digest(self._stored)  # `old` may have continued jobs of earlier versions
 
         def affects(_key: Key, row: Value) -> bool:
-            if f"{row['cell']}.{row['handler']}" != self._stored or row["cancelled"]:
+            if without_digest(f"{row['cell']}.{row['handler']}") != name or row["cancelled"]:
                 return False
             is_such = len(row["args"]) == self._count and row.get("params", params) == params
             return is_such and (test is None or test(row))

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ..executor.schema_tables import is_shared
 from .comparison import EXPIRES, REUSES_IDS, VOLATILE, differences, is_validated_later
-from .difference import Difference
+from .difference import CONTINUES, Difference
 from .model import Schema, SchemaRecord
 from .survey import Finding, Survey
 from .type_changes import ORPHANS, WIDENS
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from .migrated import PendingMigrations
 
 _KEPT = "if this is a rollback, do nothing, as the data is kept for the newer version"
+_STOPPED = "after a rollback, they do not go on until their version is back"
 
 
 class Verdict(NamedTuple):
@@ -30,6 +31,8 @@ class Verdict(NamedTuple):
     """The pairs of counters of which the first must be advanced to the second."""
     contested: set[str]
     """The tables to which a running node may still add a row that does not fit."""
+    continuing: list[Finding]
+    """The runs that go on from the positions of other versions."""
 
 
 class Judge:
@@ -50,40 +53,41 @@ class Judge:
 
     async def verdict(self, record: SchemaRecord, digest: str, shared: bool | None) -> Verdict:
         """Return the verdict on the shared tables, on the others, or with None on all."""
-        verdict = Verdict([], [], [], [], set())
+        verdict = Verdict([], [], [], [], set(), [])
         is_rollback = digest in record.accepted[:-1]
-        pending, keeps_orphans = self._pending, self._app.spec.has.enforced_schema
+        pending = self._pending
         for old in record.schemas if pending is None else pending.in_use(record.schemas):
-            found = [one for one in differences(old, self._schema) if self._is_in(one, shared)]
-            found = [one for one in found if not is_validated_later(old, one)]
+            changes = [x for x in differences(old, self._schema) if self._is_in(x, shared)]
+            changes = [x for x in changes if not is_validated_later(old, x)]
             # Nodes of another version may still fill what is empty now.
             is_written = is_rollback or (self._has_other_writers and shared is not False)
-            unsettled = {one.table for one in found if is_written}
+            unsettled = {x.table for x in changes if is_written}
             if pending is not None:
-                unsettled.update(one.table for one in found if pending.covers(one))
-                found = pending.remaining(old, found, is_new=digest not in record.accepted)
-                found = [one for one in found if self._is_in(one, shared)]
+                unsettled.update(x.table for x in changes if pending.covers(x))
+                changes = pending.remaining(old, changes, is_new=digest not in record.accepted)
+                changes = [x for x in changes if self._is_in(x, shared)]
             if record.accepted[-1:] != (digest,) and any(map(is_shared, self._app.schema_tables)):
-                contested = {
-                    one.table for one in found if one.harm not in (REUSES_IDS, WIDENS, EXPIRES)
-                }
-                verdict.contested.update(contested)
-            for finding in await self._survey.findings(found):
+                uncontested = (REUSES_IDS, WIDENS, EXPIRES)
+                verdict.contested.update(x.table for x in changes if x.harm not in uncontested)
+            for finding in await self._survey.findings(changes):
                 if counters := self._overtaken(old, finding.difference):
                     verdict.overtaken.extend(counters)
-                    continue
-                if self._returns_to_counter(record, finding.difference):
-                    continue
-                unsettled.add(finding.difference.table)
-                is_fatal = self._is_fatal(finding.difference, record, digest)
-                if not is_fatal and finding.difference.harm == ORPHANS and keeps_orphans:
-                    advice = f"{_KEPT}; otherwise {finding.difference.remedy}"
-                    kept = replace(finding.difference, line="", advice=advice)
-                    finding = Finding(kept, finding.rows)
-                findings = verdict.fatal if is_fatal else verdict.tolerated
-                findings += [] if finding in findings else [finding]
+                elif not self._returns_to_counter(record, finding.difference):
+                    unsettled.add(finding.difference.table)
+                    self._add(verdict, finding, self._is_fatal(finding.difference, record, digest))
             verdict.unsettled.append(unsettled)
         return verdict
+
+    def _add(self, verdict: Verdict, finding: Finding, is_fatal: bool) -> None:
+        difference, findings = finding.difference, verdict.fatal if is_fatal else verdict.tolerated
+        if difference.harm == CONTINUES:
+            findings = verdict.continuing
+        elif not is_fatal and difference.harm == ORPHANS and self._app.spec.has.enforced_schema:
+            advice = _STOPPED if difference.stops_runs else _KEPT
+            kept = replace(difference, line="", advice=f"{advice}; otherwise {difference.remedy}")
+            finding = Finding(kept, finding.rows)
+        if finding not in findings:
+            findings.append(finding)
 
     def _is_in(self, difference: Difference, shared: bool | None) -> bool:
         """Return whether a difference belongs to a record. A removed one counts as shared."""

@@ -59,14 +59,18 @@ class PendingMigrations:
         """Return recorded schemas without the forms that rows no longer have, or have never had."""
         started = {path: fence.started for path, fence in self._fences.items()}
         done = {path: fence.done for path, fence in self._fences.items()}
-        found = []
+        used = []
         for at, old in enumerate(schemas):
-            earlier = {name for one in schemas[at + 1 :] for name in one.tables}
+            earlier = {name for schema in schemas[at + 1 :] for name in schema.tables}
             unused = schemas[0].migrated(old.migrations, done) | (old.migrated(started) & earlier)
-            found.append(
-                replace(old, tables={n: t for n, t in old.tables.items() if n not in unused})
-            )
-        return found
+            others = schemas[:at] or schemas[1:]
+            tables = {
+                name: _with_own_steps(name, table, others) if name in unused else table
+                for name, table in old.tables.items()
+                if name not in unused or table.workflow
+            }
+            used.append(replace(old, tables=tables))
+        return used
 
     def remaining(self, old: Schema, found: list[Difference], is_new: bool) -> list[Difference]:
         """Return the differences from `old` that the migrations do not settle.
@@ -123,6 +127,15 @@ class PendingMigrations:
                 text = f"migration {number} expects {step.old}, but in {one.text}"
                 is_plain = step.kind or "convert keys" in one.advice
                 yield one if is_plain else replace(one, text=text, advice=advice)
+
+
+def _with_own_steps(name: str, table: Table, others: Sequence[Schema]) -> Table:
+    """A migration moves only some runs, so a position that no other schema has may be in use."""
+    assert table.workflow is not None
+    flows = (schema.tables[name].workflow for schema in others if name in schema.tables)
+    known = {step.position for flow in flows if flow for step in flow.steps}
+    moved = tuple(step.stored for step in table.workflow.steps if step.position in known)
+    return replace(table, workflow=replace(table.workflow, moved=moved, skippable=()))
 
 
 def _of_rows_from(number: int, difference: Difference) -> Difference:

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, fields, replace
 from functools import partial
 from hashlib import sha256
+from itertools import takewhile
 from typing import TYPE_CHECKING
 
 from ..backends.placement import database_scale, outboxes_beside
@@ -59,6 +60,19 @@ class StoredStep:
     callee: str
     in_undo: bool
     branch: str
+    arguments: str = ""
+    behind: tuple[str, ...] = ()
+    ahead: tuple[str, ...] = ()
+    trailing: tuple[str, ...] = ()
+    undo_contents: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    carried: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    origins: Mapping[str, str] = field(default_factory=dict)
+    shapes: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+
+    @property
+    def is_described(self) -> bool:
+        """Whether it has the members from `arguments` on, which run format 1 lacks."""
+        return bool(self.arguments)
 
     @property
     def stored(self) -> str:
@@ -71,7 +85,7 @@ class StoredStep:
 
 @dataclass(frozen=True)
 class StoredWorkflow:
-    """The steps of a workflow. A pending migration takes care of the runs at the `moved` ones."""
+    """The steps of a workflow. A migration takes care of the runs at the `moved` ones."""
 
     name: str
     steps: tuple[StoredStep, ...]
@@ -343,6 +357,8 @@ def to_json(value: object) -> str:
 
 
 def _members(value: object) -> dict[str, object]:
+    if isinstance(value, StoredStep) and not value.is_described:  # a build of 0.4 keeps its digest
+        return dict(takewhile(lambda member: member[0] != "arguments", vars(value).items()))
     return {
         name: member
         for name, member in vars(value).items()
@@ -366,7 +382,7 @@ class SchemaRecord:
     """What is known about the shape of the stored data.
 
     * `schemas`: that of the last program, then earlier ones with only those tables that may still
-      hold rows which the last program does not fit.
+      hold rows which the last program does not fit, or runs at positions of their own.
     * `accepted`: the digests of the programs that have started, the last one last.
     * `warnings`: those of the last start.
     """
@@ -399,10 +415,13 @@ class SchemaRecord:
             for old, names in zip(self.schemas, unsettled, strict=True)
             if names
         ]
-        accepted = (*(one for one in self.accepted if one != digest), digest)
+        accepted = (*(other for other in self.accepted if other != digest), digest)
         current = _inheriting(schema, self.schemas[0]) if self.schemas else schema
-        distinct = [one for at, one in enumerate(earlier) if one not in earlier[:at]]
-        schemas = (current, *distinct[-limits.SCHEMA_HISTORY :])
+        distinct = [old for at, old in enumerate(earlier) if old not in earlier[:at]]
+        surplus = distinct[: -limits.SCHEMA_HISTORY]
+        # No version could continue a run whose position is forgotten.
+        with_runs = (old for old in surplus if any(x.workflow for x in old.tables.values()))
+        schemas = (current, *with_runs, *distinct[-limits.SCHEMA_HISTORY :])
         return SchemaRecord(schemas, accepted[-limits.SCHEMA_HISTORY :], tuple(warnings))
 
 

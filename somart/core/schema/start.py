@@ -21,6 +21,8 @@ def _begin(app: App, log: Log) -> Deploy:
     deploy = Deploy(app, log)
     deploy.check.report_abandoned_data()
     deploy.check.watch_other_versions()
+    if deploy.check.has_warnings:
+        deploy.check.admit_known_runs()
     return deploy
 
 

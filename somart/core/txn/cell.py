@@ -220,6 +220,7 @@ class CellHost(StorageHost, TransactionHost, Protocol):
     calls_running: Container[tuple[TableHandle, Key]]
     signal_log: list[tuple[str, int, int]] | None
     new_key: Callable[[], str]
+    changed_calls: set[str]
 
     @property
     def policies(self) -> PolicyHost | None: ...

@@ -145,6 +145,18 @@ class Slot(ReleasedMethods):
         if self.rules.encrypted:
             self.view = partial(_secret_view, self.view)
 
+    def convert_reads(self, convert: Callable[[Value], Value]) -> None:
+        """Pass each row through a function before the program sees it."""
+        from .translation import RowTranslation
+
+        if (translation := self._translation) is None:
+            translation = RowTranslation(self._spec.types, parse_type(self._type).row)
+            self._translation, self.view = translation, translation.view
+            if self.rules.encrypted:
+                self.view = partial(_secret_view, self.view)
+        read = translation.read
+        translation.read = lambda stored: convert(read(stored))
+
     def protect(self, policy: RowGuard) -> None:
         """Have policies check every write."""
         self.policy, self._free = policy, False

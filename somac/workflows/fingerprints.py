@@ -1,0 +1,102 @@
+"""Digests of the code around a step, by which a deploy recognizes it in another version.
+
+    count += 1  step a: f(n)  log(n)  step b: …  close()
+
+At `a`, the digest of `count += 1` is `behind`, those of `log(n)` and `close()` are `ahead`, and
+that of `log(n)` is also `trailing`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from hashlib import sha256
+from itertools import takewhile
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import rewrite, walk
+from ..frontend.printer import ExpressionPrinter, expr_text
+from .control_flow import Code, has_boundary, steps_in, stored_name, with_explicit_ends
+from .outline import Point
+
+
+def digest(*parts: object) -> str:
+    return sha256(ascii(parts).encode()).hexdigest()[:8]
+
+
+class Fingerprints:
+    """The digests for one workflow. `find_handler` returns None for the name of a builtin."""
+
+    def __init__(self, flow: n.Workflow, find_handler: Callable[[str], object]) -> None:
+        self._flow, self._find_handler = flow, find_handler
+        self._body = with_explicit_ends(flow)
+        self._undos = [node.body for node in walk(self._body) if isinstance(node, n.Undo)]
+        self._plain = {
+            statement.span: digest(ExpressionPrinter(None).stmt(statement))
+            for block in (self._body, *self._undos)
+            for statement in _plain_statements(block)
+            if self._may_have_effect(statement)
+        }
+
+    def _may_have_effect(self, statement: n.Stmt) -> bool:
+        if not isinstance(statement, n.Let | n.Require | n.Ensure | n.Break | n.Continue):
+            return True
+        return any(isinstance(x, n.Call) and self._find_handler(x.name) for x in walk(statement))
+
+    def _digests(self, code: Code, is_wanted: Callable[[int], bool]) -> tuple[str, ...]:
+        spans = {node.span for node in walk(n.Block(code), lambda x: not isinstance(x, n.Undo))}
+        return tuple(
+            x for span, x in self._plain.items() if span in spans and is_wanted(span.start)
+        )
+
+    def behind(self, step: Point) -> tuple[str, ...]:
+        """Return the plain statements above a step, in its workflow or its `undo` block."""
+        at = step.span.start
+        block = next((x for x in self._undos if x.span.start <= at < x.span.end), self._body)
+        return self._digests(block.statements, lambda start: start < at)
+
+    def ahead(self, step: Point) -> tuple[str, ...]:
+        """Return the plain statements below a step that a run can reach from it."""
+        return self._digests((*step.otherwise, *step.rest), lambda start: start > step.span.start)
+
+    def trailing(self, step: Point) -> tuple[str, ...]:
+        """Return the plain statements that a `skip` bypasses together with a step."""
+        code = takewhile(lambda statement: not has_boundary(statement), step.rest)
+        return self._digests((*code,), lambda start: start > step.span.start)
+
+    def contents(self, undo: Point) -> tuple[str, ...]:
+        """Return the steps of an `undo` block, or its plain statements if it has no step."""
+        assert isinstance(undo.node, n.Undo)
+        steps = tuple(map(stored_name, steps_in(undo.node)))
+        return steps or self._digests(undo.node.body.statements, lambda _: True)
+
+    def arguments(self, step: n.Step, params: Iterable[n.Param]) -> str:
+        """Return a digest of what a call passes to each parameter, whatever their order."""
+        roles = {self._flow.params[0].name: "_id"} | ({step.item.name: "_"} if step.item else {})
+
+        def by_role(node: n.Node) -> n.Node:
+            return n.Name(roles.get(node.name, node.name)) if isinstance(node, n.Name) else node
+
+        passed = dict(zip((x.name for x in params), getattr(step.value, "args", ()), strict=False))
+        passed[""] = step.items or n.Unit()
+        return digest(sorted((name, expr_text(rewrite(x, by_role))) for name, x in passed.items()))
+
+    def origin(self, variable: str, step: Point) -> str:
+        """Return a digest of the expressions above a step that give a variable its value."""
+        values = []
+        for node in takewhile(lambda node: node.span != step.node.span, walk(self._body)):
+            match node:
+                case (
+                    n.Let(name, value)
+                    | n.Assign(name, _, value)
+                    | n.For(name, value)
+                    | n.Step(result=n.Binding(name), value=value)
+                ) if (name == variable):
+                    values.append(expr_text(value))
+        return digest(values)
+
+
+def _plain_statements(block: n.Block) -> Iterator[n.Stmt]:
+    """Yield the outermost statements that contain no boundary, outside `undo` blocks."""
+    for node in walk(block, lambda x: has_boundary(x) and not isinstance(x, n.Undo)):
+        if isinstance(node, n.Block):
+            yield from (statement for statement in node.statements if not has_boundary(statement))

@@ -1,0 +1,58 @@
+"""Compares the parts of a run's variable that its stored type does not describe. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ..model.stored_types import parse_type
+from ..model.workflow_spec import ITEMS, RECORD, SEPARATOR, VARIANT
+from ..values import Value, Variant
+from .model import StoredStep
+from .type_changes import EVERY_VALUE, TypeChange, TypeChanges
+
+
+def shape_changes(
+    types: TypeChanges, was: StoredStep, now: StoredStep, name: str, value: Value
+) -> list[TypeChange]:
+    """Return the change of a variable's shape, if it affects a value."""
+    old, new = was.shapes.get(name, {}), now.shapes.get(name, {})
+    if was.variables[name] != now.variables[name] and not new:  # its stored type says it all
+        return []
+    changed = {path: kind for path, kind in new.items() if old.get(path) not in (kind, kind[:-1])}
+    gained = {_parent(path) for path in new if path not in old}
+    for path in (path for path in old if path not in new and not path.endswith(ITEMS)):
+        # A literal may have a field too many, unless that may have been renamed.
+        if _parent(path) in gained or new.get(_parent(path), "").startswith(RECORD):
+            changed[path] = ""
+    misfits = [
+        f"{name}{path.replace(SEPARATOR, '.').replace(f'.{ITEMS}', ITEMS)} "
+        + (f"must be {kind.lstrip(VARIANT)}" if kind else "was removed")
+        for path, kind in changed.items()
+        if value is EVERY_VALUE
+        or not all(_fits(types, kind, part) for part in _parts(value, path.split(SEPARATOR)[1:]))
+    ]
+    return [TypeChange(", ".join(misfits), is_legacy=not was.is_described)] if misfits else []
+
+
+def _parent(path: str) -> str:
+    return path.rpartition(SEPARATOR)[0]
+
+
+def _parts(value: Value, path: list[str]) -> Iterator[Value]:
+    if not path:
+        yield value
+    elif path[0] == ITEMS and type(value) in (list, dict):
+        for item in value.values() if type(value) is dict else value:
+            yield from _parts(item, path[1:])
+    elif type(value) is dict:
+        yield from _parts(value.get(path[0]), path[1:])
+    elif type(value) is Variant and path[0] == value.name:
+        yield from _parts(dict(value.payload), path[1:])
+
+
+def _fits(types: TypeChanges, kind: str, value: Value) -> bool:
+    if value is None or not kind:
+        return value is None and (not kind or kind.endswith("?"))
+    if kind.startswith(VARIANT):  # nothing translates its name here
+        return type(value) is Variant and value.name in kind.rstrip("?").split(VARIANT)
+    return types.fits(parse_type(kind.replace(RECORD, "Map")), value)

@@ -1,0 +1,171 @@
+"""Decides whether the runs at a step can continue in another version of a workflow. No I/O."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
+
+from ..model import workflow_spec as w
+from .job_changes import callbacks
+from .model import Schema, StoredStep
+
+
+def step_changes(old: Schema, new: Schema, table: str) -> list[StepChange]:
+    """Return the change of each old step, if a table has the runs of a workflow in both schemas."""
+    before, after = (x.tables[table].workflow if table in x.tables else None for x in (old, new))
+    return [StepChange(old, new, table, step) for step in before.steps] if before and after else []
+
+
+def _phrases(names_by_text: Mapping[str, Iterable[str]]) -> Iterator[str]:
+    for text, names in names_by_text.items():
+        if listed := ", ".join(f"'{name.rstrip('?')}'" for name in names):
+            yield text.format(listed)
+
+
+def moved_ahead(was: StoredStep, now: StoredStep) -> Counter[str]:
+    """Return the plain statements that have moved from above a step to below it."""
+    return (Counter(was.behind) - Counter(now.behind)) & (Counter(now.ahead) - Counter(was.ahead))
+
+
+class StepChange:
+    """A step as it `was` in the workflow `old`, and as it is `now` in `new`, if it still exists."""
+
+    def __init__(self, old: Schema, new: Schema, table: str, was: StoredStep) -> None:
+        before, after = old.tables[table].workflow, new.tables[table].workflow
+        assert before is not None
+        assert after is not None
+        self.old, self.new, self.was = before, after, was
+        self.old_steps, self.new_steps = ({x.stored: x for x in v.steps} for v in (before, after))
+        self.now = self.new_steps.get(was.stored)
+        self._schemas, self._table = (old, new), table
+
+    @property
+    def continues_at(self) -> str:
+        """The new position of the runs, or "" if it is unchanged or they cannot continue."""
+        if self.now is None or self.now.position == self.was.position or any(self.problems()):
+            return ""
+        return self.now.position
+
+    @property
+    def has_other_call(self) -> bool:
+        """Whether the stored arguments may mean something else to the new step."""
+        was, now = self.was, self.now
+        if now is None or not (was.is_call and now.is_call):
+            return False
+        if was.is_described and now.is_described:
+            return (was.callee, was.arguments) != (now.callee, now.arguments)
+        old, new = ({*schema.handlers[job].params[1:]} for schema, job in self._jobs(now))
+        return was.callee != now.callee or old != new
+
+    def _jobs(self, now: StoredStep) -> Iterator[tuple[Schema, str]]:
+        for schema, step in zip(self._schemas, (self.was, now), strict=True):
+            yield schema, w.queue_at(self._table, step.position)
+
+    def keeps_jobs(self, target: StoredStep) -> bool:
+        return w.has_same_jobs(self.was.position, target.position) and not self.has_other_call
+
+    def problems(self) -> Iterator[str]:
+        """Yield why the runs cannot continue, each as the predicate of a sentence about them."""
+        was, now = self.was, self.now
+        if now is None:
+            effect = ", whose call may have taken effect" if was.is_call else ""
+            yield f"have lost that step{effect}"
+        elif now.position != was.position:
+            yield from self._of_order(now)
+            yield from self._of_compensation(now)
+            yield from self._of_variables(now)
+            yield from self._of_jobs(now)
+
+    def skipped(self, now: StoredStep) -> list[str]:
+        """Return the steps that the runs had yet to take, and that lie behind them now."""
+        return _moved_steps(now, self.new_steps, self.was, self.old_steps)
+
+    def repeated(self, now: StoredStep) -> list[str]:
+        """Return the steps that the runs may have passed, and that no longer lie behind them."""
+        return _moved_steps(self.was, self.old_steps, now, self.new_steps)
+
+    def _of_order(self, now: StoredStep) -> Iterator[str]:
+        skipped, repeated = self.skipped(now), self.repeated(now)
+        yield from _phrases({"would skip {}": skipped, "would repeat {}": repeated})
+        if moved_ahead(self.was, now) and not repeated:
+            yield "would repeat code that has moved below it"
+        if moved_ahead(now, self.was) and not skipped:
+            yield "would skip code that has moved above it"
+
+    def kept_undos(self, now: StoredStep) -> dict[str, str]:
+        """Return the former names of the `undo` blocks above a step, by their present ones.
+
+        The name of a block changes with its first step, or without steps with the step above it.
+        In a branch it must stay, because it also names the flag that a run has stored.
+        """
+        was, kept = self.was, dict[str, str]()
+        for name, contents in now.undo_contents.items():
+            for former, others in was.undo_contents.items():
+                if {*contents} & {*others} and former not in kept.values():
+                    kept.setdefault(name, former)
+        kept = {x: x for x in now.undos if x in was.undos and x not in kept.values()} | kept
+        pairs = ((name, kept[name]) for name in now.undos if name in kept)
+        return {name: old for name, old in pairs if name == old or "?" not in name + old}
+
+    def _of_compensation(self, now: StoredStep) -> Iterator[str]:
+        was, kept = self.was, self.kept_undos(now)
+        added = [name for name in now.undos if name not in kept]
+        lost = [name for name in was.undos if name not in kept.values()]
+        # A run lacks the flag of a block that is new in a branch, and so will never run it.
+        known = {name.rstrip("?") for step in self.old.steps for name in step.undos}
+        lost += [x for x in added if x[-1] == "?" and x[:-1] in known and x[:-1] not in lost]
+        yield from _phrases(
+            {
+                "would compensate with {} without cause": [x for x in added if x[-1] != "?"],
+                "would not compensate with {}": lost,
+            }
+        )
+        if not lost and (*kept.values(),) != was.undos:
+            yield "would compensate in another order"
+        if was.in_undo != now.in_undo:
+            yield "would stop compensating" if was.in_undo else "would begin to compensate"
+
+    def _of_variables(self, now: StoredStep) -> Iterator[str]:
+        kept = self.kept_undos(now).keys()
+        unused = {name for name, undos in now.carried.items() if kept.isdisjoint(undos)}
+        lacking = [x for x in now.variables if x not in self.was.variables and x not in unused]
+        yield from _phrases({"have not stored {}": [x for x in lacking if x[0] != "_"]})
+        if any(name[0] == "_" for name in lacking):
+            yield "have not begun the loop around it"
+
+    def _of_jobs(self, now: StoredStep) -> Iterator[str]:
+        was = self.was
+        if self.has_other_call:
+            call = "with other arguments" if was.callee == now.callee else f"and not '{now.callee}'"
+            yield f"are calling '{was.callee}' {call}"
+        if not self.keeps_jobs(now):
+            yield "must begin it again" + (", with a new call_key()" if was.is_call else "")
+        elif was.is_call:
+            old, new = ({*callbacks(x, x.handlers[job])} for x, job in self._jobs(now))
+            if old - new:
+                yield "would handle a failure differently"
+
+    def warnings(self, now: StoredStep) -> Iterator[str]:
+        """Yield what may be wrong for the runs that continue, but cannot be decided."""
+        was = self.was
+        if not was.is_described and was.is_call:
+            yield "keep their arguments, whose expressions Soma 0.4 has not recorded"
+        if not was.is_described and was.before != now.before:
+            yield "may repeat or skip moved code, which Soma 0.4 has not recorded"
+        changed = [x for x, origin in now.origins.items() if was.origins.get(x, origin) != origin]
+        yield from _phrases({"keep {} as the other version has computed it": changed})
+
+
+def _moved_steps(
+    was: StoredStep, old: Mapping[str, StoredStep], now: StoredStep, new: Mapping[str, StoredStep]
+) -> list[str]:
+    """Return the steps that have left the past of a step, also under a name without `was`."""
+    gone = [old[name] for name in was.before if name not in now.before]
+    names = {step.stored for step in gone}
+    callees = {step.callee for step in gone if step.is_call and step.stored not in new}
+    ahead = (step for name, step in new.items() if name not in now.before)
+    return [
+        step.stored
+        for step in ahead
+        if step.stored in names or (step.stored not in old and step.callee in callees)
+    ]

@@ -1,0 +1,82 @@
+"""Drafts the migration for the runs at a step that cannot continue. No I/O."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator
+
+from ..model import workflow_spec as w
+from .model import StoredStep
+from .step_change import StepChange, moved_ahead
+
+_UNDECIDED = "…"
+
+
+def draft(change: StepChange, *retyped: str) -> str:
+    """Return a renaming or a move. A move that could repeat or skip anything is left open."""
+    move = f"{change.was.stored} -> {_move(change, retyped)}"
+    return _renaming(change) or f"migrate N {{ convert workflow {change.new.name} {{ {move} }} }}"
+
+
+def _renaming(change: StepChange) -> str:
+    def likeness(step: StoredStep) -> object:
+        return step.before, step.undos, step.callee, step.in_undo, w.form_at(step.position)
+
+    for old in (step for step in change.old.steps if step.stored not in change.new_steps):
+        for new in (step for step in change.new.steps if step.stored not in change.old_steps):
+            if likeness(old) == likeness(new):
+                return f"step {new.name} [was {old.stored}]"
+    return ""
+
+
+def _move(change: StepChange, retyped: Collection[str]) -> str:
+    was, target = change.was, change.now or _successor(change)
+    if target is None:
+        end = w.FAILED if was.in_undo else w.DONE
+        has_work = was.ahead or not was.is_described or (was.in_undo and was.undos)
+        return end if end in change.new.ends and not has_work else _UNDECIDED
+    if not _is_exact(change, target):
+        return _UNDECIDED
+    kept, words = change.kept_undos(target), [target.name]
+    unpassed = [name for name in target.undos if name[-1] != "?" and name not in kept]
+    if skipped := change.repeated(target) + unpassed:
+        words.append(f"[{', '.join(f'skip {name}' for name in skipped)}]")
+    if values := ", ".join(_values(change, target, retyped)):
+        words.append(f"{{ {values} }}")
+    return " ".join(words)
+
+
+def _successor(change: StepChange) -> StoredStep | None:
+    """Return the first step that the runs at a removed step have not passed."""
+    was = change.was
+    steps = [x for x in change.new.steps if x.stored not in was.before and x.in_undo == was.in_undo]
+    if was.in_undo:
+        pending = (step for step in steps if {*step.undos} <= {*was.undos})
+        return max(pending, key=lambda step: len(step.undos), default=None)
+    aside = {step.stored for step in change.old.steps if was.stored not in step.before}
+    return next((step for step in steps if step.stored not in aside), None)
+
+
+def _is_exact(change: StepChange, target: StoredStep) -> bool:
+    """Return whether a move, which skips the passed steps, runs all remaining code just once."""
+    was, repeated = change.was, change.repeated(target)
+    if target is not change.now:
+        is_in_place = was.is_described and sorted(was.behind) == sorted(target.behind)
+        return is_in_place and not repeated and was.branch.startswith(target.branch)
+    if was.is_call and not change.keeps_jobs(target):  # its call may have taken effect
+        return False
+    bypassed = Counter(x for name in repeated for x in change.new_steps[name].trailing)
+    is_unknown = repeated and not was.is_described
+    moved = Counter(target.ahead) if is_unknown else moved_ahead(was, target)
+    return moved == bypassed and not (change.skipped(target) or moved_ahead(target, was))
+
+
+def _values(change: StepChange, target: StoredStep, retyped: Collection[str]) -> Iterator[str]:
+    for name in target.variables if change.keeps_jobs(target) else target.inputs:
+        if name in retyped:
+            yield f"{name}: {_UNDECIDED}"
+        elif name.startswith(w.UNDO_FLAG):
+            if name.removeprefix(w.UNDO_FLAG) in change.was.undos:
+                yield f"{name}: true"
+        elif name not in change.was.variables:
+            yield f"{name}: {'()' if target.variables.get(name, '').endswith('?') else _UNDECIDED}"
