@@ -13,7 +13,7 @@ from ..model.retry_policy import DONE, FAILED
 from ..storage.fetching import gather
 from ..storage.rows import Item, Key, TableEntry
 from ..txn.entity_state_machine import Machine
-from ..txn.job_outbox import Job, decode_job, enqueue_job, job_entry, job_key
+from ..txn.job_outbox import WITHDRAWN, Job, decode_job, enqueue_job, job_entry, job_key
 from ..txn.job_ranks import RANK, position_of
 from ..txn.transaction import CURRENT, prefetch
 from ..values import Value
@@ -56,6 +56,12 @@ class RunMoves:
             return ""
         return self._targets.get(w.step_at(run[w.POSITION]), "")
 
+    def _stays(self, position: str, step: w.StepSpec) -> bool:
+        """Return whether the runs at a position keep their jobs when they move to a step."""
+        changed = self._cell.app.changed_calls
+        is_same_call = w.queue_at(self._runs.table.name, position) not in changed
+        return is_same_call and w.has_same_jobs(position, step.position)
+
     def _check(self, page: list[Item]) -> None:
         for key, entry in page:
             if step := self._steps.get(self._target(entry.value)):
@@ -80,7 +86,7 @@ class RunMoves:
         for flag in (name for name in old if name.startswith(w.UNDO_FLAG) and old[name]):
             given.pop(w.skip_mark(flag.removeprefix(w.UNDO_FLAG)), None)  # it has passed that one
         row = {name: old.get(name) for name in (w.ABORTING, w.PART_COUNT)}
-        stays = w.has_same_jobs(run[w.POSITION], step.position)
+        stays = self._stays(run[w.POSITION], step)
         for name in step.variables if stays else step.inputs:
             declared = step.variables.get(name, types[name])
             if name in given:
@@ -104,19 +110,21 @@ class RunMoves:
             (key, entry, self._runs.row_key(entry.value["args"][0]))
             for key, entry in page
             if entry.value["handler"].startswith(prefix)
+            if w.is_of_step(entry.value["handler"])
         ]
         prefetch((self._runs.table, run_key) for *_, run_key in own)
         for key, entry, run_key in own:
             job, run = decode_job(entry.value), transaction.get(self._runs.table, run_key)
-            if job.is_cancelled:  # a timeout, whose handler this version may lack
+            is_obsolete = job.is_cancelled and job.cancelled != WITHDRAWN
+            if is_obsolete:  # a timeout, whose handler this version may lack
                 transaction.write(self._outbox, key, None)
-            if job.is_cancelled or run is None or not (target := self._target(run.value)):
+            if is_obsolete or run is None or not (target := self._target(run.value)):
                 continue
             position, step = run.value[w.POSITION], self._steps.get(target)
             if not job.handler.startswith(old := prefix + w.job_stem(position)):
                 continue
             transaction.write(self._outbox, key, None)
-            if step is not None and w.has_same_jobs(position, step.position):
+            if step is not None and self._stays(position, step):
                 suffix = job.handler.removeprefix(old)
                 callbacks = [x for x in (DONE, FAILED) if x[1:] in step.handlers and not suffix]
                 name = prefix + w.job_stem(step.position) + suffix
@@ -128,15 +136,22 @@ class RunMoves:
     def _move_runs(self, page: list[Item]) -> None:
         transaction = CURRENT.get()
         runs = [(key, x.value, target) for key, x in page if (target := self._target(x.value))]
+        gather(partial(self._leave, *run) for run in runs)
         gather(partial(self._move_state, key, target) for key, _, target in runs)
         for key, run, target in runs:
             step = self._steps.get(target)
             row = step and TableEntry(self._converted(key, run, step))
             transaction.write(self._runs.table, key, row)
-            if step and not w.has_same_jobs(run[w.POSITION], step.position):
+            if step and not self._stays(run[w.POSITION], step):
                 self._enqueue(step.handlers["enter"], key)
             elif step and step.kind == w.UNTIL:  # its new condition may hold already
                 self._enqueue(self._flow.handlers["wake"], key)
+
+    def _leave(self, key: Key, run: Value, target: str) -> None:
+        """Delete the watches and the waiting parts of a run that loses its step."""
+        step, run_id = self._steps.get(target), self._runs.visible_key(key)
+        if not (step and self._stays(run[w.POSITION], step)):
+            self._cell.soma_run(self._flow.name, "leave" if step else "end", run_id)
 
     def _move_state(self, key: Key, state: str) -> None:
         entity = self._machine.stored_key(CURRENT.get(), str(self._runs.visible_key(key)))

@@ -1,4 +1,4 @@
-"""The runs of one workflow. Generated code calls the `RUN_OPERATIONS`, which are methods here."""
+"""The runs of one workflow. The `RUN_OPERATIONS` of generated code are methods here."""
 
 from __future__ import annotations
 
@@ -175,6 +175,10 @@ class Workflow:
         has_parts = self._steps[step].kind == w.ALL
         self.table.save(run, record._replace(step=step, rounds=rounds, has_parts=has_parts))
         self._notes(run).parts = None
+
+    def leave(self, run: Value) -> None:
+        """Delete what a run has at the step from which a migration moves it."""
+        self.table.save(run, self._leave(run))
 
     def end(self, run: Value) -> None:
         """Delete what a run has left. Its failures stay for as long as its state."""
