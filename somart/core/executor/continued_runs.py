@@ -91,7 +91,7 @@ class ContinuedRuns(LoopExtension):
     def _keep_job_name(
         self, transaction: Transaction, outbox: TableHandle, key: Key, row: Value
     ) -> None:
-        """The job of a step may enqueue another, such as its next part or the one for its outcome."""
+        """The job of a step may enqueue another, such as a part or the report of its outcome."""
         stem, role = w.split_role(f"{row['cell']}.{row['handler']}")
         if (slot := self._slots.get(stem)) is None:
             return
