@@ -77,6 +77,7 @@ class BodyChecker:
         self._discarded: set[int] = set()  # the nodes whose value is not used
         self._closures: dict[str, _Closure] = {}
         self._lambda_calls = 0
+        self.skipped_lambdas: set[int] = set()  # with calls beyond the limit
         self._is_trial = False  # whether the facts about nodes are thrown away
 
     def run(self) -> Type:
@@ -145,32 +146,32 @@ class BodyChecker:
         """Type a node, record the type and return it. A statement has the type of its value."""
         facts = self.context.facts
         facts.reset(node)
-        found = _LITERALS.get(type(node))
-        if found is None:
+        kind = _LITERALS.get(type(node))
+        if kind is None:
             if self._depth > TYPED_DEPTH:
-                facts.is_complete = False
+                facts.too_deep.add(id(node))
                 return t.ANY
             self._depth += 1
             rule, takes_checker = _rule_for(node)
             if has_patches := self.context.declarations.has_deep_patches:
                 patches.note_partial_reads(self.context, node)
-            found = rule(self if takes_checker else self.context, node)
+            kind = rule(self if takes_checker else self.context, node)
             if isinstance(node, n.Binary):
-                self.context.note_lost_types(node, found, (node.left, node.right))
+                self.context.note_lost_types(node, kind, (node.left, node.right))
             if has_patches and isinstance(node, n.Field | n.Method):
-                found = patches.as_read(self.context, node, found)
+                kind = patches.as_read(self.context, node, kind)
             self._depth -= 1
-        if self._has.sound_inference and not found.dynamic and found.kind != "Unit":
-            is_checked = found.absence and not self.context.body.is_test
-            found = (found.optional() if is_checked else found)._replace(declared=True)
-        if (found.cause or found.absence is Absence.CHECKED) and isinstance(node, _PATHS):
-            found = self._narrowed(node, found)
+        if self._has.sound_inference and not kind.dynamic and kind.kind != "Unit":
+            is_checked = kind.absence and not self.context.body.is_test
+            kind = (kind.optional() if is_checked else kind)._replace(declared=True)
+        if (kind.cause or kind.absence is Absence.CHECKED) and isinstance(node, _PATHS):
+            kind = self._narrowed(node, kind)
         if self._sequential is not None:
-            found = self._sequential.adopt(facts, node, found)
-        facts.types[id(node)] = found
-        if found.inexact and not self._is_trial:
-            found = facts.types[id(node)] = self._widened(node, found)
-        return found
+            kind = self._sequential.adopt(facts, node, kind)
+        facts.types[id(node)] = kind
+        if kind.inexact and not self._is_trial:
+            kind = facts.types[id(node)] = self._widened(node, kind)
+        return kind
 
     def _widened(self, node: n.Node, found: Type) -> Type:
         """Convert a number that may be an Int, where it is read.
@@ -228,7 +229,7 @@ class BodyChecker:
         var = self.context.scopes.var(node)
         if var is not None:
             is_untyped = kind.dynamic and not t.is_headers(kind)
-            self.flow.set(var, t.ANY._replace(cause=kind.cause) if is_untyped else kind)
+            self.flow.set(var, t.untyped(kind)._replace(cause=kind.cause) if is_untyped else kind)
             self.narrowing.invalidate(var)
         return var
 
@@ -518,7 +519,8 @@ class BodyChecker:
             for inner in assignments:
                 var = self.context.scopes.var(inner)
                 if not left:
-                    self._write(inner, self._annotated.get(var, t.ANY))
+                    last = t.unsettled(self.flow.get(var) or t.ANY)
+                    self._write(inner, self.as_declared(self._annotated.get(var, last), last))
                 elif self._has.sound_inference and var is not None:
                     self.narrowing.invalidate(var)
             loop = _Loop(self.flow.mark())
@@ -601,8 +603,11 @@ class BodyChecker:
         """Check a stored lambda again for the argument of one call, and return its result type."""
         context, closure = self.context, self._closures.get(function.name)
         self._lambda_calls += 1
-        if closure is None or self._lambda_calls > TYPE_SIZE:
+        if closure is None:
             return t.ANY
+        if self._lambda_calls > TYPE_SIZE:
+            self.skipped_lambdas.add(id(closure.node))
+            return t.CUT_OFF
         facts, was_trial, mark = context.facts, self._is_trial, self.flow.mark()
         context.facts, self._is_trial = NodeFacts(), True
         for var, kind in closure.captured.items():
@@ -610,14 +615,14 @@ class BodyChecker:
         result, _ = self.apply(closure.node, argument, tests)
         self.flow.undo(mark)
         trial, context.facts, self._is_trial = context.facts, facts, was_trial
-        for trap in (one for traps in trial.traps.values() for one in traps.values()):
+        for trap in (x for traps in trial.traps.values() for x in traps.values()):
             if trap.message:
                 context.trap(*trap)
         if tests:
             context.condition(closure.node.body)
-        if any(one.is_time or one.key for one in trial.types.values()):
+        if any(kind.is_time or kind.key for kind in trial.types.values()):
             self._check_dynamic_meaning(closure.node, trial)
-        return t.ANY if result.dynamic else result
+        return t.untyped(result) if result.dynamic else result
 
     def _check_dynamic_meaning(self, function: n.Lambda, trial: NodeFacts) -> None:
         """Report an operation in a stored lambda that only works on a value of known type."""

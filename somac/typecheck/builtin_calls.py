@@ -280,16 +280,16 @@ def _reduce(call: Call) -> Type:
     Before edition 2028, a start value that is not a scalar, such as `[]`, is dynamic.
     """
     context = call.context
-    found = context.type(call.args[1])
+    total = context.type(call.args[1])
     is_nested = any(call.name == "reduce" for call in calls(walk(call.args[-1])))
     passes = 1 if is_nested else LOOP_PASSES  # the passes of nested calls would multiply
-    for _ in range(passes if context.has.sound_inference or found.kind in t.SCALARS else 0):
-        result, _passed = _applied(call, t.shape({"acc": found, "val": call.item}))
-        before, found = found, t.join(found, result)
-        if found == before or not context.signatures.infers:
-            return found
-    _applied(call, t.shape({"acc": t.ANY, "val": call.item}))
-    return t.ANY
+    for _ in range(passes if context.has.sound_inference or total.kind in t.SCALARS else 0):
+        result, _passed = _applied(call, t.shape({"acc": total, "val": call.item}))
+        before, total = total, t.join(total, result)
+        if total == before or not context.signatures.infers:
+            return total
+    _applied(call, t.shape({"acc": t.unsettled(total), "val": call.item}))
+    return t.unsettled(total)
 
 
 # --- Maps ----------------------------------------------------------------------------------------

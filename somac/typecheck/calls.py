@@ -19,8 +19,8 @@ from .conversions import Action, Conversion
 from .generics import generic_result, variables
 from .model import Type
 
-_SENDING = {"to_json", "to_csv", "write_csv", "url_encode", "http_post", "http_request"}
-_SENDING |= {"publish", "progress", "ws_send", "send_request", "issue_token"}
+SENDING = {"to_json", "to_csv", "write_csv", "url_encode", "http_post", "http_request"}
+SENDING |= {"publish", "progress", "ws_send", "send_request", "issue_token"}
 """The builtins whose arguments leave the program."""
 _COMBINING = {"with", "without", "merge", "push", "concat", "inner_join", "left_join", "select"}
 """The builtins whose result has the fields of their arguments, but may not have their type."""
@@ -33,7 +33,7 @@ def call(context: BodyContext, node: n.Call) -> Type:
     target = context.resolution.call(context.body, node)
     if isinstance(target, BuiltinCall) and name != "delegate":
         found = builtin_call(context, node, target.builtin, args)
-        for argument in args if name in _SENDING else ():
+        for argument in args if name in SENDING else ():
             context.send(argument)
         if name in _COMBINING or (name == "map" and found.kind == "Map"):
             context.note_lost_types(node, found, args)

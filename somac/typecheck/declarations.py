@@ -21,8 +21,6 @@ from .layouts import Layouts
 from .model import Absence, Type
 
 RECORD_MARK = "_type"
-_NESTING = 4
-"""The depth to which advice compares two types, which may be recursive."""
 
 _BUILT_IN = {kind: Type(kind, declared=True) for kind in t.SCALARS} | {"BigInt": t.INT}
 _UNCHECKED_STRING = t.STRING.optional(Absence.UNCHECKED)
@@ -214,18 +212,29 @@ class Declarations:
         """Return the fields of a Record or Shape, or None for any other type."""
         return self._fields[kind.name] if kind.kind == "Record" else kind.fields
 
-    def untyped_parts(self, value: Type, wanted: Type, depth: int = _NESTING) -> Iterator[Type]:
+    def paired_parts(self, value: Type, wanted: Type) -> Iterator[tuple[Type, Type]]:
+        """Yield a value and its parts at any depth, each with what `wanted` declares for it."""
+        pairs, seen = [(value, wanted)], set[tuple[str, str]]()  # records may be recursive
+        for member, target in ((x, target) for part, target in pairs for x in part.options):
+            yield member, target
+            given, declared = self.fields(member), self.fields(target)
+            if member.kind == target.kind == "Record":
+                if member.name == target.name or (member.name, target.name) in seen:
+                    continue
+                seen.add((member.name, target.name))
+            if given and declared:
+                pairs += ((given[name], declared[name]) for name in given if name in declared)
+            elif given and not target.element.dynamic:
+                pairs += ((field, target.element) for field in given.values())
+            elif member.item and target.item:
+                pairs.append((member.item, target.item))
+
+    def untyped_parts(self, value: Type, wanted: Type) -> Iterator[Type]:
         """Yield the parts of a value for which `wanted` declares only `Any` or a plain Map."""
-        declared = self.fields(wanted)
-        for member in value.options if depth else ():
-            given = self.fields(member)
-            if wanted.dynamic or (given and wanted.kind == "Map" and wanted.element.dynamic):
-                yield member
-            elif given and declared and (member.kind, member.name) != ("Record", wanted.name):
-                for name in (name for name in given if name in declared):
-                    yield from self.untyped_parts(given[name], declared[name], depth - 1)
-            elif member.item and wanted.item:
-                yield from self.untyped_parts(member.item, wanted.item, depth - 1)
+        for part, target in self.paired_parts(value, wanted):
+            is_plain_map = target.kind == "Map" and target.element.dynamic
+            if target.dynamic or (is_plain_map and self.fields(part)):
+                yield part
 
     def misfit(self, value: Type, wanted: Type, wider: bool = False) -> Misfit | None:
         """Return why a value of type `value` may not be a `wanted`, or None if it fits.

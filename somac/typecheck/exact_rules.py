@@ -102,10 +102,10 @@ def _large_record(call: Call) -> Type | None:
         return None
     fields = dict(zip(map(str, names), map(call.context.type, call.args[1::2]), strict=True))
     for name in sorted(fields, key=lambda name: -fields[name].size):
-        fields[name] = t.ANY
+        fields[name] = t.CUT_OFF
         if (record := t.shape(fields)).fields:
             return record
-    return None
+    return call.context.type(call.node)
 
 
 def _map(call: Call) -> Type | None:

@@ -64,7 +64,7 @@ class NodeFacts:
     total: set[int] = field(default_factory=set)
     raising: set[int] = field(default_factory=set)  # see `ProgramTypes.raises`
     properties: dict[int, str] = field(default_factory=dict)  # see `ProgramTypes.field_access`
-    is_complete: bool = True  # false if some code was nested too deeply to be typed
+    too_deep: set[int] = field(default_factory=set)  # nested too deeply to be typed
 
     def reset(self, node: n.Node) -> None:
         self.conversions.pop(id(node), None)

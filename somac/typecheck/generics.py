@@ -142,7 +142,7 @@ class _Binding:
         elif (fields := self._generic.fields(declared)) is None:
             result = declared._replace(item=self.applied(declared.element, records), ref=None)
         elif declared.name in records or len(records) > RECORD_DEPTH:
-            result = t.ANY
+            result = t.CUT_OFF
         else:
             inside = (*records, declared.name)
             result = t.shape({name: self.applied(kind, inside) for name, kind in fields.items()})

@@ -7,23 +7,30 @@ each call of a stored lambda, and for a generic handler those of each call's arg
 generated code would then be another, the program gets a warning and keeps its meaning.
 
 A second search follows values and lambdas through declarations such as `Any` and `List<Map>`. It is
-separate because code with those may read fields that only some of its values have.
+separate because code with those may read fields that only some of its values have. It is
+repeated for the types in `written_types.py`. At a limit, `cut_offs.py` finds what is inconclusive.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Hashable, Iterator, Mapping, Sequence
 from copy import copy
+from dataclasses import dataclass
+from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
-from ..frontend.program import Program
+from ..frontend.limits import LOOP_PASSES
+from ..frontend.program import Program, per_program
 from ..frontend.source import Span
 from ..resolve.bodies import Body
+from ..resolve.call_syntax import literal_string
+from ..resolve.jobs import JobCall, job_calls
 from . import model as t
 from .body_checker import BodyChecker
 from .context import BodyContext, quoted
 from .conversions import Action
+from .cut_offs import CutOffs, depends_on_untyped_values, inherited, marked
 from .declarations import Declarations
 from .exact_rules import NODES_WITH_RULES, exact_type
 from .findings import FIELD, RESETTING_PATCH, UNTYPED_WIRE, NodeFacts, Trap
@@ -33,12 +40,15 @@ from .model import Type
 from .operators import compared_enums, time_function
 from .orders import KEYED, has_typed_items, named_fields
 from .program_types import ProgramTypes, infer
+from .written_types import Written, WrittenTypes, slot_lookup
 
 LOST_TYPE = "A467"
 
 _Calling = n.Call | n.Later | n.Emit
+_Callee = tuple[Body, Sequence[n.Expr]]  # with its arguments
 _DEFERRED = (n.Later, n.Emit)
 _CALLS_MAX = 64  # lists of argument types for which one handler is checked
+_RECURSION_MAX = 3  # such lists that are checked inside each other
 _UNNAMED = "is sent without its wire names"
 _WITHOUT_CONVERSION = {
     Action.INT_KEYS: "is listed with String keys",
@@ -54,22 +64,72 @@ _WITHOUT_CONVERSION = {
 def lost_types(program: Program) -> list[Trap]:
     """Return a warning for each operation whose result depends on a type that was lost."""
     types = infer(program.sequential or program)  # a type that is lost stays lost across a step
-    if not types.are_enforced:
+    if not program.has.enforced_types or types.mismatches:
         return []
-    warnings = _Search(types).run()
-    for node, warning in _ValueSearch(types).run().items():
-        warnings.setdefault(node, warning)
-    return list(warnings.values())
+    warnings: dict[int, Trap] = {}
+    inconclusive: dict[int, Trap] = {}
+    for search in _searches(types):
+        warnings, inconclusive = search.warnings | warnings, search.inconclusive | inconclusive
+    return list((inconclusive | warnings).values())
+
+
+def _searches(types: ProgramTypes) -> Iterator[Search]:
+    """Yield each search after running it. What one finds to be written may call for another."""
+    exact, values, writes = Search(types).run(), _ValueSearch(types).run(), WrittenTypes(types)
+    yield from (exact, values)
+    checkers = [*exact.checkers, *values.checkers]
+    rechecked = {id(checker.context.body.root) for checker in checkers}
+    for body in (x for x in types.signatures.graph.bodies if id(x.root) not in rechecked):
+        writes.collect(BodyContext(types.signatures, body, types.facts), [types.facts])
+    assumed: dict[int, Written] = {}
+    while True:
+        for checker in checkers:
+            writes.collect(checker.context, checker.all_facts)
+        untried = writes.take_untried()
+        if not untried or not (assumed or depends_on_untyped_values(types)):
+            return
+        assumed = assumed | untried
+        bodies = types.signatures.graph.bodies
+        readers = {id(x.root) for x in bodies if not writes.used_by(x).isdisjoint(untried)}
+        search = _ReadSearch(types, assumed, readers).run()
+        yield search
+        checkers = search.checkers
+
+
+class Instance(NamedTuple):
+    """A handler, with the types that a call gives its type parameters."""
+
+    body: Body
+    bound: Mapping[str, Type]
+
+    @property
+    def key(self) -> Hashable:
+        types = frozenset((name, t.fingerprint(kind)) for name, kind in self.bound.items())
+        return id(self.body.root), types
+
+
+@dataclass
+class _ActiveCall:
+    """A call that is being checked, and the `result` that is assumed where it repeats itself."""
+
+    root: int
+    key: Hashable
+    result: Type | None
+    is_recursive: bool = False
 
 
 class _BoundDeclarations(Declarations):
-    """The declarations in which the type parameters of a handler stand for the types of a call."""
+    """The declarations in which type parameters, untyped slots and fields have given types."""
 
-    def __init__(self, program: Program, bound: Mapping[str, Type]) -> None:
-        self._bound = bound
+    def __init__(
+        self, program: Program, bound: Mapping[str, Type], written: Mapping[int, Written]
+    ) -> None:
+        self._bound, self._written = bound, written
         super().__init__(program)
 
     def type(self, ref: n.TypeRef | None) -> Type:
+        if id(ref) in self._written:
+            return self._written[id(ref)].type
         if has_int_key_variable(ref, self._bound):
             return super().type(ref)._replace(key=t.INT)
         if ref is None or not ref.variable or ref.variable not in self._bound:
@@ -81,27 +141,46 @@ class _BoundDeclarations(Declarations):
 class _ExactChecker(BodyChecker):
     """`all_facts` has the facts of the body, and those of each call of a stored lambda."""
 
-    def __init__(self, context: BodyContext, search: _Search) -> None:
-        super().__init__(context)
-        self._search = search
-        self.all_facts = {context.facts: None}
+    def __init__(self, search: Search, instance: Instance, depth: int) -> None:
+        super().__init__(search.context(instance))
+        self._search, self.instance = search, instance
+        self._depth = depth  # that of the caller, so that one limit bounds a chain of calls
+        self.all_facts = {self.context.facts: None}
+        self.generic_calls: dict[tuple[int, int], tuple[_Calling, Instance]] = {}
 
     def infer(self, node: n.Node) -> Type:
         context = self.context
         self.all_facts[context.facts] = None
         kind = super().infer(node)
+        if id(node) in context.facts.too_deep:
+            context.facts.types[id(node)] = kind
+            return kind
         exact = self._call_result(node) if isinstance(node, _Calling) else None
         if isinstance(node, n.Call) and kind.kind != "Never":
             kind = self._declared_result(node, kind)
         if _is_inexact(kind):
-            kind = exact or exact_type(context, node) or kind
+            kind = exact or inherited(context, node, exact_type(context, node) or kind)
+            self.flow.reachable &= exact is not t.NEVER
         context.facts.types[id(node)] = kind
         return kind
+
+    def facts_by_node(self) -> dict[int, list[NodeFacts]]:
+        """Return the facts in which each node has a type."""
+        by_node: dict[int, list[NodeFacts]] = {}
+        for facts in self.all_facts:
+            for node in facts.types:
+                by_node.setdefault(node, []).append(facts)
+        return by_node
 
     def _declared_result(self, node: n.Call, compiled: Type) -> Type:
         """Return the type of a call, with all type parameters of a declared result replaced."""
         callee = self.context.resolution.callee(self.context.body, node)
         if not (callee and callee.handler and _is_generic(callee) and callee.handler.returns):
+            return compiled
+        if (
+            Instance(callee, bound_types(self.context, callee, node.args)).key
+            == self._search.erased
+        ):
             return compiled
         failures = [x for x in compiled.members if x.is_error or x.is_response]
         exact = t.join_all([exact_result(self.context, callee, node.args), *failures])
@@ -110,21 +189,22 @@ class _ExactChecker(BodyChecker):
     def _call_result(self, node: _Calling) -> Type | None:
         """Check the generic handlers that a node runs, and return an undeclared result's type."""
         context, result = self.context, None
-        for callee in self._search.callees(context, node):
-            result = self._search.instance(callee, bound_types(context, callee, node.args))
+        for callee, args in self._search.callees(context, node):
+            instance = Instance(callee, bound_types(context, callee, args))
+            self.generic_calls[id(node), id(callee.root)] = node, instance
+            result = self._search.call(instance, (), self._depth + 1)
             result = None if context.declarations.result_ref(callee) else result
-        return result
+        return result if _has_one_callee(node) else None
 
 
 class _ValueChecker(_ExactChecker):
     """Gives a vaguely declared variable, parameter or result the type of its value."""
 
     def __init__(
-        self, context: BodyContext, search: _ValueSearch, arguments: Sequence[Type], depth: int
+        self, search: _ValueSearch, instance: Instance, arguments: Sequence[Type], depth: int
     ) -> None:
-        super().__init__(context, search)
+        super().__init__(search, instance, depth)
         self._values, self._arguments = search, arguments
-        self._depth = depth  # that of the caller, so that one limit bounds a chain of calls
         self._returned_values: list[Type] = []
 
     def run(self) -> Type:
@@ -135,7 +215,7 @@ class _ValueChecker(_ExactChecker):
 
     def as_declared(self, declared: Type, value: Type) -> Type:
         is_vague = t.has_untyped_part(declared) or declared.kind == "Lambda"
-        return value if is_vague and not value.dynamic else declared
+        return value if is_vague and (value.is_cut_off or not value.dynamic) else declared
 
     def _parameters(self, handler: n.Handler) -> dict[str, Type]:
         declared = super()._parameters(handler)
@@ -150,6 +230,12 @@ class _ValueChecker(_ExactChecker):
         kind = super().infer(node)
         if isinstance(node, n.Lambda):
             self._values.creators[kind.name] = self
+        elif lookup := slot_lookup(self.context, node):
+            written = self._values.written.get(id(lookup[0].type))
+            if written and not written.may_be_at(lookup[1]):
+                kind = self.context.facts.types[id(node)] = t.ANY
+            elif written and written.type.element.is_cut_off:
+                kind = self.context.facts.types[id(node)] = t.CUT_OFF
         return kind
 
     def call_lambda(self, function: Type, argument: Type, tests: bool) -> Type:
@@ -160,11 +246,15 @@ class _ValueChecker(_ExactChecker):
 
     def _call_result(self, node: _Calling) -> Type | None:
         context, result = self.context, None
-        for callee in self._values.callees(context, node):
-            arguments = [_passed(context.type(argument)) for argument in node.args]
-            bound = bound_types(context, callee, node.args) if _is_generic(callee) else {}
-            result = self._values.call(callee, bound, arguments, self._depth + 1)
-        return result if isinstance(node, n.Call) else None
+        for callee, args in self._values.callees(context, node):
+            arguments = [_passed(context.type(argument)) for argument in args]
+            if (job := _job(context, node)) and job.callee and callee is job.done:
+                outcome = result or context.signatures.result(job.callee)
+                arguments += [t.ANY] * (len(job.callee.params) - len(args))
+                arguments.append(outcome.only(lambda option: not option.is_error))
+            bound = bound_types(context, callee, args) if _is_generic(callee) else {}
+            result = self._values.call(Instance(callee, bound), arguments, self._depth + 1)
+        return result if _has_one_callee(node) else None
 
 
 def _passed(kind: Type) -> Type:
@@ -172,36 +262,52 @@ def _passed(kind: Type) -> Type:
     return kind if kind.kind == "Lambda" else t.detached(kind)
 
 
-class _Search:
-    def __init__(self, types: ProgramTypes) -> None:
-        self._types = types
+class Search:
+    """Checks bodies with exact types, except for the calls of the instance with the key `erased`.
+
+    `warnings` and `inconclusive` are keyed by the id of their node. `differences` has those ids
+    with the key of each instance in which the node differs.
+    """
+
+    def __init__(self, types: ProgramTypes, erased: Hashable = None) -> None:
+        self._types, self.erased, self._cut_offs = types, erased, CutOffs(types)
         self._signatures = copy(types.signatures)
         for name, facts in vars(types.signatures).items():  # checking a body adds to them
             if isinstance(facts, dict | set):
                 setattr(self._signatures, name, copy(facts))
-        self._instances: dict[tuple[int, str], Type | None] = {}
-        self._active: set[int] = set()
-        self._warnings: dict[int, Trap] = {}
+        self._calls: dict[int, dict[Hashable, Type | None]] = {}
+        self._active: list[_ActiveCall] = []
+        self.written: Mapping[int, Written] = {}
+        self.checkers: list[_ExactChecker] = []
+        self.warnings: dict[int, Trap] = {}
+        self.inconclusive: dict[int, Trap] = {}
+        self.differences: set[tuple[int, Hashable]] = set()
 
-    def run(self) -> dict[int, Trap]:
-        """Return the warnings by the id of their node."""
+    def run(self, roots: Container[int] | None = None) -> Search:
+        """Check each body that loses a type, or those with these `roots`. Return the search."""
         signatures, refined = self._signatures, set[int]()
         for body in (body for group in signatures.graph.components() for body in group):
+            if body.native or (roots is not None and id(body.root) not in roots):
+                continue
             callees = signatures.graph.callees(body)
             is_affected = any(id(callee.root) in refined for callee in callees)
-            if not body.native and (is_affected or self._loses_a_type(body)):
-                result = self._check(self._checker(BodyContext(signatures, body, NodeFacts())))
-                if _shown(result) != _shown(signatures.result(body)):
+            if is_affected or self._loses_a_type(body):
+                result = self._check(Instance(body, {}), (), 0)
+                if t.fingerprint(result) != t.fingerprint(signatures.result(body)):
                     signatures.results[id(body.root)] = result
                     refined.add(id(body.root))
-        return self._warnings
+        for checker in self.checkers:  # only now have all calls of its lambdas been seen
+            if not checker.context.body.is_test:  # it only shows how generic handlers are called
+                self._report(checker)
+                self._report_limits(checker)
+        return self
 
-    def _checker(self, context: BodyContext) -> _ExactChecker:
-        return _ExactChecker(context, self)
+    def _checker(self, instance: Instance, arguments: Sequence[Type], depth: int) -> _ExactChecker:
+        return _ExactChecker(self, instance, depth)
 
-    def callees(self, context: BodyContext, node: n.Node) -> list[Body]:
+    def callees(self, context: BodyContext, node: n.Node) -> list[_Callee]:
         """Return the handlers that a node runs and that are checked for each call."""
-        return list(filter(self._is_rechecked, _callees(context, node)))
+        return [callee for callee in _callees(context, node) if self._is_rechecked(callee[0])]
 
     def _is_rechecked(self, body: Body) -> bool:
         return _is_generic(body)
@@ -212,61 +318,123 @@ class _Search:
             return True
         nodes, may_accumulate = context.resolution.nodes(body), False
         for node in nodes:
+            if id(node) in context.facts.too_deep or t.has_cut_off_part(context.type(node)):
+                return True
             if type(node) in _DEFERRED and self.callees(context, node):
                 return True
             if type(node) is n.Lambda and context.type(node).name:  # it is not applied on the spot
                 return True
             if type(node) in NODES_WITH_RULES and _is_inexact(kind := context.type(node)):
                 exact = exact_type(context, node)
-                if exact is not None and _shown(exact) != _shown(kind):
+                if exact is not None and t.fingerprint(exact) != t.fingerprint(kind):
                     return True
                 may_accumulate |= exact is not None and type(node) is n.Call
         # An accumulator's type is already lost when its last pass types the operands.
         return may_accumulate and any(map(_is_loop, nodes))
 
-    def instance(self, callee: Body, bound: Mapping[str, Type]) -> Type | None:
-        """Check a generic handler for the types of one call, and return the type of its result."""
-        key = id(callee.root), str(sorted((name, str(kind)) for name, kind in bound.items()))
-        if key not in self._instances and id(callee.root) not in self._active:
-            self._active.add(id(callee.root))
-            self._instances[key] = self._check(self._checker(self._context(callee, bound)), bound)
-            self._active.remove(id(callee.root))
-        return self._instances.get(key)
+    def call(self, instance: Instance, arguments: Sequence[Type], depth: int) -> Type | None:
+        """Check a handler for the types of one call, and return the type of its result."""
+        root = id(instance.body.root)
+        calls, key = self._calls.setdefault(root, {}), self._key(instance, arguments)
+        nesting = sum(active.root == root for active in self._active)
+        is_at_limit = len(calls) >= _CALLS_MAX or nesting >= _RECURSION_MAX
+        if key not in calls and is_at_limit:
+            instance = instance._replace(bound=dict.fromkeys(instance.bound, t.CUT_OFF))
+            arguments = [t.CUT_OFF] * len(arguments)
+            key = self._key(instance, arguments)
+        for active in self._active[-1:]:
+            if (active.root, active.key) == (root, key):
+                active.is_recursive = True
+                return active.result
+        if key not in calls and instance.key != self.erased:
+            calls[key] = self._recursive_result(instance, arguments)
+            self._active.append(_ActiveCall(root, key, calls[key]))
+            calls[key] = self._settled_result(instance, arguments, depth)
+            self._active.pop()
+        return calls.get(key)
 
-    def _context(self, callee: Body, bound: Mapping[str, Type]) -> BodyContext:
-        signatures = copy(self._signatures)
-        if bound:
-            signatures.declarations = _BoundDeclarations(signatures.program, bound)
-        return BodyContext(signatures, callee, NodeFacts())
+    def _settled_result(self, instance: Instance, arguments: Sequence[Type], depth: int) -> Type:
+        """Check the active call until the result of its calls of itself is stable, or cut off."""
+        active = self._active[-1]
+        unsettled, active.result = active.result, t.NEVER
+        for _ in range(LOOP_PASSES if unsettled else 0):
+            result = self._check(instance, arguments, depth)
+            if not active.is_recursive or t.fingerprint(result) == t.fingerprint(active.result):
+                return result
+            active.result = result
+        active.result = unsettled
+        return self._check(instance, arguments, depth)
 
-    def _check(self, checker: _ExactChecker, bound: Mapping[str, Type] | None = None) -> Type:
-        result, body = checker.run(), checker.context.body
-        if not body.is_test:  # a test only shows how generic handlers are called
-            self._report(checker, *_explanation(body, bound))
-        return result
+    def _key(self, instance: Instance, arguments: Sequence[Type]) -> Hashable:
+        return instance.key
 
-    def _report(self, checker: _ExactChecker, cause: str, fix: str) -> None:
+    def _recursive_result(self, instance: Instance, arguments: Sequence[Type]) -> Type | None:
+        """Return the type of a call that is still being checked, or None for the compiled one."""
+        assert instance.body.handler is not None
+        declared = self._types.declarations.accepted(instance.body.handler)
+        hidden = [x for x, kind in zip(arguments, declared, strict=False) if _is_inexact(kind)]
+        given = [*hidden, *instance.bound.values()]
+        has_types = any(t.unsettled(kind.item or kind).is_cut_off for kind in given)
+        return marked(self._signatures.result(instance.body)) if has_types else None
+
+    def context(self, instance: Instance) -> BodyContext:
+        """Return a new context in which to check an instance."""
+        signatures = self._signatures
+        if instance.bound:
+            signatures, program = copy(signatures), signatures.program
+            signatures.declarations = _BoundDeclarations(program, instance.bound, self.written)
+        return BodyContext(signatures, instance.body, NodeFacts())
+
+    def _check(self, instance: Instance, arguments: Sequence[Type], depth: int) -> Type:
+        checker = self._checker(instance, arguments, depth)
+        self.checkers.append(checker)
+        return checker.run()
+
+    def _explanation(self, instance: Instance) -> tuple[str, str]:
+        """Return why a type is unknown, and how to supply it."""
+        body, bound = instance
+        if not bound:
+            fix = "declare the type where it is lost, as in `let rows: List<Row> = …`"
+            return "its type was lost on the way here", fix
+        listed = " and ".join(f"{name} is {kind}" for name, kind in bound.items())
+        fix = f"run `soma fix`, or declare the type in place of `{next(iter(bound))}`"
+        return f"the generic '{body.name}' does not know that {listed}", fix
+
+    def _report_limits(self, checker: _ExactChecker) -> None:
+        limits = self._cut_offs.inconclusive(
+            checker.context, checker.facts_by_node(), checker.skipped_lambdas
+        )
+        for node, reason, fix in limits:
+            message = f"the check for lost types is inconclusive, because {reason}"
+            self.inconclusive.setdefault(id(node), Trap(LOST_TYPE, node, t.ANY, message, fix))
+
+    def _report(self, checker: _ExactChecker) -> None:
         for node, effect in self._differences(checker):
+            cause, fix = self._explanation(checker.instance)
             trap = Trap(LOST_TYPE, node, t.ANY, f"{effect}, because {cause}", fix)
-            self._warnings.setdefault(id(node), trap)
+            self.warnings.setdefault(id(node), trap)
+            self.differences.add((id(node), checker.instance.key))
         for facts in checker.all_facts:
             for key, traps in facts.traps.items():
                 if POSITIONAL_INDEX in traps.keys() - self._types.facts.traps.get(key, {}).keys():
-                    self._warnings[key] = traps[POSITIONAL_INDEX]._replace(edits=())
+                    self.warnings[key] = traps[POSITIONAL_INDEX]._replace(edits=())
 
     def _missing_fields(self, context: BodyContext) -> dict[Span, str]:
         return {x.span: x.message for x in context.mismatches if x.kind == FIELD}
 
     def _differences(self, checker: _ExactChecker) -> Iterator[tuple[n.Node, str]]:
         """Yield each node that exact types would compile differently, and what it does now."""
-        context, compiled = checker.context, self._types.facts
+        context = checker.context
+        compiled = BodyContext(self._types.signatures, context.body, self._types.facts)
         body, misspelt = context.body, self._missing_fields(context)
         reports_names = self._reports_wire_names(body)
+        facts_by_node = checker.facts_by_node()
         for node in walk(body.root):
             if node.site in misspelt:
                 yield node, f"{misspelt.pop(node.site)}, and reading it gives `()`"
-            for facts in (facts for facts in checker.all_facts if id(node) in facts.types):
-                missing = _decisions(context, facts, node) - _decisions(context, compiled, node)
+            for facts in facts_by_node.get(id(node), ()):
+                decided = _decisions(context, facts, node)
+                missing = decided and decided - _decisions(compiled, compiled.facts, node)
                 for effect in sorted({effect for effect, _ in missing}):
                     if reports_names or not effect.endswith(_UNNAMED):
                         yield node, effect
@@ -287,36 +455,30 @@ class _Search:
         return not any(UNTYPED_WIRE in types.facts.traps.get(id(x), ()) for x in walk(body.root))
 
 
-class _ValueSearch(_Search):
+class _ValueSearch(Search):
     """Follows values through vague declarations. `creators` has the checker of each lambda."""
 
     def __init__(self, types: ProgramTypes) -> None:
         super().__init__(types)
         self.creators: dict[str, _ValueChecker] = {}
-        self._checkers: list[_ExactChecker] = []
-        self._calls: dict[int, dict[tuple[object, ...], Type]] = {}
         self._reported = {code for traps in types.facts.traps.values() for code in traps}
 
-    def run(self) -> dict[int, Trap]:
+    def run(self, roots: Container[int] | None = None) -> Search:
         bodies = self._signatures.graph.bodies
-        if not any(self._is_rechecked(x) or self._hides_a_value(x) for x in bodies):
-            return {}
-        super().run()
+        is_needed = self.written or any(
+            self._is_rechecked(x) or self._hides_a_value(x) for x in bodies
+        )
+        return super().run(roots) if is_needed else self
+
+    def _explanation(self, instance: Instance) -> tuple[str, str]:
         cause = "its type was lost in a declaration such as `Any` or `Map`, or in a lambda"
         fix = "declare the type, as in `rows: List<Row>`, and call a handler in place of a lambda"
-        for checker in self._checkers:  # only now have all calls of its lambdas been seen
-            if not checker.context.body.is_test:
-                self._report(checker, cause, fix)
-        return self._warnings
+        return cause, fix
 
-    def _checker(self, context: BodyContext) -> _ExactChecker:
-        return _ValueChecker(context, self, (), 0)
+    def _checker(self, instance: Instance, arguments: Sequence[Type], depth: int) -> _ExactChecker:
+        return _ValueChecker(self, instance, arguments, depth)
 
-    def _check(self, checker: _ExactChecker, bound: Mapping[str, Type] | None = None) -> Type:
-        self._checkers.append(checker)
-        return checker.run()
-
-    def callees(self, context: BodyContext, node: n.Node) -> list[Body]:
+    def callees(self, context: BodyContext, node: n.Node) -> list[_Callee]:
         if context.body.is_test:  # its literals stand for untyped data
             return []
         return super().callees(context, node)
@@ -337,18 +499,8 @@ class _ValueSearch(_Search):
     def _loses_a_type(self, body: Body) -> bool:
         return not body.is_test and (self._hides_a_value(body) or super()._loses_a_type(body))
 
-    def call(
-        self, callee: Body, bound: Mapping[str, Type], arguments: Sequence[Type], depth: int
-    ) -> Type | None:
-        """Check a handler for the arguments of one call, and return the type of its result."""
-        root, calls = id(callee.root), self._calls.setdefault(id(callee.root), {})
-        key = tuple((_shown(kind), self.creators.get(kind.name)) for kind in arguments)
-        if key not in calls and root not in self._active and len(calls) < _CALLS_MAX:
-            self._active.add(root)
-            context = self._context(callee, bound)
-            calls[key] = self._check(_ValueChecker(context, self, arguments, depth))
-            self._active.remove(root)
-        return calls.get(key)
+    def _key(self, instance: Instance, arguments: Sequence[Type]) -> Hashable:
+        return tuple((t.fingerprint(kind), self.creators.get(kind.name)) for kind in arguments)
 
     def _missing_fields(self, context: BodyContext) -> dict[Span, str]:
         return {}
@@ -364,6 +516,24 @@ class _ValueSearch(_Search):
                 yield node, effect
 
 
+class _ReadSearch(_ValueSearch):
+    """Checks the `readers` of untyped slots and fields, with one `written` type for each."""
+
+    def __init__(
+        self, types: ProgramTypes, written: Mapping[int, Written], readers: set[int]
+    ) -> None:
+        super().__init__(types)
+        self.written, self._readers = written, readers
+        self._signatures.declarations = _BoundDeclarations(types.signatures.program, {}, written)
+
+    def _loses_a_type(self, body: Body) -> bool:
+        return not body.is_test and id(body.root) in self._readers
+
+    def _explanation(self, instance: Instance) -> tuple[str, str]:
+        fix = "declare the type of the slot or field, or read it as in `let rows: List<Row> = …`"
+        return "its type was lost in an untyped slot or field", fix
+
+
 def _is_inexact(kind: Type) -> bool:
     return bool(kind.members) or t.has_untyped_part(kind)
 
@@ -372,34 +542,38 @@ def _is_loop(node: n.Node) -> bool:
     return isinstance(node, n.For | n.While) or (isinstance(node, n.Call) and node.name == "reduce")
 
 
-def _shown(kind: Type) -> tuple[str, str, str, str]:
-    """Return what tells two types apart here: the text, the items, the keys and the lambda."""
-    return str(kind), str(kind.element), str(kind.key), kind.name
-
-
-def _callees(context: BodyContext, node: n.Node) -> list[Body]:
-    """Return the handlers that a call, a `later` or an `emit` runs."""
+def _callees(context: BodyContext, node: n.Node) -> list[_Callee]:
+    """Return the handlers that a call, a `delegate`, an `emit` or a job runs, callbacks last."""
     resolution, body = context.resolution, context.body
     callees = [resolution.callee(body, node)]
-    if isinstance(node, n.Emit):
-        callees = list(resolution.receivers(body.cell, node.name))
-    elif isinstance(node, n.Later):
-        callees = [resolution.handler(body.cell, node.name)]
-    return [callee for callee in callees if callee]
+    match node:
+        case n.Emit(name):
+            callees = list(resolution.receivers(body.cell, name))
+        case n.Later() if job := _job(context, node):
+            callees = [job.callee, job.done, job.failed]
+        case n.Call("delegate", args) if resolution.builtin(body, node):
+            targets = resolution.delegates(body.cell, args)
+            return [(target, args[2:]) for target in targets if target.takes(len(args) - 2)]
+    return [(x, node.args) for x in callees if x] if isinstance(node, _Calling) else []
+
+
+def _job(context: BodyContext, node: n.Node) -> JobCall | None:
+    return _jobs(context.resolution.program).get(id(node)) if isinstance(node, n.Later) else None
+
+
+@per_program
+def _jobs(program: Program) -> dict[int, JobCall]:
+    return {id(job.node): job for job in job_calls(program)}
+
+
+def _has_one_callee(node: _Calling) -> bool:
+    """Return whether the value of a node is the result of one known handler."""
+    is_computed = node.name == "delegate" and None in map(literal_string, node.args[:2])
+    return isinstance(node, n.Call) and not is_computed
 
 
 def _is_generic(body: Body) -> bool:
     return bool(body.handler and body.handler.type_params)
-
-
-def _explanation(body: Body, bound: Mapping[str, Type] | None) -> tuple[str, str]:
-    """Return why a type is unknown, and how to supply it."""
-    if not bound:
-        fix = "declare the type where it is lost, as in `let rows: List<Row> = …`"
-        return "its type was lost on the way here", fix
-    listed = " and ".join(f"{name} is {kind}" for name, kind in bound.items())
-    fix = f"declare the type in place of `{next(iter(bound))}`, or do this in the caller"
-    return f"the generic '{body.name}' does not know that {listed}", fix
 
 
 def _decisions(context: BodyContext, facts: NodeFacts, node: n.Node) -> set[tuple[str, str]]:

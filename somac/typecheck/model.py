@@ -28,6 +28,10 @@ class Absence(IntEnum):
     CHECKED = 2
 
 
+class _CutOffName(str):
+    """The empty name of `CUT_OFF`, whose class marks it."""
+
+
 class Type(NamedTuple):
     """A type. `kind` is a scalar's name or one of the following.
 
@@ -79,6 +83,10 @@ class Type(NamedTuple):
         return self.name if self.kind == "String" and self.name != JSON_STRING.name else ""
 
     @property
+    def is_cut_off(self) -> bool:
+        return type(self.name) is _CutOffName
+
+    @property
     def is_time(self) -> bool:
         return self.format in ("Date", "DateTime")
 
@@ -117,7 +125,7 @@ class Type(NamedTuple):
     @property
     def element(self) -> Type:
         """The item type of a List or the value type of a Map, and otherwise `Any`."""
-        return ANY if self.item is None else self.item
+        return untyped(self) if self.item is None else self.item
 
     @property
     def options(self) -> tuple[Type, ...]:
@@ -163,6 +171,8 @@ class Type(NamedTuple):
 
 
 ANY = Type("Any")
+CUT_OFF = Type("Any", _CutOffName())
+"""The `Any` that replaces a type at a limit. It equals `ANY`, so no fixpoint takes another pass."""
 NEVER = Type("Never")
 UNIT = Type("Unit")
 LAMBDA = Type("Lambda")
@@ -206,7 +216,7 @@ def tuple_of(parts: Iterable[Type]) -> Type:
     listed = tuple(parts)
     item, size = join_all(listed), _LEVEL + sum(part.size for part in listed)
     if size > TYPE_SIZE:
-        return LIST
+        return LIST._replace(item=CUT_OFF)
     mixed = item.members or item.inexact
     return list_of(ANY if mixed else item)._replace(parts=listed, filled=True, size=size)
 
@@ -227,7 +237,7 @@ def detached(kind: Type) -> Type:
 
 def _collection(kind: str, item: Type) -> Type:
     if item.size >= TYPE_SIZE:
-        item = ANY
+        item = CUT_OFF
     return Type(kind, item=item, declared=item.declared, size=item.size + _LEVEL)
 
 
@@ -235,7 +245,7 @@ def shape(fields: Mapping[str, Type], origin: Span | None = None, name: str = ""
     """Return the type of Maps with exactly these fields."""
     size = _LEVEL + sum(field.size for field in fields.values())
     if size > TYPE_SIZE:
-        return MAP
+        return MAP._replace(item=CUT_OFF)
     declared = bool(name) or any(field.declared for field in fields.values())
     return Type("Shape", name, fields=fields, declared=declared, origin=origin, size=size)
 
@@ -260,7 +270,7 @@ def join(a: Type, b: Type) -> Type:
             return a
         return other.optional(Absence.CHECKED if is_specific(other) else Absence.UNCHECKED)
     if "Any" in (a.kind, b.kind):
-        return ANY
+        return untyped(a, b)
     members = [member.present for member in a.options]
     for new in b.options:
         _add_member(members, new.present)
@@ -279,8 +289,39 @@ def is_specific(kind: Type) -> bool:
 
 def has_untyped_part(kind: Type) -> bool:
     """Return whether a type has `Any` in it, other than inside a record or a response."""
-    parts = kind.parts or filter(None, (kind.item, *kind.members, *(kind.fields or {}).values()))
-    return kind.kind == "Any" or (not kind.is_response and any(map(has_untyped_part, parts)))
+    parts = () if kind.is_response else inner_types(kind)
+    return kind.kind == "Any" or any(map(has_untyped_part, parts))
+
+
+def has_cut_off_part(kind: Type) -> bool:
+    """Return whether a type has `CUT_OFF` in it, other than inside a record."""
+    is_simple = not (kind.item or kind.fields or kind.members)
+    return kind.is_cut_off if is_simple else any(map(has_cut_off_part, inner_types(kind)))
+
+
+def inner_types(kind: Type) -> Iterable[Type]:
+    """Return the types that a type is made of. A record only has a name."""
+    return kind.parts or filter(None, (kind.item, *kind.members, *(kind.fields or {}).values()))
+
+
+def untyped(*sources: Type) -> Type:
+    """Return `Any`, which is cut off if one of the types that it replaces is."""
+    for source in sources:
+        if source.is_cut_off:
+            return CUT_OFF
+    return ANY
+
+
+def unsettled(last: Type) -> Type:
+    """Return the type of an accumulator when no pass is left. A number has no type to lose."""
+    is_plain = last.kind == "Any" or (last.kind in SCALARS and not last.format)
+    return untyped(last) if is_plain else CUT_OFF
+
+
+def fingerprint(kind: Type) -> Hashable:
+    """Return what tells two types apart, whatever is known about one particular value."""
+    own = kind.kind, kind.name, kind.is_cut_off, bool(kind.absence), bool(kind.key)
+    return *own, *(kind.fields or ()), *map(fingerprint, inner_types(kind))
 
 
 def _add_member(members: list[Type], new: Type) -> None:
@@ -297,7 +338,7 @@ def _union(members: list[Type]) -> Type:
         return members[0]
     size = sum(member.size for member in members)
     if len(members) > UNION_MEMBERS or size > TYPE_SIZE:
-        return ANY
+        return CUT_OFF
     declared = any(member.declared for member in members)
     return Type("Union", members=tuple(members), declared=declared, size=size)
 

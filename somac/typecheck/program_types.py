@@ -100,11 +100,11 @@ class ProgramTypes:
                 results.update((id(body.root), self._check(body)) for body in group)
                 if before == list(map(self.result, group)) and t.NEVER not in before:
                     return
-            results.update(dict.fromkeys(undeclared, t.ANY))
+            results.update(dict.fromkeys(undeclared, t.CUT_OFF))
         for body in group:
-            found = self._check(body)
+            result = self._check(body)
             if self.signatures.infers:
-                results.setdefault(id(body.root), found)
+                results.setdefault(id(body.root), result)
 
     def _check_with_typed_id(self, body: Body) -> None:
         """Give `_id` the type of its machine's ids, if the body has more errors with a String."""
@@ -162,7 +162,7 @@ class ProgramTypes:
     @property
     def are_enforced(self) -> bool:
         """Whether values have these types at run time, once the conversions are made."""
-        return self.declarations.has.enforced_types and self.facts.is_complete and not self._found
+        return self.declarations.has.enforced_types and not (self.facts.too_deep or self._found)
 
     def of(self, node: n.Node) -> Type:
         """Return the type of an expression."""

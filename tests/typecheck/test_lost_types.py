@@ -9,9 +9,10 @@ from untyped_results import untyped_results
 from somac.check import check
 from somac.cli import run_command
 from somac.frontend.diagnostics import Severity
-from somac.frontend.limits import TYPE_SIZE, UNION_MEMBERS
+from somac.frontend.limits import TYPE_SIZE, TYPED_DEPTH, UNION_MEMBERS
 from somac.load import load
 from somac.manifest import Manifest
+from somac.typecheck.written_types import WRITTEN_TYPES_MAX
 
 PROGRAM = """cell type Level { variants { Low, High } }
 cell type Line { sku: String, shop: Int, at: DateTime, level: Level }
@@ -19,8 +20,16 @@ cell type Shop [camel_case] { shop: Int, full_name: String }
 cell type Item { sku: String, shop: Int?, at: DateTime?, level: Level? }
 cell type Page<T> { items: List<T> }
 cell type Part<T> { items: List<T>, next: Int? }
+cell type Box { load: Any, rows: List? }
+cell type Parcel { variants { Loose(Any), Packed { load: Any } } }
 cell A {
-    memory { orders: Map<String, List<Line>> [persistent] }
+    memory {
+        orders: Map<String, List<Line>> [persistent]
+        cache: Map<String, Any> [persistent]
+        bare: Map [persistent]
+        journal: List [persistent]
+        boxes: Map<String, Box> [persistent]
+    }
     on _all<T>(rows: List<T>) { take(rows, 9) }
     on _kept<T>(rows: List<T>) -> List<T> { take(rows, 9) }
     on _sent<T>(body: T) -> Response<T> { response(200, body) }
@@ -244,6 +253,12 @@ APPLY = "on _apply(f: Any, rows: List<Line>) { rows |> map(f) }"
         ('on _f(rows: List<Map>) { sort_by(rows, "sku") }', "_f(lines)", "`sort_by` treats"),
         ('on _f(rows: List) { agg(rows, "shop", "count") }', "later _f(lines)", "`agg` treats"),
         ("on _f(row: Map) { row.at + 1d }", "_f(lines[0])", "`+` takes a time"),
+        ("", 'sort_by([Box { load: name }], "load")', "`sort_by` treats"),
+        (
+            "on _f(xs: List) { if len(xs) > 1 { _f(drop(xs, 1)) } else { xs } }",
+            'sort_by(_f(lines), "sku")',
+            "`sort_by` treats",
+        ),
         ("on _f(rows: Map) { rows.keys }", "_f(ids)", "String keys"),
         ("on _f(x: Line) -> Map { x }", "_f(lines[0]).at + 1d", "`+` takes a time"),
         ("", 'let rows: List = []\nrows = lines\nsort_by(rows, "sku")', "`sort_by` treats"),
@@ -260,6 +275,7 @@ def test_a_value_is_followed_through_declarations_and_lambdas(helpers, body, eff
     ("helpers", "body"),
     [
         (APPLY, "_apply(line => line.shop + 1, lines)"),
+        ("on _f(x: List) { if x == [] { 0 } else { x[0].shop + _f(drop(x, 1)) } }", "_f(lines)"),
         ("on _f(row: Map) { row.discount ?? 0 }", "_f(lines[0])"),
         ('on _f(rows: List<Map>) { sort_by(rows, "sku") }', "_f(from_json(name))"),
         ("on _f(x: Any, n: Int) { if n > 0 { _f([x], n - 1) } else { x } }", "_f(lines, 3)"),
@@ -303,3 +319,139 @@ def test_a_mixed_list_keeps_the_wire_names_of_its_records():
     text = """cell type Shop [camel_case] { full_name: String }
     cell A { on run() { to_json(reverse([Shop { full_name: "a" }, 1])) } }"""
     assert "fullName" in running(text).call("A", "run", [])
+
+
+def repeated(template, count, separator="\n"):
+    return separator.join(template.replace("#", str(number)) for number in range(count))
+
+
+SHAPES = UNION_MEMBERS + 1
+LIMITS = {
+    "calls": ("on _f(rows: List) { USE }", repeated("_f([{ f#: 1 }])", 64) + "\n_f(lines)"),
+    "assignments": (
+        "",
+        "let rows = lines\n"
+        + repeated('if name == "#" { rows = [{ sku: name, f#: 1 }] }', SHAPES)
+        + "\nUSE",
+    ),
+    "results": (
+        "on _f(sku: String) { "
+        + repeated('if sku == "#" { return { sku, f#: 1 } }', SHAPES)
+        + " return { sku } }",
+        "let rows = [_f(name)]\nUSE",
+    ),
+    "large literal": ("", "let rows = ({ " + repeated("f#: lines", 60, ", ") + " }).f0\nUSE"),
+    "wide literal": (
+        "",
+        "let rows = [{ sku: name, " + repeated("f#: 1", TYPE_SIZE, ", ") + " }]\nUSE",
+    ),
+    "nested loops": (
+        "",
+        "let rows = []\n" + repeated("for x# in lines {", 4) + " rows = lines }}}}\nUSE",
+    ),
+    "loop passes": ("", "let rows = []\nlet a = []\nfor x in lines { a = [a]\nrows = lines }\nUSE"),
+    "nested reduce": (
+        "",
+        "let rows = reduce(lines, [], (a, x) => reduce(lines, a, (b, y) => push(b, y)))\nUSE",
+    ),
+    "recursive arguments": (
+        "on _f(rows: Any, a: Any, b: Any, c: Any, n: Int) "
+        "{ if n > 0 { _f(a, b, c, rows, n - 1) }\nUSE }",
+        "_f([], [], [], lines, 3)",
+    ),
+    "mutual recursion": (
+        "on _f<T>(xs: List<T>, n: Int) { if n > 0 { _g(xs, n - 1) } else { xs } } "
+        "on _g<T>(xs: List<T>, n: Int) { _f(xs, n) }",
+        "let rows = _f(lines, 3)\nUSE",
+    ),
+    "written types": (
+        "on _f() { let rows = cache.values\nUSE }",
+        repeated("cache.set(name, { f#: 1 })", WRITTEN_TYPES_MAX) + "\ncache.set(name, lines[0])",
+    ),
+}
+"""Helpers and a body in which a limit hides the type of `rows` from their USE."""
+
+
+@pytest.mark.parametrize("limit", LIMITS)
+def test_an_operation_beyond_a_limit_is_inconclusive_until_its_type_is_declared(limit):
+    def using(code):
+        return reported(*(text.replace("USE", code) for text in reversed(LIMITS[limit])))
+
+    [warning] = using('sort_by(rows, "sku")')
+    assert 'is inconclusive, because `sort_by(rows, "sku")`' in warning.message
+    assert using("len(rows) + 1") == []
+    assert using('let typed: List<Item> = rows\nsort_by(typed, "sku")') == []
+
+
+@pytest.mark.parametrize(
+    ("helpers", "body", "reason"),
+    [
+        ("", repeated("name", TYPED_DEPTH + 5, " + "), "nested too deeply"),
+        (
+            " ".join(f"on _f{n}(x: Any) {{ _f{n + 1}(x) }}" for n in range(50))
+            + ' on _f50(x: Any) { sort_by(x, "sku") }',
+            "_f0(lines)",
+            "inconclusive",
+        ),
+        ("", "let f = x => x\n" + repeated("f(#)", TYPE_SIZE + 1), "called too often"),
+    ],
+    ids=["code", "calls", "lambdas"],
+)
+def test_code_that_was_not_checked_is_inconclusive(helpers, body, reason):
+    [warning] = reported(body, helpers)
+    assert reason in warning.message
+
+
+KEEP = 'on keep(value: Any) { cache.set("a", value) }'
+
+
+@pytest.mark.parametrize(
+    ("helpers", "write", "read"),
+    [
+        ("", 'cache.set("a", lines)', 'cache.get("a")'),
+        ("", "cache.set(name, lines)\ncache.set(name, 1)", "cache[key] ?? []"),
+        ("", "cache.set(name, push(cache.get(name) ?? [], lines[0]))", "cache.get(key)"),
+        ("", "bare.set(name, lines[0])", "bare.values"),
+        ("", "journal.append({ sku: name })", "journal.list"),
+        ("", "bare.set(name, cache.get(name))\ncache.set(name, lines)", "bare.get(key)"),
+        ("", "boxes.set(name, { load: lines })", "boxes.values[0].load"),
+        ("", "boxes.set(name, Box { rows: lines })", "boxes.values[0].rows ?? []"),
+        ("", "Loose(lines)", "match parcel { Loose(x) -> x, _ -> [] }"),
+        ("", "Packed { load: lines }", "match parcel { Packed { load } -> load, _ -> [] }"),
+        (KEEP, "later keep(lines)", "cache.get(key)"),
+        (KEEP + " } cell B {", "emit keep(lines)", "cache.get(key)"),
+        (KEEP, 'delegate("A", "keep", lines)', "cache.get(key)"),
+        (
+            "on _job(x: List<Line>) [outside] { x } "
+            'on _job_done(x: List<Line>, y: Any) { bare.set("a", y) }',
+            "later _job(lines)",
+            "bare.get(key)",
+        ),
+        ("on _get(key: String) { cache.get(key) }", "cache.set(name, lines)", "_get(key)"),
+    ],
+)
+def test_a_value_is_followed_through_untyped_slots_and_fields(helpers, write, read):
+    def sorted_by(field, body):
+        reader = f'on read(key: String, parcel: Parcel) {{ sort_by({read}, "{field}") }}'
+        return reported(body, f"{reader}\n{helpers}")
+
+    [warning] = sorted_by("sku", write)
+    assert warning.message.endswith("its type was lost in an untyped slot or field")
+    assert sorted_by("shop", write) == sorted_by("sku", "1") == []
+
+
+@pytest.mark.parametrize(("key", "count"), [("n", 0), ("n:{name}", 0), ("at:1", 1), ("{name}", 1)])
+def test_a_lookup_has_only_the_types_that_are_written_under_its_key(key, count):
+    assert len(reported(f'cache.set("at:{{name}}", lines[0].at)\ncache.get("{key}") + 1')) == count
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "cache.set(name, shops)\nto_json(cache.get(name))",
+        "to_json(Box { load: shops })",
+        "let deep: List<List<List<List<List<Any>>>>> = [[[[shops]]]]",
+    ],
+)
+def test_wire_names_that_a_slot_or_field_loses_are_reported_at_the_write(body):
+    assert [warning.code for warning in reported(body)] == ["A463"]
