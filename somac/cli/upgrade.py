@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 
 from somart.core.base.editions import EDITIONS, LATEST, behaviours_of
@@ -13,6 +14,7 @@ from ..autofix.diagnostic_fixes import apply_fixes, fix_of, outermost
 from ..autofix.edition_upgrade import upgrade_fixes, with_edition
 from ..autofix.migration_digests import digest_fixes
 from ..autofix.private_names import private_name_fixes
+from ..autofix.typed_helpers import typed_helper_fixes
 from ..check import check
 from ..check.context import CheckContext
 from ..check.contracts.policies import check_policies
@@ -55,7 +57,7 @@ def upgrade(path: str, accept_changes: bool = False) -> tuple[Fix, ...]:
     mains = sorted({Path(path), *manifest.parent.glob("*.cell")})
     fixes: list[Fix] = []
     reached = original = edition_of(path) or ""
-    for edition in (one for one in EDITIONS if one > original):
+    for edition in (later for later in EDITIONS if later > original):
         if (applied := _upgrade_to(edition, mains, accept_changes)) is None:
             break
         write_in_place(manifest, with_edition(read_source(manifest), edition))
@@ -65,7 +67,8 @@ def upgrade(path: str, accept_changes: bool = False) -> tuple[Fix, ...]:
     if original != reached == LATEST:
         print_stderr(_UNLOCATED)
     if reached == LATEST:
-        fixes += _fix_private_names(Path(path), mains) + _fix_warnings(mains)
+        fixes += _fix_private_names(Path(path), mains) + _fix_generic_helpers(mains)
+        fixes += _fix_warnings(mains)
     return tuple(fixes)
 
 
@@ -143,12 +146,37 @@ def _fix_private_names(main: Path, mains: list[Path]) -> list[Fix]:
     """Rename the private names that other files use, unless that adds an error."""
     if (program := load(main).program) is None:
         return []
-    fixes = _by_file(private_name_fixes(CheckContext(program, load_manifest(main)[0])))
+    context = CheckContext(program, load_manifest(main)[0])
+    return _apply_together(mains, private_name_fixes(context))
+
+
+def _fix_generic_helpers(mains: list[Path]) -> list[Fix]:
+    """Specialize the generic handlers that lose a type. A typed copy may call further ones."""
+    applied: list[Fix] = []
+    for main in mains:
+        for _ in range(limits.NESTING):
+            program = load(main).program
+            groups = list(typed_helper_fixes(program)) if program else []
+            attempts = (_apply_together(mains, some) for some in (chain(*groups), *groups))
+            if not (fixes := next(filter(None, attempts), None)):
+                break
+            applied += fixes
+    return applied
+
+
+def _apply_together(mains: list[Path], located: Iterable[tuple[str, Fix]]) -> list[Fix]:
+    """Apply fixes to their files and return them, or apply none if they would add an error."""
+    fixes = _by_file(located)
     texts = {file: apply_fixes(read_source(file), some) for file, some in fixes.items()}
-    if not texts or len(_errors(mains, texts, LATEST)) > len(_errors(mains, {}, LATEST)):
+    if not texts or not _adds_no_error(mains, texts, len(_errors(mains, {}, LATEST))):
         return []
     _write(texts)
     return [fix for some in fixes.values() for fix in some]
+
+
+def _adds_no_error(mains: list[Path], texts: Texts, allowed: int) -> bool:
+    errors = _errors(mains, texts, LATEST)
+    return len(errors) <= allowed and not any(error.code.startswith("E0") for error in errors)
 
 
 def _fix_warnings(mains: list[Path]) -> list[Fix]:
@@ -181,8 +209,7 @@ def _without_new_errors(mains: list[Path], texts: Texts, file: Path, fixes: list
     while pending:
         tried = pending.pop()
         changed = {**texts, file: apply_fixes(texts[file], safe + tried)}
-        errors = _errors(mains, changed, LATEST)
-        if len(errors) <= allowed and not any(one.code.startswith("E0") for one in errors):
+        if _adds_no_error(mains, changed, allowed):
             safe += tried
         elif half := len(tried) // 2:
             pending += tried[half:], tried[:half]

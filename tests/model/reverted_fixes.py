@@ -13,6 +13,7 @@ from model_backends import BACKENDS
 from model_trial import Trial
 
 from somac.check.types import type_errors
+from somac.cli import upgrade
 from somac.codegen.lowering import calls
 from somac.resolve import routes
 from somart.cluster.eventual.replicated_memory import ReplicatedStore
@@ -255,5 +256,11 @@ def step_takes_a_failure_for_its_result(patch):
 
 
 @bug(None, "sort_by(xs, \"key\")', '$') of String", first=3, trial=GenericTrial)
+def generic_helper_is_only_reported(patch):
+    patch.setattr(upgrade, "typed_helper_fixes", lambda program: [])
+
+
+@bug(None, "sort_by(xs, \"key\")', '$') of String", first=3, trial=GenericTrial)
 def generic_helper_silently_sorts_otherwise(patch):
+    generic_helper_is_only_reported(patch)
     patch.setattr(type_errors, "lost_types", lambda program: [])

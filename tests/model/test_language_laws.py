@@ -1,11 +1,14 @@
 """A body means the same under every entry point, and a helper the same when it hides a type."""
 
+from functools import cache
+
 import pytest
 from laws.entry_points import ENDINGS, EntryPointTrial
-from laws.generic_helpers import FORMS, GenericTrial
+from laws.generic_helpers import FORMS, GENERIC_FORMS, LIMIT_FORMS, GenericTrial
 from laws.value_types import TYPES
 
 pytestmark = pytest.mark.slow
+generic_trial = cache(GenericTrial)  # all forms are compared with the same typed results
 
 
 @pytest.mark.parametrize("seed", range(2 * len(ENDINGS)))
@@ -18,19 +21,20 @@ def test_a_failure_stores_nothing_and_a_success_everything():
     assert EntryPointTrial(5).effects()["request"] == "[true, false, true, false]"
 
 
+@pytest.mark.parametrize("form", GENERIC_FORMS)
 @pytest.mark.parametrize("seed", range(len(TYPES)))
-def test_making_a_helper_generic_changes_no_result_unless_check_reports_it(seed):
-    assert GenericTrial(seed).mismatch("generic") == ""
+def test_after_soma_fix_a_generic_helper_has_the_same_result_and_no_warning(seed, form):
+    assert generic_trial(seed).mismatch(form) == ""
 
 
-@pytest.mark.parametrize("form", sorted(FORMS.keys() - {"generic"}))
+@pytest.mark.parametrize("form", FORMS | LIMIT_FORMS)
 @pytest.mark.parametrize("seed", range(len(TYPES)))
 def test_hiding_a_type_changes_no_result_unless_check_reports_it(seed, form):
-    assert GenericTrial(seed).mismatch(form) == ""
+    assert generic_trial(seed).mismatch(form) == ""
 
 
-@pytest.mark.parametrize("form", FORMS)
+@pytest.mark.parametrize("form", GENERIC_FORMS | FORMS)
 def test_most_helpers_are_compared_and_not_excused(form):
-    trial = GenericTrial(list(TYPES).index("String"))
-    compared = trial.results(FORMS[form]).keys() & trial.results().keys()
+    trial = generic_trial(list(TYPES).index("String"))
+    compared = trial.results((GENERIC_FORMS | FORMS)[form]).keys() & trial.typed_results.keys()
     assert len(compared) > len(trial.helpers) / 2

@@ -1,10 +1,17 @@
-"""The law of generics: a helper that hides a type changes no result, or is reported."""
+"""The law of generics: after `soma fix`, a generic helper gives the result of a typed one.
+
+A helper that hides a type in another way changes no result, or is reported.
+"""
 
 from __future__ import annotations
 
+from functools import cached_property
+from pathlib import Path
 from random import Random
+from tempfile import TemporaryDirectory
 
 from somac.check import check
+from somac.cli import run_command
 from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
 from somac.frontend.limits import UNION_MEMBERS
@@ -52,13 +59,15 @@ _TWINS = "[_rows(count)[0], { key: _values(count)[0], n: 0 }]"
 _TYPED = "on HELPER(xs: List<ITEM>) { BODY }"
 _SAME = " on HELPER_same(entries: Map<Int, Int>) -> Map<Int, Int> { entries }"
 """Passes a Map with Int keys on, unless the form declares this handler itself."""
-FORMS = {
+GENERIC_FORMS = {
     "generic": "on HELPER<T>(xs: List<T>) { BODY }",
     "generic record": (
         "on HELPER(typed: List<ITEM>) { let xs = HELPER_page(typed).items BODY } "
         "on HELPER_page<T>(items: List<T>) -> Page<T> { return { items } }"
     ),
     "generic keys": f"{_TYPED} on HELPER_same<K, V>(entries: Map<K, V>) -> Map<K, V> {{ entries }}",
+}
+FORMS = {
     "accumulator": (
         "on HELPER(typed: List<ITEM>) { let xs = HELPER_index(typed).values BODY } "
         "on HELPER_index(xs: List<ITEM>) { "
@@ -69,6 +78,14 @@ FORMS = {
     "untyped result": (
         "on HELPER(typed: List<ITEM>) { let xs = HELPER_all(typed) BODY } "
         "on HELPER_all(xs: List<ITEM>) -> List { xs }"
+    ),
+    "untyped slot": (
+        'on HELPER(typed: List<ITEM>) { held.set("HELPER", typed) HELPER_read() } '
+        'on HELPER_read() { let xs = held.get("HELPER") BODY }'
+    ),
+    "untyped field": (
+        "on HELPER(typed: List<ITEM>) { HELPER_read({ ofHELPER: typed }) } "
+        "on HELPER_read(box: Box) { let xs = box.ofHELPER BODY }"
     ),
     "passed lambda": (
         "on HELPER(typed: List<ITEM>) { HELPER_apply(xs => BODY, typed) } "
@@ -86,6 +103,13 @@ FORMS = {
     ),
 }
 """The ways in which a helper can get its values without declaring their type."""
+LIMIT_FORMS = {
+    "nested loops": (
+        "on HELPER(typed: List<ITEM>) { let xs = [] "
+        "for a in [1] { for b in [a] { for c in [b] { for d in [c] { xs = typed } } } } BODY }"
+    ),
+}
+"""Beyond a limit, `check` reports each operation that depends on types as inconclusive."""
 
 
 class GenericTrial:
@@ -112,7 +136,9 @@ class GenericTrial:
             call = use.replace("$", f"_helper{number}({argument})")
             code = f"{helper} on run{number}(count: Int) {{ {call} }}"
             lines.append(code if number in numbers else "")
+        fields = ", ".join(f"of_helper{number}: Any" for number in range(len(self.helpers)))
         rest = f"""
+        memory {{ held: Map<String, Any> [persistent] }}
         on _values(count: Int) -> List<{self.type}> {{ take([{", ".join(self.values)}], count) }}
         on _numbered() -> Map<Int, Int> {{ return {{ "10": 0, "9": 1 }} }}
         on _rows(count: Int) -> List<Row> {{
@@ -120,6 +146,7 @@ class GenericTrial:
         }}
         }}
         cell type Row {{ key: {self.type}, n: Int, note: String? }}
+        cell type Box {{ {fields} }}
         cell type Page<T> {{ items: List<T>, next: Int? }}"""
         return "\n".join(["cell A { " + "\n".join(lines), rest, *DECLARATIONS])
 
@@ -132,13 +159,30 @@ class GenericTrial:
             if not reported:
                 break
             numbers -= reported
-        spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
-        app = App(spec, StandaloneEngine(None))
-        return {number: [_outcome(app, number, count) for count in (2, 20)] for number in numbers}
+        return _outcomes(program, numbers)
+
+    @cached_property
+    def typed_results(self):
+        return self.results()
+
+    def fixed_results(self, numbers, form):
+        """Return the result or the error of each helper after `soma fix`, or what is reported."""
+        with TemporaryDirectory() as folder:
+            main = Path(folder, "app.cell")
+            main.write_text(self._source(numbers, form), "utf-8")
+            main.with_name("soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+            assert run_command(["fix", str(main)]) == 0
+            program, reported = _checked(main.read_text("utf-8"))
+        assert reported <= set(numbers)
+        return _outcomes(program, numbers) | dict.fromkeys(reported, "is still reported")
 
     def mismatch(self, form="generic"):
-        """Return the helpers that silently give another result in this form, or ""."""
-        typed, hidden = self.results(), self.results(FORMS[form])
+        """Return the helpers that break the law in this form, or ""."""
+        typed = self.typed_results
+        if form in GENERIC_FORMS:
+            hidden = self.fixed_results(typed.keys(), GENERIC_FORMS[form])
+        else:
+            hidden = self.results((FORMS | LIMIT_FORMS)[form])
         return "".join(
             f"{self.helpers[at]} of {self.type}: typed {typed[at]}, {form} {hidden[at]}\n"
             for at in sorted(typed.keys() & hidden.keys())
@@ -150,6 +194,12 @@ def _checked(source):
     """Return a program, and the zero-based lines of its diagnostics."""
     program = load_text(source, edition="2028").program
     return program, {diagnostic.span.line - 1 for diagnostic in check(program, Manifest())}
+
+
+def _outcomes(program, numbers):
+    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    app = App(spec, StandaloneEngine(None))
+    return {number: [_outcome(app, number, count) for count in (2, 20)] for number in numbers}
 
 
 def _outcome(app, number, count):
