@@ -60,7 +60,7 @@ def _edits(
 ) -> dict[Source, list[Edit]]:
     span, file = handler.span, handler.span.source
     names = _TypeNames(declarations, handler.name.title().replace("_", "") + "Row")
-    bound = {name: names.of(kind) for name, kind in instance.bound.items() if not kind.dynamic}
+    bound = {name: names.of(kind) for name, kind in instance.bound.items() if kind.kind != "Never"}
     if not bound or not names.are_exact:
         return {}
     edits: dict[Source, list[Edit]] = {}
@@ -115,6 +115,7 @@ class _TypeNames:
         self.are_exact = True
 
     def of(self, kind: Type) -> str:
+        self.are_exact &= not kind.is_cut_off
         if kind.dynamic or kind.kind in ("Unit", "Lambda"):
             return "Any"
         if kind.absence:
@@ -132,6 +133,7 @@ class _TypeNames:
 
     def _union(self, kind: Type) -> str:
         """Return the record among the members of a union that all the others fit."""
+        self.are_exact &= all(member.kind != "Map" for member in kind.members)
         for member in kind.members:
             if member.kind == "Record" and not self._declarations.misfit(kind, member):
                 return member.name

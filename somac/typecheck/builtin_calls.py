@@ -141,7 +141,8 @@ class Call(NamedTuple):
 
     @property
     def item(self) -> Type:
-        return t.ANY if self.items.element.dynamic else self.items.element
+        item = self.items.element
+        return t.untyped(item, self.type(0)) if item.dynamic else item
 
     def column(self, at: int = 1) -> Type:
         """Return the type of the items' field that an argument names, and check the name."""

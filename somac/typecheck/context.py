@@ -349,22 +349,24 @@ class BodyContext:
 
         Before edition 2028, only a misspelling is reported in a Shape that is made of literals.
         """
-        found: list[Type] = []
+        entries: list[Type] = []
         known: dict[str, Type] = {}
         for member in owner.options:
             fields = self.declarations.fields(member)
             if fields is None:
-                found.append(member.element if member.kind == "Map" else t.ANY)
+                entries.append(member.element if member.kind == "Map" else t.untyped(member))
             elif name in fields:
                 return self._common_field(owner, name)
             else:
                 known |= fields
         is_closed = self.has.sound_inference and subject is not None and bool(known)
-        strict = not found and (is_closed or any(member.name for member in owner.options))
+        strict = not entries and (is_closed or any(member.name for member in owner.options))
         near = nearest(name, known) if strict else misspelt(name, known)
         if (strict or (near and owner.declared)) and not name.startswith("_"):
             self.unknown_field(owner, name, near, node, subject)
-        return found[0].optional(Absence.UNCHECKED) if len(owner.options) == 1 and found else t.ANY
+        return (
+            entries[0].optional(Absence.UNCHECKED) if len(owner.options) == 1 and entries else t.ANY
+        )
 
     def _common_field(self, owner: Type, name: str) -> Type:
         found = []

@@ -23,6 +23,7 @@ from .model import Type
 from .operators import ORDERINGS
 from .orders import DIRECTIONS
 from .program_types import ProgramTypes
+from .suspensions import Suspension
 
 _TypeOf = Callable[[n.Node], Type]
 _TOO_COMPLEX = "depends on types that are too many or too complex to follow"
@@ -31,7 +32,7 @@ _DECLARE = "declare the type of the value, as in `let rows: List<Row> = …`"
 
 def inherited(context: BodyContext, node: n.Node, kind: Type) -> Type:
     """Return the type of an operation, with its `Any` cut off if that of an operand is."""
-    if not isinstance(node, n.Expr) or t.has_cut_off_part(kind):
+    if not isinstance(node, n.Expr | Suspension) or t.has_cut_off_part(kind):
         return kind
     if isinstance(node, n.Field) and context.type(node.target).fields:
         return kind  # each field has its own mark
@@ -130,7 +131,9 @@ class CutOffs:
         if name in SENDING or name in ROW_STREAMS or name == "response":
             return any(self._hide_wire_names(type_of(argument)) for argument in args)
         row = type_of(args[0]).element
-        if name in ("sort_by", "min_by", "max_by", "agg"):
+        if name == "group_by" and isinstance(args[-1], n.Lambda):  # the groups may have Int keys
+            return type_of(args[-1].body).is_cut_off
+        if name in ("sort_by", "min_by", "max_by", "agg", "group_by"):
             keys = {literal_string(key) for key in args[1:] if type_of(key).kind != "Lambda"}
             fields = context.declarations.fields(row) or {}
             names = ((key or "").partition(":")[0] for key in keys if key not in DIRECTIONS)

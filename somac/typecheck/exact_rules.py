@@ -30,7 +30,7 @@ def exact_type(context: BodyContext, node: n.Node) -> Type | None:
         case n.ListLit(items) if items:
             item, kind = _union(map(context.type, items)), context.type(node)
             return item and t.list_of(item)._replace(parts=kind.parts, filled=True)
-        case n.Call(name, args) if name in _BUILTINS and args:
+        case n.Call(name, args) if name in _BUILTINS and args and not context.type(node).fields:
             is_builtin = context.resolution.builtin(context.body, node) is not None
             return _BUILTINS[name](Call(context, node, name, args)) if is_builtin else None
         case n.Field(record, "values") | n.Method(record, "values", ()):

@@ -106,7 +106,7 @@ class _Binding:
             for option in given.options:
                 parts = self._parts(declared, option)
                 if parts is None:
-                    self.types |= dict.fromkeys(names, t.ANY)
+                    self.types |= dict.fromkeys(names, t.untyped(option, option.element))
                 for part in parts or ():
                     self.match(*part)
 

@@ -77,6 +77,8 @@ def _searches(types: ProgramTypes) -> Iterator[Search]:
     """Yield each search after running it. What one finds to be written may call for another."""
     exact, values, writes = Search(types).run(), _ValueSearch(types).run(), WrittenTypes(types)
     yield from (exact, values)
+    if not writes.has_targets:
+        return
     checkers = [*exact.checkers, *values.checkers]
     rechecked = {id(checker.context.body.root) for checker in checkers}
     for body in (x for x in types.signatures.graph.bodies if id(x.root) not in rechecked):
@@ -317,9 +319,9 @@ class Search:
         if any(map(self._is_rechecked, self._signatures.graph.callees(body))):
             return True
         nodes, may_accumulate = context.resolution.nodes(body), False
+        if (cut_off := self._types.cut_off) and not cut_off.isdisjoint(map(id, nodes)):
+            return True
         for node in nodes:
-            if id(node) in context.facts.too_deep or t.has_cut_off_part(context.type(node)):
-                return True
             if type(node) in _DEFERRED and self.callees(context, node):
                 return True
             if type(node) is n.Lambda and context.type(node).name:  # it is not applied on the spot

@@ -289,8 +289,9 @@ def is_specific(kind: Type) -> bool:
 
 def has_untyped_part(kind: Type) -> bool:
     """Return whether a type has `Any` in it, other than inside a record or a response."""
-    parts = () if kind.is_response else inner_types(kind)
-    return kind.kind == "Any" or any(map(has_untyped_part, parts))
+    if not (kind.item or kind.fields or kind.members):
+        return kind.kind == "Any"
+    return not kind.is_response and any(map(has_untyped_part, inner_types(kind)))
 
 
 def has_cut_off_part(kind: Type) -> bool:

@@ -159,6 +159,12 @@ class ProgramTypes:
         found = (trap for traps in self.facts.traps.values() for trap in traps.values())
         return sorted(found, key=lambda trap: (trap.node.span.source.path, trap.node.span.start))
 
+    @cached_property
+    def cut_off(self) -> set[int]:
+        """The nodes whose type a limit has cut off, in whole or in part."""
+        typed = self.facts.types.items()
+        return self.facts.too_deep | {node for node, kind in typed if t.has_cut_off_part(kind)}
+
     @property
     def are_enforced(self) -> bool:
         """Whether values have these types at run time, once the conversions are made."""

@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
 from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
+from ..frontend.program import sections
 from ..frontend.slot_operations import canonical_name
 from ..frontend.type_forms import type_variables
 from ..resolve.bodies import Body
@@ -63,14 +63,16 @@ class WrittenTypes:
         self._untried: dict[int, list[Written]] = {}
         self._used: dict[int, set[int]] = {}
         program = types.declarations.program
-        owners: list[tuple[str, n.Node]] = [*program.records.items()]
-        owners += ((info.type_name, info.decl) for info in program.variants.values())
-        self._owners = {
-            id(ref): name
-            for name, owner in owners
-            for ref in walk(owner, lambda node: not isinstance(node, n.TypeRef))
-            if isinstance(ref, n.TypeRef) and self._is_untyped(ref)
+        memories = (memory for cell in program.all_cells for memory in sections(cell, n.Memory))
+        self._slots = {
+            id(x) for memory in memories for x in memory.slots if self._is_untyped(x.type)
         }
+        fields = [(name, x.type) for name, record in program.records.items() for x in record.fields]
+        for info in program.variants.values():
+            refs = (*info.decl.types, *dict(info.decl.fields).values())
+            fields += [(info.type_name, ref) for ref in refs]
+        self._owners = {id(ref): owner for owner, ref in fields if self._is_untyped(ref)}
+        self.has_targets = bool(self._slots or self._owners)
 
     def _is_untyped(self, ref: n.TypeRef) -> bool:
         return t.has_untyped_part(self._declarations.type(ref)) and not type_variables(ref)
@@ -96,7 +98,7 @@ class WrittenTypes:
     def collect(self, context: BodyContext, all_facts: Collection[NodeFacts]) -> None:
         """Add the writes of a body. Those of a test stand for untyped data."""
         for node in () if context.body.is_test else context.resolution.nodes(context.body):
-            if (write := _slot_write(context, node)) and self._is_untyped(write[0].type):
+            if (write := _slot_write(context, node)) and id(write[0]) in self._slots:
                 slot, key, value = write
                 declared = self._declarations.type(slot.type)
                 for item in (facts.types.get(id(value), t.NEVER) for facts in all_facts):

@@ -262,5 +262,5 @@ def generic_helper_is_only_reported(patch):
 
 @bug(None, "sort_by(xs, \"key\")', '$') of String", first=3, trial=GenericTrial)
 def generic_helper_silently_sorts_otherwise(patch):
-    generic_helper_is_only_reported(patch)
+    patch.setattr(upgrade, "typed_helper_fixes", lambda program: [])
     patch.setattr(type_errors, "lost_types", lambda program: [])

@@ -57,6 +57,7 @@ LOSSES = [
     "lines |> map(line => merge(lines.get(0), line))",
     "flatten([lines, orders[name]])",
     "(_checked(lines)?).rows",
+    "_all([{ sku: name, shop: from_json(name) }])",
     'regex_find_all(name, "[0-9]+") |> map(sku => { sku: sku })',
 ]
 """Lists of records with a String `sku`, which are compiled as untyped data."""
@@ -455,3 +456,17 @@ def test_a_lookup_has_only_the_types_that_are_written_under_its_key(key, count):
 )
 def test_wire_names_that_a_slot_or_field_loses_are_reported_at_the_write(body):
     assert [warning.code for warning in reported(body)] == ["A463"]
+
+
+@pytest.mark.parametrize(
+    "use",
+    [
+        "rows |> map(row => row.at + 1d)",
+        "for row in rows { print(row.at + 1d) }",
+        "match rows { [{ at }] -> at + 1d, _ -> 0 }",
+        "_kept(rows)[0].at + 1d",
+    ],
+)
+def test_a_part_of_a_value_beyond_a_limit_is_inconclusive_too(use):
+    [warning] = reported(LIMITS["nested loops"][1].replace("USE", use))
+    assert "inconclusive" in warning.message
