@@ -106,7 +106,7 @@ class _Binding:
             for option in given.options:
                 parts = self._parts(declared, option)
                 if parts is None:
-                    self.types |= dict.fromkeys(names, t.ANY)
+                    self.types |= dict.fromkeys(names, t.untyped(option, option.element))
                 for part in parts or ():
                     self.match(*part)
 
@@ -142,7 +142,7 @@ class _Binding:
         elif (fields := self._generic.fields(declared)) is None:
             result = declared._replace(item=self.applied(declared.element, records), ref=None)
         elif declared.name in records or len(records) > RECORD_DEPTH:
-            result = t.ANY
+            result = t.CUT_OFF
         else:
             inside = (*records, declared.name)
             result = t.shape({name: self.applied(kind, inside) for name, kind in fields.items()})
