@@ -67,7 +67,7 @@ def plan_of(old: Deployed, spec: ProgramSpec, findings: Sequence[MigrationFindin
     unreadable = list(unreadable_findings(old.schema, new))
     obstacles = [*findings, *declaration_findings(old.schema, new), *unreadable]
     rollback = "until a row is written that the old version cannot read" if unreadable else "yes"
-    if any(change.stops_runs for change in differences(new, old.schema)):
+    if _rollback_stops_runs(old.schema, new):
         rollback += ", but the old version cannot continue all workflow runs of the new one"
     for cell, migration, is_held in migrations:
         title = f"migration {migration.number} of '{cell.soma_name}'"
@@ -85,6 +85,12 @@ def plan_of(old: Deployed, spec: ProgramSpec, findings: Sequence[MigrationFindin
     if old.schema.declarations is None and old.schema.tables:
         reasons.append("data from before Soma 0.4 cannot tell; compare with the deployed source")
     return DeployPlan((*dict.fromkeys(steps),), next(iter(reasons), ""), rollback)
+
+
+def _rollback_stops_runs(old: Schema, new: Schema) -> bool:
+    steps = (step for x in old.tables.values() if x.workflow for step in x.workflow.steps)
+    has_older_format = not all(step.is_described for step in steps)
+    return has_older_format or any(change.stops_runs for change in differences(new, old))
 
 
 def _pending(old: Deployed, spec: ProgramSpec) -> Iterator[tuple[type[Cell], MigrationSpec, bool]]:

@@ -166,7 +166,7 @@ class App:
         self.id_floors: dict[str, IdFloor] = {}
         self.former_handlers: dict[str, tuple[Cell, str]] = {}
         """The cell and name of each renamed handler, by its former name `Cell.handler`."""
-        self.continued_runs = ContinuedRuns(self)
+        self.continued_runs = ContinuedRuns(self, self.loop)
         self.changed_calls: set[str] = set()
         """The job stems of other versions' workflow steps that make another call in this one."""
         self._resolved: dict[tuple[str, str], BoundHandler] = {}

@@ -9,20 +9,18 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from ..model import workflow_spec as w
 from ..storage.interface import TableHandle
 from ..storage.rows import Key, TableEntry
+from ..txn.host import Host
 from ..txn.job_outbox import decode_job, job_entry
 from ..txn.job_ranks import RANK, position_of
 from ..txn.loop_extension import LoopExtension, Stage
 from ..txn.slot import Slot
 from ..txn.transaction import Transaction, fetched
 from ..values import Value
-
-if TYPE_CHECKING:
-    from .app import App
+from .transaction_loop import TransactionLoop
 
 
 class ContinuedRuns(LoopExtension):
@@ -30,8 +28,8 @@ class ContinuedRuns(LoopExtension):
 
     stage = Stage.ENCODE
 
-    def __init__(self, app: App) -> None:
-        self._app = app
+    def __init__(self, app: Host, loop: TransactionLoop) -> None:
+        self._app, self._loop = app, loop
         self._positions: dict[TableHandle, dict[str, str]] = {}
         self._own_stems: dict[str, str] = {}
         self._slots: dict[str, Slot] = {}
@@ -44,7 +42,7 @@ class ContinuedRuns(LoopExtension):
         if positions.keys() <= self._positions.get(slot.table, {}).keys():
             return
         if not self._positions:
-            self._app.loop.attach(self)
+            self._loop.attach(self)
         if slot.table not in self._positions:
             self._positions[slot.table] = {}
             slot.convert_reads(partial(_at_own_position, self._positions[slot.table]))

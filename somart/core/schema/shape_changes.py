@@ -2,36 +2,38 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import partial
 
 from ..model.stored_types import parse_type
 from ..model.workflow_spec import ITEMS, RECORD, SEPARATOR, VARIANT
 from ..values import Value, Variant
 from .model import StoredStep
-from .type_changes import EVERY_VALUE, TypeChange, TypeChanges
+from .type_changes import TypeChange, TypeChanges
+
+ValueTest = Callable[[Value], object]
 
 
 def shape_changes(
-    types: TypeChanges, was: StoredStep, now: StoredStep, name: str, value: Value
-) -> list[TypeChange]:
-    """Return the change of a variable's shape, if it affects a value."""
+    types: TypeChanges, was: StoredStep, now: StoredStep, name: str
+) -> Iterator[tuple[TypeChange, ValueTest]]:
+    """Yield each change of a variable's shape, with the test of whether it affects a value."""
     old, new = was.shapes.get(name, {}), now.shapes.get(name, {})
-    if was.variables[name] != now.variables[name] and not new:  # its stored type says it all
-        return []
-    changed = {path: kind for path, kind in new.items() if old.get(path) not in (kind, kind[:-1])}
+    changed = {path: x for path, x in new.items() if old.get(path) not in (x, x.rstrip("?"))}
     gained = {_parent(path) for path in new if path not in old}
     for path in (path for path in old if path not in new and not path.endswith(ITEMS)):
         # A literal may have a field too many, unless that may have been renamed.
         if _parent(path) in gained or new.get(_parent(path), "").startswith(RECORD):
             changed[path] = ""
-    misfits = [
-        f"{name}{path.replace(SEPARATOR, '.').replace(f'.{ITEMS}', ITEMS)} "
-        + (f"must be {kind.lstrip(VARIANT)}" if kind else "was removed")
-        for path, kind in changed.items()
-        if value is EVERY_VALUE
-        or not all(_fits(types, kind, part) for part in _parts(value, path.split(SEPARATOR)[1:]))
-    ]
-    return [TypeChange(", ".join(misfits), is_legacy=not was.is_described)] if misfits else []
+    for path, kind in changed.items():
+        part = name + path.replace(SEPARATOR + ITEMS, ITEMS).replace(SEPARATOR, ".")
+        text = f"{part} must be {kind.lstrip(VARIANT)}" if kind else f"{part} was removed"
+        affects = partial(_has_misfit, types, path.split(SEPARATOR)[1:], kind)
+        yield TypeChange(text, is_legacy=not was.is_described), affects
+
+
+def _has_misfit(types: TypeChanges, path: list[str], kind: str, value: Value) -> bool:
+    return not all(_fits(types, kind, part) for part in _parts(value, path))
 
 
 def _parent(path: str) -> str:

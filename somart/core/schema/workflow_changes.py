@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from functools import partial
 
 from ..model import workflow_spec as w
@@ -11,9 +11,9 @@ from ..storage.rows import Key
 from ..values import Value
 from .difference import CONTINUES, Difference
 from .model import Schema, StoredStep
-from .shape_changes import shape_changes
+from .shape_changes import ValueTest, shape_changes
 from .step_change import StepChange, step_changes
-from .type_changes import EVERY_VALUE, ORPHANS, TypeChange, TypeChanges
+from .type_changes import ORPHANS, TypeChange, TypeChanges
 from .workflow_drafts import draft
 
 _WAIT = "let those runs finish first"
@@ -70,21 +70,18 @@ def _of_variables(
     was, now = change.was, change.now
     if now is None:
         return
-
-    def misfits(name: str, value: Value) -> list[TypeChange]:
-        old, new = (parse_type(step.variables[name]) for step in (was, now))
-        whole = TypeChange(f"it was {old}, and is {new}")
-        return types.between(old, new, whole, value) + shape_changes(types, was, now, name, value)
-
     for name in sorted(was.variables.keys() & now.variables.keys()):
-        for misfit in misfits(name, EVERY_VALUE):
+        old, new = (parse_type(step.variables[name]) for step in (was, now))
+        misfits = partial(types.between, old, new, TypeChange(f"it was {old}, and is {new}"))
+        retyped: list[tuple[TypeChange, ValueTest]] = [(misfit, misfits) for misfit in misfits()]
+        for misfit, affects in (*retyped, *shape_changes(types, was, now, name)):
             yield Difference(
                 table,
                 misfit.harm,
                 f"{runs} have another '{name}': {misfit.text}",
                 misfit.line or draft(change, name),
                 _WAIT,
-                partial(_has_misfit, was, name, misfits),
+                partial(_has_misfit, was, name, affects),
                 misfit.is_legacy,
             )
 
@@ -93,10 +90,8 @@ def _is_at(step: StoredStep, _key: Key, run: Value) -> bool:
     return bool(run[w.POSITION] == step.position)
 
 
-def _has_misfit(
-    step: StoredStep, name: str, misfits: Callable[[str, Value], object], key: Key, run: Value
-) -> bool:
-    return _is_at(step, key, run) and bool(misfits(name, run.get(name)))
+def _has_misfit(step: StoredStep, name: str, affects: ValueTest, key: Key, run: Value) -> bool:
+    return _is_at(step, key, run) and bool(affects(run.get(name)))
 
 
 def _skips(name: str, _key: Key, run: Value) -> bool:
