@@ -343,12 +343,13 @@ def test_a_proof_is_tested_on_the_runs_that_continue(tmp_path, capsys, is_screen
 
 
 def test_an_aborted_call_outlasts_a_deploy(tmp_path):
-    begin(spec(A + W), tmp_path, status=503)
-    new = spec(B + A + W, "on stop() { _wf_flow__abort(1) }")
+    undo = f"undo {{ {step('una')} }}\n"
+    begin(spec(undo + step("a") + W), tmp_path, status=503)
+    new = spec(B + undo + step("a") + W, "on stop() { cancel flow(1) }")
     with TestApp(new, tmp_path) as app:
         app.Shop.stop()
     deploy(new, tmp_path)
-    assert finish(new, tmp_path, wakes=False)[0] == "a una"
+    assert finish(new, tmp_path, wakes=False)[0] == "una"
 
 
 @pytest.mark.parametrize("backend", ["raft-3", "postgres-3"])
