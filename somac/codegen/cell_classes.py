@@ -36,7 +36,7 @@ from ..resolve.stored_names import stored_name, stored_names
 from ..resolve.unique_fields import can_enforce_unique, unique_fields
 from ..resolve.wire_options import parameter_sources
 from ..typecheck import infer
-from ..workflows.conditions import awaited_tables
+from ..workflows.conditions import with_conditions
 from .code_writer import CodeLine, CodeWriter, Method
 from .literals import value_of
 from .lowering import ModuleContext, RoutineLowering, specialized_method
@@ -684,4 +684,4 @@ def _renamed_handlers(program: Program) -> list[tuple[n.Cell, n.Handler]]:
 
 def _workflow_specs(program: Program, cell: n.Cell) -> list[str]:
     specs = program.workflows_of(cell).values()
-    return [repr(x._replace(awaited=awaited_tables(program, cell, x.name))) for x in specs]
+    return [repr(with_conditions(program, cell, spec)) for spec in specs]

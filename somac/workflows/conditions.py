@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from somart.core.model.workflow_spec import UNTIL, generated_name
+from somart.core.model.workflow_spec import UNTIL, WorkflowSpec, generated_name
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -13,10 +13,12 @@ from ..frontend.program import Program, sections
 from ..frontend.settings import setting_read
 from ..resolve.bodies import Body
 from ..resolve.effects import Operation, effects_of
+from ..resolve.meaning import condition_digest
 from ..resolve.policies import policies_at, slots_at
 from ..resolve.stored_names import stored_names
 from .control_flow import steps_in
 from .errors import UNWATCHED, InvalidWorkflow
+from .fingerprints import digest
 
 _WATCHED = Effect.READ_SLOT | Effect.READ_STATE
 
@@ -29,18 +31,21 @@ def check_conditions(program: Program, reading: Body, flow: n.Workflow) -> None:
         _check(step, effects_of(program).within(reading, nodes))
 
 
-def awaited_tables(program: Program, cell: n.Cell, workflow: str) -> tuple[str, ...]:
-    """Return the stored names of the tables that a lowered workflow and its policies wait on."""
+def with_conditions(program: Program, cell: n.Cell, spec: WorkflowSpec) -> WorkflowSpec:
+    """Return a lowered workflow with what its conditions, and the policies under them, read."""
     effects = effects_of(program)
 
     def successors(body: Body) -> Iterator[Body]:
         yield from effects.graph.callees(body)
         yield from (x.body for read in effects.own(body) for x in policies_at(program, read))
 
-    holds = effects.resolution.own_handler(cell, generated_name(workflow, "holds"))
-    reads = effects.in_bodies(effects.graph.reachable(filter(None, [holds]), successors), _WATCHED)
+    holds = effects.resolution.own_handler(cell, generated_name(spec.name, "holds"))
+    assert holds is not None
+    reads = effects.in_bodies(effects.graph.reachable([holds], successors), _WATCHED)
     written = (read for read in reads if read.node.span not in program.generated_spans)
-    return tuple(sorted({name for read in written for name in _tables(program, read)}))
+    awaited = tuple(sorted({name for read in written for name in _tables(program, read)}))
+    conditions = digest(awaited, condition_digest(program, holds))
+    return spec._replace(awaited=awaited, conditions=conditions)
 
 
 def _check(step: n.Step, operations: list[Operation]) -> None:

@@ -1,4 +1,4 @@
-"""A package that Soma 0.2.0 built with `--runtime shared` runs on this runtime."""
+"""A package that a released version built with `--runtime shared` runs on this runtime."""
 
 import json
 import subprocess
@@ -20,6 +20,17 @@ async def main():
 
 trio.run(main)
 """
+TRIP = """
+from app.program import PROGRAM
+from somart.testing import TestApp
+
+with TestApp(PROGRAM, None) as app:
+    app.stub("POST https://bank.example/*", {"status": 200})
+    app.Trips.begin("t")
+    for days in (1, 3):
+        app.clock.move(days=days)
+        print(app.Trips.stage("t"))
+"""
 
 
 @pytest.mark.slow
@@ -27,3 +38,11 @@ def test_its_queries_give_the_recorded_results(tmp_path):
     subprocess.run(["tar", "xf", RECORDED / "package.tar.xz"], cwd=tmp_path, check=True)
     found = subprocess.check_output([sys.executable, "-c", CALLS], cwd=tmp_path)
     assert json.loads(found) == json.loads((RECORDED / "results.json").read_text())
+
+
+@pytest.mark.slow
+def test_its_workflows_wait_and_compensate(tmp_path):
+    package = Path(__file__).parent / "v0.4.0" / "shared-runtime" / "package.tar.xz"
+    subprocess.run(["tar", "xf", package], cwd=tmp_path, check=True)
+    stages = subprocess.check_output([sys.executable, "-c", TRIP], cwd=tmp_path, text=True)
+    assert stages.split() == ["waiting", "failed"]

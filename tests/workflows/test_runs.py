@@ -9,6 +9,7 @@ from migration_programs import spec_of
 from somac.cli import run_command
 from somart.core.base import limits
 from somart.core.errors import SomaError
+from somart.core.schema.model import digest_of, schema_of
 from somart.core.workflows.registry import Workflows
 from somart.testing import TestApp
 
@@ -106,6 +107,15 @@ def test_a_start_evaluates_the_waits_again(tmp_path, monkeypatch):
         assert report(app) == ["a"]
     with shop(*program, data=tmp_path) as app:
         assert report(app) == ["done"]
+
+
+def test_another_condition_is_another_version():
+    def version(room):
+        more = f"on is_ready() {{ rooms.has({room}) }}"
+        source = CELL.format(body="step a: until is_ready()", more=more, head="")
+        return digest_of(schema_of(spec_of(source, "2028")))
+
+    assert version(1) != version(2)
 
 
 @pytest.mark.parametrize("step", ["reserve()", "all reserve() for n in [1, 2]"])

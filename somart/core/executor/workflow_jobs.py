@@ -56,7 +56,8 @@ def failure_of(app: App, job: Job, error: SomaError) -> dict[str, Value]:
     owner = run_of(app, job) if job.stage == CALL and FAILED in job.callbacks else None
     if owner and owner.step and not is_outside(app, job) and error.kind not in TRANSIENT:
         why["status"] = status = error_status(error)
-        if status < 500 and owner.step.name not in owner.workflow.retried:
+        flow = owner.workflow
+        if status < 500 and flow.has_run_operations and owner.step.name not in flow.retried:
             why["retry"] = False
     return why
 

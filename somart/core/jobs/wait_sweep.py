@@ -6,7 +6,7 @@ Another version may have written a row that it does not await, or may have had a
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from ..base import limits
 from ..errors import SomaError
@@ -24,7 +24,7 @@ _LOOP = "the evaluation of waiting runs"
 
 
 class WaitSweep:
-    """Sweeps at the start, when the running versions change, and regularly during a deploy."""
+    """Sweeps at the start, when the running versions change, and regularly while several run."""
 
     def __init__(self, app: App) -> None:
         self._app = app
@@ -48,8 +48,10 @@ class WaitSweep:
     async def sweep_if_due(self) -> None:
         """Sweep once if that is due. Raises SomaError."""
         link, clock = self._app.deploy, self._app.engine.clock
-        deploy = link.serial, link.is_open, link.status.get("versions") or None
-        is_overdue = link.is_open and abs(clock() - self._swept_at) >= limits.WAIT_POLL_MS
+        nodes = cast("dict[str, list[str]]", link.status.get("versions", {}))
+        running = sorted(version for version in nodes if nodes[version])
+        deploy = link.serial, link.is_open, running
+        is_overdue = len(running) > 1 and abs(clock() - self._swept_at) >= limits.WAIT_POLL_MS
         if self._app.runs_jobs and (deploy != self._deploy or is_overdue):
             for flow in self._flows:
                 await self._sweep(flow)

@@ -128,8 +128,10 @@ class RunMoves:
                 suffix = job.handler.removeprefix(old)
                 callbacks = [x for x in (DONE, FAILED) if x[1:] in step.handlers and not suffix]
                 name = prefix + w.job_stem(step.position) + suffix
+                mark = key.partition(".")[2]
+                has_prefix_of_run = key != job_key(job, mark)
                 job = replace(job, handler=name, callbacks=callbacks)
-                moved = job_key(job, key.partition(".")[2])
+                moved = key if has_prefix_of_run else job_key(job, mark)
                 rank = position_of(entry.value.get(RANK, ""))
                 transaction.write(self._outbox, moved, job_entry(moved, job, rank))
 
@@ -150,7 +152,7 @@ class RunMoves:
     def _leave(self, key: Key, run: Value, target: str) -> None:
         """Delete the watches and the waiting parts of a run that loses its step."""
         step, run_id = self._steps.get(target), self._runs.visible_key(key)
-        if not (step and self._stays(run[w.POSITION], step)):
+        if self._flow.has_run_operations and not (step and self._stays(run[w.POSITION], step)):
             self._cell.soma_run(self._flow.name, "leave" if step else "end", run_id)
 
     def _move_state(self, key: Key, state: str) -> None:

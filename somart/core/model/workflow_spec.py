@@ -88,8 +88,9 @@ class WorkflowSpec(NamedTuple):
     the roles "abort", "wake" and "forget", which take the id of a run. A migration lets some runs
     bypass the `skippable` steps. The entities that it `adopts` from a machine have no row.
 
-    `awaited` are the tables that its conditions may read. The `retried` steps repeat a handler
-    that rejects the call. It `bypasses` policies or not, and keeps an ended run for `keep` ms.
+    `conditions` is a digest of those of its waits, which may read the `awaited` tables. The
+    `retried` steps repeat a handler that rejects the call. It `bypasses` policies or not, and
+    keeps an ended run for `keep` ms.
     """
 
     name: str
@@ -105,6 +106,12 @@ class WorkflowSpec(NamedTuple):
     retried: tuple[str, ...] = ()
     bypasses: bool = False
     keep: int = 0
+    conditions: str = ""
+
+    @property
+    def has_run_operations(self) -> bool:
+        """False in a package of 0.4, whose generated code manages its runs alone."""
+        return bool(self.conditions)
 
     @property
     def continuations(self) -> list[str]:
@@ -162,11 +169,6 @@ def is_skip_mark(key: str) -> bool:
 def generated_name(workflow: str, role: str, step: str = "") -> str:
     """Return the name of a handler or slot that belongs to a workflow, or to one of its steps."""
     return PREFIX + "__".join(filter(None, (workflow, step, role)))
-
-
-def workflow_stem(name: str) -> str:
-    """Return the start of a generated name that all names of its workflow share."""
-    return name[: name.index("__", len(PREFIX)) + 2]
 
 
 def is_generated(name: str) -> bool:

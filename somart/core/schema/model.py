@@ -30,6 +30,7 @@ KEY, DIGEST = "schema", "digest"
 """The keys of the record and of its program's digest, which is all that most starts read."""
 _OMITTED = {"constrained", "partial", "wire", "formats", "strict", "unchecked_sums"}
 _OMITTED |= {"ttl", "expires_existing", "constraints", "rules", "declarations", "workflow"}
+_OMITTED |= {"conditions"}
 """Members that are written only if they are set, so that a schema of 0.2.0 keeps its digest."""
 
 
@@ -92,12 +93,15 @@ class StoredWorkflow:
     ends: tuple[str, ...]
     skippable: tuple[str, ...]
     moved: tuple[str, ...] = ()
+    conditions: str = ""  # so that a change of them is a deploy, after which waits are evaluated
 
     @staticmethod
     def of(flow: WorkflowSpec) -> StoredWorkflow:
         names = [member.name for member in fields(StoredStep)]
         steps = (StoredStep(*(getattr(step, name) for name in names)) for step in flow.steps)
-        return StoredWorkflow(flow.name, tuple(steps), flow.ends, flow.skippable)
+        return StoredWorkflow(
+            flow.name, tuple(steps), flow.ends, flow.skippable, (), flow.conditions
+        )
 
 
 @dataclass(frozen=True)

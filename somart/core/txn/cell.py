@@ -368,6 +368,7 @@ class Cell:
         CURRENT.get().rollback(mark)
 
     soma_caught = staticmethod(caught)
+    soma_caught_in_run = staticmethod(caught)  # in the generated code of Soma 0.4
     soma_caught_in_test = staticmethod(caught_in_test)
     soma_passed_on = staticmethod(passed_on)
     soma_unless_failed = staticmethod(unless_failed)

@@ -20,7 +20,6 @@ from ..context.call_context import Identity, JobAudience, job_identity
 from ..context.external_effects import OUTCOME_UNKNOWN
 from ..errors import CONCEALED, SomaError, without_database
 from ..model.retry_policy import DEFAULT, DONE, FAILED, RetryPolicy
-from ..model.workflow_spec import PREFIX, is_generated, workflow_stem
 from ..storage.index_ranges import IndexRange, IndexUnusable, select
 from ..storage.indexes import Index, index_of
 from ..storage.interface import KeyRange, Placing, Reader, TableHandle
@@ -375,10 +374,13 @@ def decode_job(row: Mapping[str, Any]) -> Job:
     return Job(**{**fields, "policy": RetryPolicy(*row["policy"])})
 
 
-def enqueue_job(transaction: Transaction, table: TableHandle, mark: str, call: Job) -> Key:
+def enqueue_job(
+    transaction: Transaction, table: TableHandle, mark: str, call: Job, prefix: str = ""
+) -> Key:
     """Enqueue a job that runs if the transaction commits, and return the key of its row.
 
-    `mark` must be unique to the job. Raises SomaError if the outbox is full.
+    `mark` must be unique to the job. A `prefix` replaces the one by which `cancel` finds it.
+    Raises SomaError if the outbox is full.
     """
     size = transaction.estimate(table)
     if size >= limits.STORED_CALLS:
@@ -388,7 +390,7 @@ def enqueue_job(transaction: Transaction, table: TableHandle, mark: str, call: J
         )
     if table.remote and isinstance(table, Placing):
         mark = table.placed(mark, call.args[0] if call.args else None)
-    key = job_key(call, mark)
+    key = f"{prefix}.{mark}" if prefix else job_key(call, mark)
     if transaction.trial:  # the model checker compares rows, and ranks would only set them apart
         transaction.write(table, key, TableEntry(call.row()))
     else:
@@ -402,9 +404,7 @@ def enqueue_job(transaction: Transaction, table: TableHandle, mark: str, call: J
 
 
 def job_key(job: Job, mark: str) -> str:
-    """Return the key of a job's row, by which `cancel` or the job's run finds it."""
-    if job.handler.startswith(PREFIX) and is_generated(job.handler):
-        return f"{key_prefix(job.cell, workflow_stem(job.handler), job.args[:1])}.{mark}"
+    """Return the key of a job's row, by which `cancel` finds it."""
     return f"{key_prefix(job.cell, job.handler, job.args)}.{mark}"
 
 

@@ -15,7 +15,7 @@ class RunHost(Protocol):
         """Perform one of the `RUN_OPERATIONS`."""
 
     def enqueue(self, cell: Any, handler: str, job: Job) -> bool:
-        """Enqueue a job for its run and return True, if its handler belongs to a step."""
+        """Enqueue a job for its run and return True, if its handler belongs to a workflow."""
 
 
 class MachineRuns(Protocol):

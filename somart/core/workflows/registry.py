@@ -29,13 +29,14 @@ class Workflows(LoopExtension):
             (cell, spec.name): Workflow(cell, spec, self._new_generation)
             for cell in app.top_level
             for spec in cell.soma_workflows
+            if spec.has_run_operations
         }
         self._awaited = {name for flow in self.by_name.values() for name in flow.spec.awaited}
-        self._step_jobs = {
+        self._run_jobs = {
             (flow.cell, handler): (flow, role)
             for flow in self.by_name.values()
-            for step in flow.spec.steps
-            for role, handler in step.handlers.items()
+            for handlers in (flow.spec.handlers, *(step.handlers for step in flow.spec.steps))
+            for role, handler in handlers.items()
         }
 
     def _new_generation(self, name: str) -> str:
@@ -58,9 +59,9 @@ class Workflows(LoopExtension):
 
     def enqueue(self, cell: Cell, handler: str, job: Job) -> bool:
         """See `RunHost`."""
-        if step_job := self._step_jobs.get((cell, handler)):
-            step_job[0].enqueue(job, step_job[1])
-        return step_job is not None
+        if run_job := self._run_jobs.get((cell, handler)):
+            run_job[0].enqueue(job, run_job[1])
+        return run_job is not None
 
     def is_awaited(self, table: TableHandle) -> bool:
         """Return whether a write to a table may have to wake a run."""

@@ -22,7 +22,7 @@ class RunJobs:
     def __init__(self, cell: Cell, spec: w.WorkflowSpec) -> None:
         self._cell, self._app, self._spec = cell, cell.app, spec
         self._outbox = cell.app.outboxes[cell]
-        self._stem = w.workflow_stem(cell.soma_table(spec.runs).rpartition(".")[2])
+        self._stem = cell.soma_table(spec.runs).rpartition(".")[2].removesuffix("runs")
 
     def enqueue(self, job: Job, record: RunRecord, *purpose: Value) -> None:
         """Enqueue a job of the current step. Its id, which is its `call_key()`, is derived."""
@@ -30,14 +30,22 @@ class RunJobs:
             job = replace(job, audience=record.audience)
         is_explored = CURRENT.get().trial  # the search counts no rounds, to keep its states finite
         mark = self._app.new_key() if is_explored else record.derived_key(*purpose)
-        outbox.enqueue_job(CURRENT.get(), self._outbox, mark, job)
+        self._store(job, mark)
 
     def schedule(self, handler: str, *args: Value, due: int = 0) -> Key:
         """Enqueue a generated handler without the rights of the running call."""
         call = self._app.stored_call(self._cell.soma_path, handler, [*args])
         params = self._cell.soma_handlers[handler].params
         job = Job(*call, self._app.engine.clock(), due, by=".".join(call[:2]), params=params)
-        return outbox.enqueue_job(CURRENT.get(), self._outbox, self._app.new_key(), job)
+        return self.add(job)
+
+    def add(self, job: Job) -> Key:
+        """Enqueue a job that belongs to no step."""
+        return self._store(job, self._app.new_key())
+
+    def _store(self, job: Job, mark: str) -> Key:
+        prefix = outbox.key_prefix(self._cell.soma_path, self._stem, job.args[:1])
+        return outbox.enqueue_job(CURRENT.get(), self._outbox, mark, job, prefix)
 
     def due_time(self, key: str) -> int | None:
         """Return when a job is due, or None if it has ended."""
@@ -52,8 +60,8 @@ class RunJobs:
         """Return the jobs of a run, except those that version 0.4 has enqueued."""
         return self._with_prefix(self._stem, run)
 
-    def former(self, run: Value, role: str) -> list[Item]:
-        """Return the jobs of version 0.4 whose only argument is the run."""
+    def with_role(self, run: Value, role: str) -> list[Item]:
+        """Return the jobs outside that prefix whose only argument is the run."""
         return self._with_prefix(self._stem + role, run)
 
     def searched(self, run: Value, step: w.StepSpec) -> list[Item]:

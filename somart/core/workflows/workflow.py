@@ -129,7 +129,7 @@ class Workflow:
     def start(self, run: Value, may_precede_row: bool) -> None:
         """Give a new run its generation and its owner. Raises SomaError with status 403."""
         if "forget" in self.spec.handlers:  # `keep` was meant for an earlier run
-            reads = partial(self.jobs.of, run), partial(self.jobs.former, run, "forget")
+            reads = partial(self.jobs.of, run), partial(self.jobs.with_role, run, "forget")
             self.jobs.delete(row for rows in gather(reads) for row in rows)
         record, notes = RunRecord(self._generation(run)), self._notes(run)
         if self._owners:
@@ -195,14 +195,17 @@ class Workflow:
         if step and not step.callee:  # the jobs of a call have all ended
             self.jobs.delete(self.jobs.of(run))
             if not record.step and (position := self._position(run)):
-                self.jobs.delete(self.jobs.former(run, f"{w.job_stem(position)}_timeout"))
+                self.jobs.delete(self.jobs.with_role(run, f"{w.job_stem(position)}_timeout"))
         self.watches.remove(run, record.watches)
         if record.has_parts:
             self._fan_out(run).delete()
         return record._replace(has_parts=False, watches=(), timer="")
 
     def enqueue(self, job: Job, role: str) -> None:
-        """Enqueue a job of the step that a run is at."""
+        """Enqueue a job of a run, or of the step that it is at."""
+        if role in self.spec.handlers:
+            self.jobs.add(job)
+            return
         run = job.args[0]
         record, step = self._record(run), self.step_of(run)
         if role == "call" and record.has_parts:

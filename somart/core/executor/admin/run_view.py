@@ -38,9 +38,8 @@ async def describe_run(
         "variables": {name: _shown(name, row.get(name), is_encrypted) for name in names},
     }
     history = [_timeline_entry(workflow, entry) for entry in entity["history"]]
-    assert app.workflows is not None
-    table = app.workflows.by_name[cell, workflow.name].table
-    if record := await app.run(cell, False, table.record, [entity["id"]]):
+    flow = app.workflows.by_name.get((cell, workflow.name)) if app.workflows else None
+    if flow and (record := await app.run(cell, False, flow.table.record, [entity["id"]])):
         _add_failures(workflow, record, history)
     return {**entity, "history": history, "may_go": [], "run": run}
 
