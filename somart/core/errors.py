@@ -34,7 +34,7 @@ STORAGE = "StorageError"
 """The disk failed, or the stored data is damaged."""
 
 TOO_LARGE = "TooLarge"
-"""The transaction is too large to replicate. Nothing was committed, and a retry cannot succeed."""
+"""The transaction is too large to commit. Nothing was committed, and a retry cannot succeed."""
 
 READ_LIMIT = "ReadLimit"
 """The transaction would read more rows than `[serve] max_rows_read` allows."""

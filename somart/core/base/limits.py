@@ -811,6 +811,13 @@ POSTGRES_COMMIT_ATTEMPTS = 16
 POSTGRES_GATHER_SECONDS = 0.05
 """The longest wait of a batch for handlers that are about to commit too."""
 
+POSTGRES_TRANSACTION_BYTES = 64 * 1024 * 1024
+"""The default for what one transaction may write. Its commit needs up to five times as much."""
+
+POSTGRES_ROW_OVERHEAD = 512
+POSTGRES_ENTRY_OVERHEAD = 128
+"""What a row and an index entry count beyond their bytes, for the objects that track them."""
+
 POSTGRES_BATCH_BYTES = 4 * 1024 * 1024
 """The size from which further commits wait for the next batch."""
 

@@ -34,10 +34,12 @@ class _Growth:
 class TableWrites:
     """The writes in `data`, which is changed only through these methods."""
 
-    __slots__ = ("_summaries", "data")
+    __slots__ = ("_summaries", "data", "estimated_bytes", "sampled_at")
 
     def __init__(self) -> None:
         self.data: Changed = {}
+        self.estimated_bytes = self.sampled_at = 0
+        """For a store that limits the size: its estimate, and the number of keys at that time."""
         self._summaries: dict[Index | None, ChangedEntries | _Growth] | None = None
 
     def put(self, key: Key, entry: TableEntry | None) -> None:

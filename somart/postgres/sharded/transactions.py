@@ -11,6 +11,7 @@ from ...core.storage.interface import Busy, Commit, Conflict
 from ..store.catalog import PLACEMENT
 from ..store.member import Member, Outcome
 from ..store.receipts import add_receipt
+from ..store.size_limit import SizeMeter
 from ..store.table import Write
 from ..store.transactions import (
     add_node_effects,
@@ -43,12 +44,12 @@ class ShardedTransactions:
         if (outage := reader.outage) is not None:
             raise outage
         stored, local_writes = divide_writes(reader.own, transaction.writes, ShardedTable)
-        version = node.new_version()
+        version, meter = node.new_version(), SizeMeter(node.size_limit, transaction)
         writes: dict[str, list[Write]] = {}
         for table, pending in stored:
             for name, changes in reader.route(table, pending).items():
-                found = writes_of(reader.part(name), table.parts[name], changes, version)
-                writes.setdefault(name, []).extend(found)
+                encoded = writes_of(reader.part(name), table.parts[name], changes, version)
+                writes.setdefault(name, []).extend(map(meter.counted, encoded))
         has_writes = any(writes.values())
         if not (has_writes or local_writes or any(part.uses for part in reader.parts.values())):
             return self.confirm(reader)

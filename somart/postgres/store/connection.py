@@ -7,9 +7,10 @@ become a `DatabaseError`, whose message never contains the password.
 from __future__ import annotations
 
 import os
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager, suppress
 from functools import partial
+from io import BytesIO
 from itertools import chain, repeat, takewhile
 from struct import Struct, pack
 from typing import Any, NamedTuple
@@ -67,21 +68,26 @@ _HEADER, _LENGTH = Struct(">5i"), Struct(">i")
 _NULL = _LENGTH.pack(-1)
 
 
-class Array(bytes):
+class Array(NamedTuple):
     """An array in PostgreSQL's binary format. The statement must determine its type.
 
     psycopg inspects each list for its type and shape, which takes longer than packing a small
     batch.
     """
 
+    packed: bytes
 
-def _array(oid: int, count: int, items: bytes) -> Array:
-    return Array(_HEADER.pack(1, 1, oid, count, 1) + items)
+
+def _array(oid: int, count: int, items: Iterable[bytes]) -> Array:
+    buffer = BytesIO()  # `join` needs all parts at once, and 80 more bytes for each
+    buffer.write(_HEADER.pack(1, 1, oid, count, 1))
+    buffer.writelines(items)
+    return Array(buffer.getvalue())
 
 
 def _fixed(oid: int, code: str, size: int, values: Sequence[int]) -> Array:
     items = chain.from_iterable(zip(repeat(size), values))
-    return _array(oid, len(values), pack(">" + f"i{code}" * len(values), *items))
+    return _array(oid, len(values), [pack(">" + f"i{code}" * len(values), *items)])
 
 
 def bools(values: Sequence[bool]) -> Array:
@@ -97,8 +103,8 @@ def bigints(values: Sequence[int]) -> Array:
 
 
 def byteas(values: Sequence[bytes | None], oid: int = _BYTEA) -> Array:
-    items = [_NULL if one is None else _LENGTH.pack(len(one)) + one for one in values]
-    return _array(oid, len(values), b"".join(items))
+    items = (_NULL if value is None else _LENGTH.pack(len(value)) + value for value in values)
+    return _array(oid, len(values), items)
 
 
 def texts(values: Sequence[str | None]) -> Array:
@@ -350,7 +356,7 @@ class Connection:
     def _dump(self, value: Any) -> tuple[int, Any]:
         """Return a parameter's type, or 0 to let the server infer it, and its binary form."""
         if value is None or type(value) is Array:
-            return 0, value and bytes(value)
+            return 0, None if value is None else value.packed
         dumper = self._adapter.get_dumper(value, PyFormat.BINARY)
         return dumper.oid, dumper.dump(value)
 

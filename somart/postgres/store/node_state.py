@@ -20,6 +20,7 @@ from .commit_hints import CommitHints
 from .event_order import EventOrder
 from .local_writes import LocalWrites
 from .member import Outcome
+from .size_limit import SizeLimit
 
 
 class DatabaseClock:
@@ -45,6 +46,7 @@ class NodeState:
 
     def __init__(self, data: Path | None, cache: int) -> None:
         self.clock = DatabaseClock()
+        self.size_limit = SizeLimit()
         self.events = EventOrder()
         self.replaces_views = True
         """Whether opening a database replaces its SQL views, or leaves that to the deploy."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
+from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -44,6 +45,7 @@ from .ids import IdBlocks
 from .member import Member, Outcome
 from .node_state import NodeState
 from .reader import NodeTable, PostgresReader
+from .size_limit import SAMPLED_ROWS
 from .table import NEW_RECORDS, PostgresTable, RemoteTable
 from .transactions import Transactions, commit_with_events
 
@@ -111,7 +113,9 @@ class DatabaseStore(StoreOf[S | NodeTable, R]):
             counter = PostgresTable(name, rules, log, IdBlocks(name, self.pool))
             self.tables[name] = self.first.tables[name] = counter
         elif name not in self.tables:
-            self.tables[name] = self._new_table(name, rules, log)
+            self.tables[name] = table = self._new_table(name, rules, log)
+            table.many = SAMPLED_ROWS
+            table.on_many = partial(self.node.size_limit.check_running, table)
         return self.tables[name]
 
     def index(self, table: S | NodeTable, indexes: Sequence[Index]) -> None:

@@ -21,6 +21,7 @@ from .fetcher import Fetch
 from .member import Member, Outcome, Overtaken
 from .reader import NodeTable, PostgresReader
 from .receipts import add_receipt
+from .size_limit import SizeMeter
 from .statements.reader import StatementReader
 from .table import NEW_RECORDS, PostgresTable, RemoteTable, Write
 
@@ -46,10 +47,10 @@ class Transactions:
         if reader.outage is not None:
             raise reader.outage
         stored, local_writes = divide_writes(reader, transaction.writes, PostgresTable)
-        version = node.new_version()
+        version, meter = node.new_version(), SizeMeter(node.size_limit, transaction)
         writes: list[Write] = []
         for table, pending in stored:
-            writes += writes_of(reader, table, pending.data.items(), version)
+            writes += map(meter.counted, writes_of(reader, table, pending.data.items(), version))
         if not (writes or reader.uses or local_writes):
             return self.confirm(reader)
         if isinstance(reader, StatementReader):  # it has recorded no reads
