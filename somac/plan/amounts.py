@@ -19,6 +19,7 @@ from ..resolve.name_resolution import FoundSlot
 from ..resolve.scopes import Var
 from .code import Args, Code, text_of
 from .pipelines import Instance
+from .workflow_loops import written_items
 
 
 class Symbol(NamedTuple):
@@ -144,6 +145,16 @@ class Amounts:
         if id(node) not in self.known:
             self.known[id(node)] = self._constrained(node, self._derived(node) or self._named(node))
         return self.known[id(node)]
+
+    def rounds(self, loop: n.For, items: n.Expr) -> Bound:
+        """Return how often a loop runs. A workflow may have evaluated its List at another step."""
+        written = written_items(self._code.program, loop)
+        if written is None:
+            return self.of(items).size
+        match written:
+            case n.ListLit() | n.Call("range", (n.Int(), n.Int())):
+                return self.of(written).size
+        return Bound.of(Symbol(f"len({text_of(written)})", open=True))
 
     def _named(self, node: n.Node) -> Amount:
         text, is_open = text_of(node), not self._is_given(node)

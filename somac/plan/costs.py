@@ -37,6 +37,7 @@ from .program_plans import Case, ProgramPlans, cases_of
 from .stages import Demand
 from .termination import FOR, WHILE, open_repetitions
 from .verdicts import Cause, Cost, Growth
+from .workflow_loops import is_single_round
 
 NO_RANGE = "selects no index"
 CHOSEN = "which the client chooses"
@@ -231,6 +232,8 @@ class _CallCost:
             case n.Match(subject, arms):
                 tests = self._all([subject, *(arm.guard for arm in arms)])
                 return tests + _either(self.of(arm.body) for arm in arms)
+            case n.For() | n.While() if is_single_round(self._code.program, node):
+                return self._all(children(node))
             case n.For():
                 return self.of(node.iterable) + self._loop(node, node.iterable)
             case n.Each():
@@ -258,7 +261,7 @@ class _CallCost:
         if not once:
             return _FREE
         is_single = run and run.last and run.last.method == "matching"
-        times = ONE if is_single else self.amounts.of(items).size
+        times = ONE if is_single else self.amounts.rounds(loop, items)
         batches = (ahead * times).pages(limits.READ_BATCH_ITEMS) + Bound.of(2 * may_stop(loop))
         return self.repeated(once, times, loop) + Cost(ZERO, batches if ahead else ZERO)
 

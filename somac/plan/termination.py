@@ -23,6 +23,7 @@ from ..frontend.program import Program, per_program
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import calls
 from ..resolve.callgraph import CallEdge, call_graph
+from .workflow_loops import is_single_round
 
 FOR = "for-loop with unbounded iterator (add [loop_bound(N)] or use range(0, N) with literal N)"
 WHILE = (
@@ -58,7 +59,7 @@ def open_repetitions(program: Program) -> dict[int, list[Repetition]]:
 
 def _loops(program: Program, body: Body, nodes: Sequence[n.Node]) -> Iterator[Repetition]:
     for node in nodes:
-        if isinstance(node, n.While):
+        if isinstance(node, n.While) and not is_single_round(program, node):
             yield Repetition(WHILE, node)
         elif isinstance(node, n.For) and node.loop_bound is None and not program.has.full_reports:
             # Every List is finite. Only the report without cost verdicts has this advisory.

@@ -25,13 +25,12 @@ class TerminationChecker:
     def checks(self, cell: n.Cell) -> Iterator[CheckResult]:
         """Yield one pass for all handlers of a cell, or one warning per possible problem."""
         handlers = handler_bodies(cell)
-        problems = [
-            f"handler `{body.name}`: {reason}"
-            for body in self._bodies
-            if body.cell is cell
-            for reason, _ in self._reasons[id(body.root)]
-        ]
-        problems = problems or list(self._inconclusive_callees(cell))
+        by_position: dict[object, str] = {}  # lowering copies a workflow's loop for each step
+        for body in (body for body in self._bodies if body.cell is cell):
+            for reason, node in self._reasons[id(body.root)]:
+                position = node.span if isinstance(node, n.While) else len(by_position)
+                by_position.setdefault(position, f"handler `{body.name}`: {reason}")
+        problems = list(by_position.values() or self._inconclusive_callees(cell))
         if problems:
             for problem in problems:  # `for` is only an advisory, since every list is finite.
                 yield (advisory if problem.endswith(FOR) else warned)(problem)

@@ -7,7 +7,15 @@ from typing import Any
 
 from .workflow_spec import PREFIX, in_steps, is_generated
 
-_RUN_SLOT = re.compile(rf"{PREFIX}(\w+?)__(runs|parts|pending)\b")
+_RUN_LOOKUP = re.compile(rf"{PREFIX}(\w+?)__(runs|parts|pending)\.(get|has)\(")
+_LOOKUPS = {
+    ("runs", "get"): "{}(",
+    ("runs", "has"): "is_running({}, ",
+    ("pending", "get"): "unfinished_parts({}, ",
+    ("pending", "has"): "has_parts({}, ",
+    ("parts", "get"): "part_error({}, ",
+    ("parts", "has"): "has_part_error({}, ",
+}
 _POSITION = re.compile(r"""\._position( [!=]?= \\?"\w+) [\w+ ]+""")
 _QUALIFIED = re.compile(rf"(?<=\w\.){PREFIX}\w+")
 
@@ -25,7 +33,8 @@ def labelled(text: str) -> str:
     """Return a report without generated names, also in its formulas and lists of handlers."""
     if PREFIX not in text:
         return text
-    text = _POSITION.sub(r".step\1", _RUN_SLOT.sub(r"\1.\2", text))
+    text = _RUN_LOOKUP.sub(lambda read: _LOOKUPS[read[2], read[3]].format(read[1]), text)
+    text = _POSITION.sub(r".step\1", text)
     text = re.sub(r"(?<=\)\.)_(?=aborting|part_count|remaining_|undo_|skipped)", "", text)
     return in_steps(_QUALIFIED.sub(lambda name: handler_label(name[0]), text))
 
