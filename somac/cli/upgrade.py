@@ -16,6 +16,7 @@ from ..autofix.private_names import private_name_fixes
 from ..check import check
 from ..check.context import CheckContext
 from ..check.contracts.policies import check_policies
+from ..check.effects.workflow_secrets import check_workflow_secrets
 from ..check.legacy.changes import silent_changes
 from ..check.names.visibility import check_visibility
 from ..check.storage.query_costs import check_queries
@@ -134,6 +135,7 @@ def _fixable(context: CheckContext) -> list[Diagnostic]:
         *check_responses(context),
         *check_queries(context),
         *check_unshared_cells(context),
+        *check_workflow_secrets(context),
         *positional_indexes(context),
         *(trap for trap in find_traps(context) if trap.code in ("A483", "A484")),
     ]

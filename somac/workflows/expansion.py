@@ -12,6 +12,7 @@ from ..resolve.name_resolution import resolve
 from ..typecheck import infer
 from .conditions import check_conditions
 from .control_flow import head_of
+from .encryption import stored_secret
 from .errors import MISPLACED, InvalidWorkflow
 from .layout import Layout
 from .lowering import WorkflowLowering
@@ -43,7 +44,8 @@ def expand(program: Program) -> tuple[Program, list[Diagnostic]]:
                     sequential, body, layout.kept, flow
                 )
                 cancelling |= (own := cancellations(sequential, body))
-                lowered[id(flow)] = WorkflowLowering(layout, is_early, is_cancellable=bool(own))
+                secret = stored_secret(sequential, body, layout.fields)
+                lowered[id(flow)] = WorkflowLowering(layout, is_early, bool(own), secret)
                 _reject(migration_problems(layout, lowered[id(flow)].summary().spec.ends))
             except InvalidWorkflow as invalid:
                 errors.append(_error(*invalid.args))

@@ -21,6 +21,7 @@ from ..frontend.ast_walk import walk
 from ..frontend.program import LoweredWorkflow
 from . import syntax as s
 from .control_flow import is_cleanup, steps_in
+from .encryption import can_encrypt
 from .layout import Layout
 from .step_jobs import StepJobs
 from .syntax import Lines
@@ -32,8 +33,12 @@ _MACHINE_PROPERTIES = ("rows", "public")
 class WorkflowLowering:
     """Lowers a workflow to `sections` of its cell, and the `record` type of its runs."""
 
-    def __init__(self, layout: Layout, may_precede_row: bool, is_cancellable: bool) -> None:
-        self._layout, self._id = layout, layout.id
+    def __init__(
+        self, layout: Layout, may_precede_row: bool, is_cancellable: bool, secret: str
+    ) -> None:
+        self._layout, self._id, self._secret = layout, layout.id, secret
+        is_exposed = bool(secret) and "encrypted" not in layout.properties
+        self._encrypts = is_exposed and can_encrypt(layout.resolution.program, layout.cell)
         self._code = Transactions(layout, is_cancellable)
         self._steps = [StepJobs(layout, self._code, step) for step in layout.steps.values()]
         self._roles: dict[str, str] = {}
@@ -69,6 +74,8 @@ class WorkflowLowering:
             retried=tuple(x.name for x in steps_in(flow) if "tries" in (o.word for o in x.options)),
             bypasses=bool(layout.rights),
             keep=getattr(keep.args[0], "milliseconds", 0) if keep else 0,
+            secret=self._secret,
+            encrypts=self._encrypts,
         )
         names = (*self._code.handlers, *(slot.name for slot in self._memory.slots))
         return LoweredWorkflow(
@@ -96,7 +103,9 @@ class WorkflowLowering:
         types = {"runs": (key, n.TypeRef(layout.record))}
         if any(step.node.kind == w.ALL for step in layout.steps.values()):
             types |= {"pending": (key, s.INT), "parts": (n.TypeRef(n.TUPLE, (key, s.INT)), s.ANY)}
-        words = ["persistent", *({"encrypted"} & layout.properties.keys())]
+        words = ["persistent"]
+        if self._encrypts or "encrypted" in layout.properties:
+            words.append("encrypted")
         if layout.as_system:
             words.append("public")
         properties = tuple(map(n.Property, words))

@@ -20,6 +20,7 @@ from ...resolve.name_resolution import resolve
 from ..context import CheckContext, advice, error
 from ..types.sum_types import states
 from .compensation import check_compensation
+from .workflow_secrets import check_workflow_secrets
 
 _JOB_PARAMETER = re.compile(r"'_(\w+)_'")
 
@@ -38,6 +39,7 @@ def check_workflows(context: CheckContext) -> Iterator[Diagnostic]:
             yield error("E265", "other", "this name is reserved for workflows", node, "rename it")
     for flow in program.workflows:
         yield from check_compensation(context, flow)
+    yield from check_workflow_secrets(context)
     yield from _unnamed_forgets(context)
     yield from _cancelled_starts(program)
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 from ..backends.placement import STRONG
 from ..model.slot_properties import INDEXING, JUDGED_BY_SCHEMA
 from ..model.stored_types import parse_type
+from ..model.workflow_spec import workflow_stem
 from ..protocols.wire.handshake import DIGESTS_MAX, Hello
 
 if TYPE_CHECKING:
@@ -78,9 +79,13 @@ def _digests_of_cell(cell: type[Cell], former_types: Mapping[str, str]) -> dict[
         scale_name(path): _digest([shards, scale.consistency, scale.replicas, scale.tolerance])
     }
     plain = {}
+    # Each node encrypts its own copy, so inferred encryption need not stop a rolling upgrade.
+    inferred = tuple(workflow_stem(flow.runs) for flow in cell.soma_workflows if flow.encrypts)
     for slot in cell.soma_slots.values():
         compared = (prop for prop in slot.props if prop.name not in JUDGED_BY_SCHEMA)
         props = sorted([prop.name, *_arguments(slot, prop, former_types)] for prop in compared)
+        if slot.name.startswith(inferred):
+            props.remove(["encrypted"])
         names = {prop[0] for prop in props}
         if not names & _NODE_LOCAL:
             sealed = ENCRYPTED if "encrypted" in names else ""

@@ -69,6 +69,9 @@ class WorkflowSpec(NamedTuple):
 
     `awaited` are the tables that its conditions may read. The `retried` steps repeat a handler
     that rejects the call. It `bypasses` policies or not, and keeps an ended run for `keep` ms.
+
+    `secret` names an encrypted slot or a secret setting whose values its runs may store. If the
+    compiler therefore `encrypts` them, its slots have a property that the source lacks.
     """
 
     name: str
@@ -84,6 +87,8 @@ class WorkflowSpec(NamedTuple):
     retried: tuple[str, ...] = ()
     bypasses: bool = False
     keep: int = 0
+    secret: str = ""
+    encrypts: bool = False
 
     @property
     def continuations(self) -> list[str]:

@@ -20,6 +20,7 @@ from ...txn.call_metrics import HandlerName, RecentMetrics, to_wall
 from ...txn.job_outbox import decode_job, failed_jobs, job_id_of, overdue_jobs
 from ...txn.transaction import fetched
 from ...values.slot_keys import unescaped
+from ..concealment import shown_error
 from ..job_binding import missing_for
 from ..operator_actions import PAUSED, OperatorAction
 from ..workflow_jobs import pause_switch, run_of, workflow_named
@@ -288,13 +289,16 @@ def _errors(failing: list[Json], reports: Mapping[str, NodeReport], many: bool) 
 def _failing_jobs(app: App, hints: Reader, stopped: bool) -> Iterator[Json]:
     """Yield alerts for dead-lettered jobs, or else for those that are retried or cannot run."""
     for owner, table in app.outboxes.items():
-        found = failed_jobs(hints, table, stopped)
+        failed = failed_jobs(hints, table, stopped)
         stranded = [] if stopped else _stranded_jobs(app, hints, table)
         groups: dict[tuple[str, str], list[tuple[Any, Mapping[str, Any]]]] = {}
-        for key, entry in sorted(found.rows + stranded, key=lambda row: row[1].value["made"]):
+        for key, entry in sorted(failed.rows + stranded, key=lambda row: row[1].value["made"]):
             row = entry.value
             groups.setdefault((row["cell"], row["handler"]), []).append((key, row))
         for (cell, handler), rows in groups.items():
+            newest, message = rows[-1][0], rows[-1][1]["error"]
+            if newest not in dict(stranded):  # whose message only says what this version lacks
+                message = shown_error(app, table, message)
             yield {
                 "kind": "call",
                 "level": BAD if stopped else WARN,
@@ -303,8 +307,8 @@ def _failing_jobs(app: App, hints: Reader, stopped: bool) -> Iterator[Json]:
                 "stored_by": owner.soma_path,
                 "stopped": stopped,
                 "count": len(rows),
-                **({} if found.complete else {"at_least": True}),
-                "message": rows[-1][1]["error"],
+                **({} if failed.complete else {"at_least": True}),
+                "message": message,
                 "since": min(row["made"] for _, row in rows),
                 "calls": [_failing_job(app, *item) for item in rows[: limits.LATE_SHOWN]],
             }

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from ...base import limits
@@ -9,6 +11,7 @@ from ...base.log_escaping import HIDDEN, SECRET_NAME, masked
 from ...model.workflow_spec import ABORTING, UNTIL, WorkflowSpec, in_steps, is_generated
 from ...txn.job_outbox import Job
 from ...values.json_codec import to_json
+from ..concealment import shown_error
 from ..workflow_jobs import failing_jobs, is_retryable
 
 if TYPE_CHECKING:
@@ -28,30 +31,34 @@ async def describe_run(
     is_aborting = bool(row.get(ABORTING) or (step and step.in_undo))
     is_parked = any(is_retryable(app, job) for job in jobs)
     is_encrypted = getattr(cell, cell.soma_slots[workflow.runs].attribute).rules.encrypted
+    is_hidden = is_encrypted or bool(workflow.secret)
+    public = partial(shown_error, app, app.outboxes[cell])
     names = [name for name in step.variables if not name.startswith("_")] if step else []
     run = {
         "parked": is_parked,
         "aborting": is_aborting,
         "actions": ["retry"] * is_parked + ["abort"] * bool(step and not is_aborting),
         "ends": [*workflow.ends] if is_parked or (step and is_aborting) else [],
-        "failures": [_failure(job) for job in jobs[: limits.LATE_SHOWN]],
-        "variables": {name: _shown(name, row.get(name), is_encrypted) for name in names},
+        "failures": [_failure(job, public(job.error)) for job in jobs[: limits.LATE_SHOWN]],
+        "variables": {name: _shown(name, row.get(name), is_hidden) for name in names},
     }
     history = [_timeline_entry(workflow, entry) for entry in entity["history"]]
     assert app.workflows is not None
     table = app.workflows.by_name[cell, workflow.name].table
     if record := await app.run(cell, False, table.record, [entity["id"]]):
-        _add_failures(workflow, record, history)
+        _add_failures(workflow, record, history, str if table.handle.rules.encrypted else public)
     return {**entity, "history": history, "may_go": [], "run": run}
 
 
-def _add_failures(workflow: WorkflowSpec, record: RunRecord, history: list[Json]) -> None:
+def _add_failures(
+    workflow: WorkflowSpec, record: RunRecord, history: list[Json], public: Callable[[str], str]
+) -> None:
     """Put each reason on its entry. Rounds count from the end, since a history drops old ones."""
     names = {step.stored: step.name for step in workflow.steps}
     for step, number, reason in record.failures:
         rounds = [entry for entry in reversed(history) if entry["state"] == names.get(step, step)]
         for entry in rounds[record.rounds.get(step, 0) - number :][:1]:
-            entry.setdefault("failures", []).append(in_steps(reason))
+            entry.setdefault("failures", []).append(in_steps(public(reason)))
 
 
 def _timeline_entry(workflow: WorkflowSpec, entry: Json) -> Json:
@@ -65,12 +72,12 @@ def _timeline_entry(workflow: WorkflowSpec, entry: Json) -> Json:
     return {**entry, **cause, **({"line": step.line, "undo": step.in_undo} if step else {})}
 
 
-def _failure(job: Job) -> Json:
+def _failure(job: Job, error: str) -> Json:
     retry_at = None if job.is_dead else job.due
-    return {"error": in_steps(job.error), "attempts": job.tried, "retry_at": retry_at}
+    return {"error": in_steps(error), "attempts": job.tried, "retry_at": retry_at}
 
 
-def _shown(name: str, value: Any, is_encrypted: bool) -> str:
-    if is_encrypted or SECRET_NAME.search(name):
+def _shown(name: str, value: Any, is_hidden: bool) -> str:
+    if is_hidden or SECRET_NAME.search(name):
         return HIDDEN
     return masked(to_json(value))[: limits.DATA_SHOWN]

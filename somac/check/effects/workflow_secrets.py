@@ -1,0 +1,73 @@
+"""Warnings about the secrets of workflows that the compiler cannot encrypt by itself."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from ...frontend import nodes as n
+from ...frontend.ast_walk import children
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import LoweredWorkflow, Program
+from ...frontend.text_edits import Edit
+from ...resolve.callgraph import call_graph
+from ...resolve.jobs import job_calls, job_targets
+from ...resolve.protected_flow import job_bodies
+from ...resolve.scale_settings import consistency_of
+from ...resolve.secret_flow import has_property, secret_flow
+from ...workflows.encryption import encrypted_parts
+from ..context import CheckContext, advice
+
+_PASS_A_KEY = "pass the row's key instead, and read the secret in the handler that uses it"
+
+
+def check_workflow_secrets(context: CheckContext) -> Iterator[Diagnostic]:
+    """Report the secrets that runs, their ids or the jobs around them store in plain text."""
+    program = context.program
+    strong = {cell.name for cell in program.live if consistency_of(cell) == "strong"}
+    for flow in program.workflows:
+        if flow.spec.secret and not (flow.spec.encrypts or has_property(flow.node, "encrypted")):
+            yield _plain_runs(flow, bool(context.manifest.cluster.etcd) and flow.cell in strong)
+    if program.sequential:
+        covered = {cell.name for cell in program.all_cells if encrypted_parts(cell)}
+        covered |= {flow.cell for flow in program.workflows if flow.spec.secret}
+        yield from _plain_ids(program.sequential)
+        yield from _plain_jobs(program.sequential, covered)
+
+
+def _plain_runs(flow: LoweredWorkflow, is_in_etcd: bool) -> Diagnostic:
+    node = flow.node
+    message = f"runs of '{node.name}' may store a value from {flow.spec.secret} unencrypted"
+    if is_in_etcd:
+        return advice("A490", message, node, _PASS_A_KEY)
+    fix = "mark the workflow `[encrypted]`, which needs --key-file on PostgreSQL"
+    if listed := [*node.properties, *filter(None, [node.was])]:
+        edit = Edit(listed[0].span.end, listed[0].span.end, ", encrypted")
+    else:
+        edit = Edit(node.body.span.start, node.body.span.start, "[encrypted] ")
+    return replace(advice("A490", message, node, fix), edits=(edit,))
+
+
+def _plain_ids(sequential: Program) -> Iterator[Diagnostic]:
+    for body in call_graph(sequential).bodies:
+        if isinstance(body.handler, n.Workflow) and (
+            source := secret_flow(sequential).in_variable(body, body.params[0])
+        ):
+            message = f"the id of a run is never encrypted, and may come from {source}"
+            fix = "use the row's key or `sha256(…)` as the id"
+            yield advice("A491", message, body.handler.params[0], fix)
+
+
+def _plain_jobs(sequential: Program, covered: set[str]) -> Iterator[Diagnostic]:
+    """Report the jobs of other cells that lead to a run, or that a run leads to."""
+    graph, targets, flow = call_graph(sequential), job_targets(sequential), secret_flow(sequential)
+    runs = [body for body in graph.bodies if isinstance(body.handler, n.Workflow)]
+    in_runs = {id(body.root) for body in graph.reachable(runs)}
+    for job in job_calls(sequential):
+        source = next(filter(None, map(flow.in_value, children(job.node))), "")
+        if not source or job.cancels or job.caller.cell.name in covered:
+            continue
+        after = graph.reachable(job_bodies(job), lambda b: graph.callees(b) + targets[id(b.root)])
+        if id(job.caller.root) in in_runs or any(isinstance(b.handler, n.Workflow) for b in after):
+            message = f"this job may store a value from {source} unencrypted"
+            yield advice("A491", message, job.node, _PASS_A_KEY)

@@ -1,0 +1,59 @@
+"""Decides whether runs may store a secret, and whether the compiler can encrypt them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import children, walk
+from ..frontend.program import Program, sections, slots_of
+from ..resolve.bodies import Body
+from ..resolve.callgraph import call_graph
+from ..resolve.scale_settings import consistency_of, is_shared
+from ..resolve.secret_flow import has_property, secret_flow
+from ..typecheck.suspensions import Suspension
+
+
+def stored_secret(sequential: Program, body: Body, variables: Iterable[str]) -> str:
+    """Return the source of a secret in a workflow's stored variables, jobs or errors, or ""."""
+    flow = secret_flow(sequential)
+    reached = call_graph(sequential).reachable([body])
+    nodes = (node for callee in reached for node in walk(callee.root))
+    sources = [flow.in_variable(body, name) for name in variables]
+    sources += (flow.in_value(part) for node in nodes for part in _stored_parts(node))
+    return next(filter(None, sources), flow.in_error(body))
+
+
+def _stored_parts(node: n.Node) -> Iterator[n.Node]:
+    match node:
+        case n.Later():
+            yield from children(node)
+        case n.For(_, items, body) if any(isinstance(inner, Suspension) for inner in walk(body)):
+            yield items
+        case Suspension(work):
+            for statement in work.statements:
+                yield statement
+                if isinstance(statement, n.For):
+                    yield from statement.body.statements
+            yield from node.call.args if node.call else ()
+
+
+def encrypted_parts(cell: n.Cell) -> list[n.Slot | n.Workflow]:
+    """Return the slots and workflows that make a cell encrypt its jobs."""
+    parts: list[n.Slot | n.Workflow] = [*slots_of(cell).values(), *sections(cell, n.Workflow)]
+    return [part for part in parts if has_property(part, "encrypted")]
+
+
+def can_encrypt(program: Program, cell: n.Cell) -> bool:
+    """Return whether every deployment that runs the program can also encrypt a cell's tables.
+
+    PostgreSQL and backups need a key that the operator keeps, and etcd, which may hold `strong`
+    cells, rejects encrypted tables. Only an encrypted table that is stored alike rules out both.
+    """
+    return bool(encrypted_parts(cell)) or any(
+        isinstance(part, n.Workflow)
+        or (has_property(part, "persistent") and not has_property(part, "local"))
+        for other in program.live
+        if is_shared(program, other) and consistency_of(cell) in (None, consistency_of(other))
+        for part in encrypted_parts(other)
+    )

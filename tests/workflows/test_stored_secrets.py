@@ -1,0 +1,155 @@
+"""Secrets in runs: where the compiler finds them, and what the disk and operators then see."""
+
+from types import SimpleNamespace
+
+import pytest
+from laws.deployment import Deployment
+from laws.service_program import Call
+from migration_programs import spec_of
+from postgres_server import wait_until
+
+from somac.cli import run_command
+from somac.load import load
+from somart.core.bus.program_fingerprint import difference, digests_of
+
+CARDS = "memory { cards: Map<String, String> [persistent, encrypted] }"
+STRONG = "scale { replicas: 1, consistency: strong }"
+SLEEP, FETCH = "step a: sleep 1d", "step a: let reply = fetch()"
+GET = 'http_request("GET", "https://x.example", OPTIONS)'
+
+
+def shop(body, more="", head="", others=""):
+    return f"""setting KEY: String [secret]
+    cell Shop {{
+        workflow pay(id: String, note: String) {head} {{ {body} }}
+        on send(text: String) {{ len(text) }}
+        {more}
+    }} {others}"""
+
+
+def fetch(code):
+    return f"on fetch() [outside] {{ {code} }}"
+
+
+@pytest.fixture
+def app(tmp_path):
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    return tmp_path / "app.cell"
+
+
+def workflow(app, text):
+    app.write_text(text)
+    return load(app).program.workflows[0].spec
+
+
+@pytest.mark.parametrize(
+    ("body", "more"),
+    [
+        (f'let a = "x{{KEY}}"  {SLEEP}  send(a)', ""),
+        (f'let a = ""  match [KEY] {{ [x] -> {{ a = x }} _ -> () }}  {SLEEP}  send(a)', ""),
+        (f"let f = x => {{ if true {{ return KEY }} x }}  let a = f(id)  {SLEEP}  send(a)", ""),
+        (f"for x in [KEY] {{ {SLEEP} }}", ""),
+        (f"later send(KEY)  {SLEEP}", ""),
+        ("step a: send(KEY)", ""),
+        ("step a: send(id) [by KEY]", ""),
+        ("step a: all send(id) for x in [KEY]", ""),
+        (f"undo {{ step b: send(KEY) }} {SLEEP}", ""),
+        (SLEEP, 'on f() { later g(_key()) } on _key() { KEY } on g(x: String) { pay("a", x) }'),
+        (SLEEP, 'on f() { [KEY] |> map(x => pay("a", x)) }'),
+        (SLEEP, 'on f() { let g = x => pay("a", x)  map([KEY], g) }'),
+        (SLEEP, 'on f() { reduce([KEY], 0, (a, x) => pay("a", x)) }'),
+        (SLEEP, fetch("KEY") + 'on f() { later fetch() } on fetch_done(x: Any) { pay("a", x) }'),
+        (SLEEP, "workflow parent(id: String) { pay(id, KEY)  step b: sleep 1d }"),
+        (SLEEP, CARDS + 'every 1d { each 9 x in cards.values { pay("a", x) } }'),
+        (SLEEP, CARDS + 'on f() { for (k, v) in cards.entries { pay("a", v) } }'),
+        (FETCH, fetch("{ headers: { key: KEY } }")),
+        (FETCH, fetch('require false else 400 "bad {KEY}"  1')),
+        (FETCH, fetch("fail(KEY)  1")),
+        (FETCH, fetch(GET.replace("OPTIONS", "{ query: { key: KEY } }"))),
+        (FETCH, CARDS + fetch('to_int(cards["a"])  1')),
+    ],
+)
+def test_a_secret_that_may_be_stored_is_found(app, body, more):
+    assert workflow(app, shop(body, more)).secret
+
+
+@pytest.mark.parametrize(
+    ("body", "more"),
+    [
+        (FETCH, fetch(GET.replace("OPTIONS", '{ headers: { key: "Bearer {KEY}" } }'))),
+        (FETCH, fetch("let headers = { key: KEY }  " + GET.replace("OPTIONS", "{ headers }"))),
+        (
+            FETCH,
+            fetch(GET.replace("OPTIONS", "_auth()")) + "on _auth() { { headers: { a: KEY } } }",
+        ),
+        (f"let key = KEY  send(key)  {SLEEP}", ""),
+        ("step a: until cards.has(id)", CARDS + "on f() { for k in cards.keys { pay(k, k) } }"),
+    ],
+)
+def test_a_secret_that_is_only_used_is_not(app, body, more):
+    assert not workflow(app, shop(body, more)).secret
+
+
+@pytest.mark.parametrize(
+    ("own", "other", "encrypts"),
+    [
+        ("", "", False),
+        (CARDS, "", True),
+        ("", CARDS, True),
+        ("", CARDS.replace("persistent", "persistent, local"), False),
+        (STRONG, CARDS, False),
+        (STRONG, CARDS + STRONG, True),
+    ],
+)
+def test_encryption_is_inferred_only_where_a_key_exists(app, own, other, encrypts):
+    text = shop("step a: send(KEY)", own, others=f"cell Vault {{ {other} }}")
+    assert workflow(app, text).encrypts is encrypts
+
+
+def test_inferred_encryption_allows_a_rolling_upgrade():
+    texts = (shop(f"step a: send({name})", CARDS + STRONG) for name in ("id", "KEY"))
+    assert difference(*(digests_of(spec_of(text, "2028")) for text in texts)) is None
+
+
+@pytest.mark.parametrize("head", ["", "[keep(1d)]", "[was old]"])
+def test_soma_fix_encrypts_the_workflow(app, head, capsys):
+    app.write_text(shop("step a: send(KEY)", head=head))
+    run_command(["check", str(app)])
+    assert "A490" in "".join(capsys.readouterr())
+    run_command(["fix", str(app)])
+    assert "encrypted" in [prop.name for prop in load(app).program.workflows[0].node.properties]
+
+
+def test_a_job_of_another_cell_is_reported(app, capsys):
+    relay = 'cell Relay { on f() { later g(KEY) } on g(x: String) { Shop.pay("a", x) } }'
+    app.write_text(shop(SLEEP, head="[encrypted]", others=relay))
+    run_command(["check", str(app)])
+    assert "this job may store a value from the secret setting" in "".join(capsys.readouterr())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("memory", ["", CARDS])
+def test_operators_see_no_secret(memory, monkeypatch, capsys):
+    monkeypatch.setenv("KEY", "swordfish")
+    body = """later send(note) [in 1d]
+        step a: bad(note) [tries 1] else { }
+        step b: bad(note) [tries forever, pause 1h]"""
+    more = """on go() [POST "/go", public] { pay("run", uppercase(KEY)) }
+        on bad(text: String) [outside] { { error: "bad {text}" } }"""
+    with Deployment(SimpleNamespace(files=lambda: {"app.cell": shop(body, memory + more)})) as node:
+
+        def calls():
+            run_command(["calls", "list", *node.endpoint])
+            return capsys.readouterr().out
+
+        def page(path):
+            status, _, content = node.send(Call("GET", f"/__soma/{path}"))
+            assert status == 200
+            return str(content)
+
+        node.check()
+        node.overrides = {"dashboard_everywhere": True}
+        node.launch()
+        node.send(Call("POST", "/go", "{}"))
+        wait_until(lambda: "pay.b" in calls() and "may hold" in calls(), "the second step fails")
+        assert "SWORDFISH" not in calls() + page("entity/run") + page("state")
