@@ -93,7 +93,7 @@ class Bounds:
 
     def _array(self, items: Given) -> Sql:
         def encode(call: Call) -> bytes:
-            return byteas(list(map(x.text_form, items.of(call)[:MOST_RANGES])))
+            return byteas(list(map(x.text_form, items.of(call)[:MOST_RANGES]))).packed
 
         return Sql(self._parameters.add((items, BYTEAS), encode, BYTEAS))
 
@@ -111,7 +111,7 @@ class Bounds:
                 else:
                     request = key_request(table, part, False, 0)
                     ends += request.low, request.high, b""
-            return byteas(ends)
+            return byteas(ends).packed
 
         name = self._parameters.add((table, access, *clause), encode, BYTEAS)
         if is_single:
@@ -150,7 +150,7 @@ class Bounds:
         if not isinstance(operand, Sql):
             name = self._parameters.add(
                 (index, number, op, operand),
-                lambda c: byteas(ends(operand and operand.of(c))),
+                lambda c: byteas(ends(operand and operand.of(c))).packed,
                 BYTEAS,
             )
             return f"{name}[1]", f"{name}[2]"
