@@ -14,7 +14,7 @@ def is_single_round(program: Program, loop: n.For | n.While) -> bool:
     for statement in loop.body.statements:
         if _has_jump(statement, n.Continue):
             return False
-        if _leaves(program, statement):
+        if always_leaves(program, statement):
             return True
     return False
 
@@ -33,15 +33,15 @@ def _has_jump(code: n.Node, kind: type[n.Node]) -> bool:
     return any(isinstance(node, kind) for node in own)
 
 
-def _leaves(program: Program, node: n.Node | None) -> bool:
+def always_leaves(program: Program, node: n.Node | None) -> bool:
     """Return whether the code after a statement is never reached."""
     match node:
         case n.Block(statements):
-            return any(_leaves(program, statement) for statement in statements)
+            return any(always_leaves(program, statement) for statement in statements)
         case n.If(_, then, otherwise):
-            return _leaves(program, then) and _leaves(program, otherwise)
+            return always_leaves(program, then) and always_leaves(program, otherwise)
         case n.ExprStmt(n.Match(_, arms)):
-            return _is_exhaustive(arms) and all(_leaves(program, arm.body) for arm in arms)
+            return _is_exhaustive(arms) and all(always_leaves(program, arm.body) for arm in arms)
         case n.While(n.Bool(True), body):
             return not _has_jump(body, n.Break)
         case n.For(body=body) if _is_nonempty(written_items(program, node)):

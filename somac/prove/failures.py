@@ -15,6 +15,7 @@ from ..frontend.ast_walk import walk
 from ..frontend.builtins import RUN_OPERATIONS
 from ..frontend.program import Program
 from ..frontend.source import Span
+from ..plan.workflow_loops import always_leaves
 from ..resolve.audiences import audience_of
 from ..resolve.bodies import Body
 from ..resolve.name_resolution import BuiltinCall
@@ -111,7 +112,11 @@ class FallibleInterpreter(Interpreter):
             self.run.fail(outcome.field("error").is_(v.STRING))
             self._values[id(node)] = self._converted(node, outcome.field("value"))
             return self._values[id(node)]
-        if self._generated and isinstance(node, n.For | n.While) and _runs_at_most_once(node):
+        if (
+            self._generated
+            and isinstance(node, n.For | n.While)
+            and _runs_at_most_once(self.context, node)
+        ):
             return self._first_iteration(node)
         run, outer, first = self.run, self.run.statement, len(self.run.now.writes)
         before, is_loop = run.now.state, isinstance(node, n.For | n.While | n.Each)
@@ -333,9 +338,9 @@ class FallibleInterpreter(Interpreter):
         return t.and_(t.eq(self.ops.text(key), own_key), BEFORE.has(table.name, own_key), *same)
 
 
-def _runs_at_most_once(loop: n.For | n.While) -> bool:
+def _runs_at_most_once(context: Context, loop: n.For | n.While) -> bool:
     has_jumps = any(isinstance(node, n.Break | n.Continue) for node in walk(loop))
-    return not has_jumps and any(isinstance(node, n.Return) for node in loop.body.statements)
+    return not has_jumps and always_leaves(context.program, loop.body)
 
 
 def _is_valid_option(option: n.Option) -> bool:

@@ -60,3 +60,12 @@ def test_reports_name_no_generated_slot():
     lemma = "!_wf_pay__runs.has(_id) || _wf_pay__runs.get(_id).count >= 1"
     assert labelled(lemma) == "!is_running(pay, _id) || pay(_id).count >= 1"
     assert labelled("it writes '_wf_pay__runs'") == "it writes workflow 'pay'"
+
+
+@pytest.mark.slow
+def test_an_endless_loop_with_a_step_in_each_branch_passes_strictly(tmp_path):
+    app = written(tmp_path, f"while true {{ if rows.has(id) {{ {A} }} else {{ {B} }} }}")
+    app.write_text(app.read_text()[:-1] + 'on go(id: Int) [POST "/go"] { flow(id, []) } }')
+    with (tmp_path / "soma.toml").open("a") as manifest:
+        manifest.write("[verify.flow]\ndeadlock_free = true\n")
+    assert run_command(["verify", "--strict", str(app)]) == 0
