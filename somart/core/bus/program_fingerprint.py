@@ -78,9 +78,15 @@ def _digests_of_cell(cell: type[Cell], former_types: Mapping[str, str]) -> dict[
         scale_name(path): _digest([shards, scale.consistency, scale.replicas, scale.tolerance])
     }
     plain = {}
+    # Each node encrypts its own copy, so inferred encryption need not stop a rolling upgrade.
+    inferred = tuple(
+        flow.runs.removesuffix("runs") for flow in cell.soma_workflows if flow.encrypts
+    )
     for slot in cell.soma_slots.values():
         compared = (prop for prop in slot.props if prop.name not in JUDGED_BY_SCHEMA)
         props = sorted([prop.name, *_arguments(slot, prop, former_types)] for prop in compared)
+        if slot.name.startswith(inferred):
+            props.remove(["encrypted"])
         names = {prop[0] for prop in props}
         if not names & _NODE_LOCAL:
             sealed = ENCRYPTED if "encrypted" in names else ""

@@ -91,6 +91,9 @@ class WorkflowSpec(NamedTuple):
     `conditions` is a digest of those of its waits, which may read the `awaited` tables. The
     `retried` steps repeat a handler that rejects the call. It `bypasses` policies or not, and
     keeps an ended run for `keep` ms.
+
+    `secret` names an encrypted slot or a secret setting whose values its runs may store. If the
+    compiler therefore `encrypts` them, its slots have a property that the source lacks.
     """
 
     name: str
@@ -107,6 +110,8 @@ class WorkflowSpec(NamedTuple):
     bypasses: bool = False
     keep: int = 0
     conditions: str = ""
+    secret: str = ""
+    encrypts: bool = False
 
     @property
     def has_run_operations(self) -> bool:

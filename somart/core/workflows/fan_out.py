@@ -58,6 +58,17 @@ class NewParts:
                 part += position, value
         self.parts.append(part)
 
+    @property
+    def window(self) -> int:
+        """How many of them may be jobs at a time."""
+        shared = len(encode(self.first.args)[1])
+        wanted = max(limits.PARTS_AS_JOBS, self.first.policy.at_once + limits.PARTS_PER_PAGE)
+        return max(2, min(wanted, limits.PART_JOB_BYTES // shared))
+
+
+def _page_length(window: int) -> int:
+    return min(limits.PARTS_PER_PAGE, window // 2)
+
 
 def _job_of(first: Job, part: list[Value]) -> Job:
     own = dict(zip(part[1::2], part[2::2], strict=True))
@@ -65,13 +76,13 @@ def _job_of(first: Job, part: list[Value]) -> Job:
     return replace(first, args=args, due=part[0], **own)
 
 
-def _pages(values: Iterable[Value]) -> Iterator[list[Value]]:
+def _pages(values: Iterable[Value], most: int) -> Iterator[list[Value]]:
     page: list[Value] = []
     size = 0
     for value in values:
         page.append(value)
         size += len(encode(value)[1])
-        if len(page) >= limits.PARTS_PER_PAGE or size >= limits.PART_PAGE_BYTES:
+        if len(page) >= most or size >= limits.PART_PAGE_BYTES:
             yield page
             page, size = [], 0
     if page:
@@ -91,8 +102,8 @@ class FanOut:
     def _save(self, progress: _Progress) -> None:
         self._table.put(self._key(_PROGRESS), [*progress])
 
-    def _store(self, kind: str, values: Iterable[Value]) -> int:
-        pages = [*_pages(values)]
+    def _store(self, kind: str, values: Iterable[Value], most: int) -> int:
+        pages = [*_pages(values, most)]
         for number, page in enumerate(pages):
             self._table.put(self._key(kind, number), page)
         return len(pages)
@@ -111,13 +122,14 @@ class FanOut:
 
     def begin(self, new: NewParts) -> None:
         """Enqueue the parts that are due first, and store the others."""
-        window = max(limits.PARTS_AS_JOBS, new.first.policy.at_once + limits.PARTS_PER_PAGE)
+        window = new.window
         parts = sorted(new.parts, key=lambda part: part[0])
         self._enqueue(new.first, parts[:window])
         if waiting := parts[window:]:
             self._table.put(self._key(_FIRST), new.first.row())
-        pages = self._store(_WAITING, waiting), self._store(_ITEMS, new.items)
-        self._save(_Progress(window, len(waiting), 0, *pages))
+        waiting_pages = self._store(_WAITING, waiting, _page_length(window))
+        item_pages = self._store(_ITEMS, new.items, limits.PARTS_PER_PAGE)
+        self._save(_Progress(window, len(waiting), 0, waiting_pages, item_pages))
 
     def report(self, index: int, outcome: list[Value], pending: int, handler: str) -> None:
         """Store a part's result and error, and refill the window with jobs of `handler`."""
@@ -127,7 +139,7 @@ class FanOut:
             self._table.put(self._key(_OUTCOMES, progress.outcome_pages), latest)
             progress, latest = progress._replace(outcome_pages=progress.outcome_pages + 1), {}
         room = progress.window - (pending - progress.waiting)
-        if progress.waiting and room >= limits.PARTS_PER_PAGE:
+        if progress.waiting and room >= _page_length(progress.window):
             first, parts = self._take_page(progress.next_page, handler)
             self._enqueue(first, parts)
             waiting = progress.waiting - len(parts)

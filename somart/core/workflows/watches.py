@@ -23,12 +23,6 @@ from .run_jobs import RunJobs
 from .run_table import RunRecord, RunTable, key_beside, uncounted
 
 
-def _watch(table: TableHandle, key: Key | None) -> str:
-    """Return the key of the marker for a row, or for a whole table."""
-    place = "" if key is None or table.rules.encrypted else key
-    return key_beside(place, key_digest(ascii((table.name, key)), 12))
-
-
 def _waiter(watch: str, run: Value) -> str:
     return f"{watch}'{key_digest(text(run), 12)} "
 
@@ -44,6 +38,12 @@ class Watches:
         """Return whether the writers of a table look for watches."""
         return table.name in self._awaited
 
+    def _watch(self, table: TableHandle, key: Key | None) -> str:
+        """Return the key of the marker for a row, or for a whole table."""
+        is_secret = table.rules.encrypted or self._table.handle.rules.encrypted  # keys never are
+        place = "" if key is None or is_secret else key
+        return key_beside(place, key_digest(ascii((table.name, key)), 12))
+
     def _is_reliable(self, table: TableHandle) -> bool:
         """Return whether each change of a table is ordered with the registration of a run."""
         own = self._table.handle
@@ -54,7 +54,7 @@ class Watches:
         rows: Collection[tuple[TableHandle, Key | None]] = reads.rows
         if len(rows) > limits.WATCHES_PER_RUN:
             rows = {(table, None) for table, _ in rows}
-        watches = sorted(_watch(*row) for row in rows if self.is_awaited(row[0]))
+        watches = sorted(self._watch(*row) for row in rows if self.is_awaited(row[0]))
         times = reads.expiries()
         if not all(self._is_reliable(table) for table, _ in rows):
             times.append(now + limits.WAIT_POLL_MS)
@@ -85,7 +85,7 @@ class Watches:
     def signal(self) -> None:
         """Wake the runs that wait for the current transaction's writes."""
         watches = [
-            _watch(table, key)
+            self._watch(table, key)
             for table, pending in CURRENT.get().writes.items()
             if pending.data and self.is_awaited(table)
             for key in (None, *(() if table.log else pending.data))
