@@ -285,6 +285,9 @@ class SimulatedDatabase:
         """Return an empty list: simulated rows are never corrupted."""
         return []
 
+    def cipher(self) -> None:
+        return None
+
     def proof(self) -> bytes | None:
         """Return None: nothing is encrypted."""
         return None

@@ -278,3 +278,19 @@ def test_a_change_of_the_rows_needs_its_own_deploy(versions, tmp_path):
         node.start()
         node.wait_ready()
         assert node.get("/known") == of_nodes(["n1"], greeted=[])
+
+
+def test_encrypted_rows_are_in_no_log_and_survive_a_crash_of_all_nodes(versions, tmp_path):
+    with Cluster(versions("strong")[1], tmp_path) as cluster:
+        nodes = cluster.of(3)
+        cluster.all_vote()
+        register(nodes[0])
+        for node in nodes:
+            node.kill()
+        stored = b"".join(file.read_bytes() for x in nodes for file in x.data.glob("soma.db*"))
+        assert b"sealed2/" in stored
+        assert b"of n1" not in stored
+        for node in nodes:
+            node.start()
+        cluster.all_vote()
+        assert nodes[1].get("/known") == of_nodes(["n1"], greeted=[])

@@ -20,6 +20,7 @@ from ..raft.log_storage import TABLES, is_slow_write
 from ..raft.proposal import Key, Row, TurnRequest
 from ..raft.replicated_state import RevisionChange
 from ..raft.service import ConsensusService, Done, Ready
+from .log_encryption import is_sealed, opened, seal_entries
 from .order_interface import EngineHost, Make, ScheduleFence
 from .tables import StrongTables
 from .tickets import too_many_rows
@@ -27,6 +28,7 @@ from .tickets import too_many_rows
 if TYPE_CHECKING:
     from ...core.backends.sqlite.database import Changes
     from ...core.backends.sqlite.database import Row as StoredRow
+    from ...core.backends.sqlite.encryption import Cipher
     from ...core.backends.tables.disk_table import RowStore
 
 KEPT = "kept"
@@ -68,6 +70,7 @@ class RaftSequencer:
         self._shell = shell
         self.tables = StrongTables(self)
         self.stores = False
+        self._cipher: Cipher | None = None
         self.service: ConsensusService | None = None
         self._standing: QuorumStatus | None = None
         self._halted = ""
@@ -188,6 +191,8 @@ class RaftSequencer:
             database.prepare(map(_raft_table, TABLES))
             database.on_wait = self.send_keepalives
             self.stores = True
+            if any(table.rules.encrypted for table in self.tables.tables.values()):
+                self._cipher = database.cipher()
             self._register_tables(
                 {name: str(kind) for name, kind in self._shared.stored_rows(KEPT)}
             )
@@ -195,7 +200,10 @@ class RaftSequencer:
     def stored_rows(self, table: str) -> list[tuple[Any, ...]]:
         """See `RaftDatabase.stored_rows`."""
         assert self._local.database is not None
-        return self._local.database.rows(_raft_table(table))
+        rows = self._local.database.rows(_raft_table(table))
+        if any(map(is_sealed, rows)) and (cipher := self._local.database.cipher()):
+            return [opened(row, cipher) if is_sealed(row) else row for row in rows]
+        return rows
 
     def _register_tables(self, known: dict[str, str]) -> None:
         """Open the strong tables of other builds, and record those of this build."""
@@ -308,6 +316,8 @@ class RaftSequencer:
         if not self.stores:
             self._stored(stored=True)
             return
+        if self._cipher is not None:
+            seal_entries(changes, self._cipher)
         ticket = self._local.enqueue(changes, [], unnoticed=True)
         self.queued = True
         if self._long_until:

@@ -135,6 +135,8 @@ class Storage(Protocol):
 
     def proof(self) -> bytes | None: ...
 
+    def cipher(self) -> Cipher | None: ...
+
     def close(self) -> None: ...
 
 
@@ -514,6 +516,10 @@ class Database:
     def _decrypt(self, name: str, key: Key, value: Any) -> Any:
         tag, _, stored = self._unlock(create=False).open(value, f"{name}\0{key}").partition("\n")
         return decode(tag, stored)
+
+    def cipher(self) -> Cipher:
+        """Return the cipher of encrypted rows. Raises SomaError if the key cannot be used."""
+        return self._unlock(create=True)
 
     def _unlock(self, create: bool) -> Cipher:
         if self._cipher is None:

@@ -29,17 +29,23 @@ class Cipher:
         self._aead = AESGCM(key)
 
     def seal(self, plain: str, context: str) -> bytes:
-        """Return the nonce followed by the ciphertext, with `context` as associated data."""
-        nonce = os.urandom(_NONCE_BYTES)
-        return nonce + self._aead.encrypt(nonce, plain.encode(), context.encode())
+        return self.seal_bytes(plain.encode(), context)
 
     def open(self, sealed: bytes, context: str) -> str:
+        return self.open_bytes(sealed, context).decode()
+
+    def seal_bytes(self, plain: bytes, context: str) -> bytes:
+        """Return the nonce followed by the ciphertext, with `context` as associated data."""
+        nonce = os.urandom(_NONCE_BYTES)
+        return nonce + self._aead.encrypt(nonce, plain, context.encode())
+
+    def open_bytes(self, sealed: bytes, context: str) -> bytes:
         """Decrypt a record. Raises SomaError if the key is wrong or it was modified or moved."""
         from cryptography.exceptions import InvalidTag
 
         nonce, body = sealed[:_NONCE_BYTES], sealed[_NONCE_BYTES:]
         try:
-            return self._aead.decrypt(nonce, body, context.encode()).decode()
+            return self._aead.decrypt(nonce, body, context.encode())
         except (InvalidTag, ValueError) as error:
             raise type_error(f"cannot decrypt a record of {context.split(chr(0))[0]}") from error
 
