@@ -292,5 +292,5 @@ def test_encrypted_rows_are_in_no_log_and_survive_a_crash_of_all_nodes(versions,
         assert b"of n1" not in stored
         for node in nodes:
             node.start()
-        cluster.all_vote()
+        nodes[1].wait_ready()
         assert nodes[1].get("/known") == of_nodes(["n1"], greeted=[])
