@@ -273,14 +273,15 @@ class Workflow:
         """Return the value that a variable had when its code was rejected."""
         return self._notes(run).assigned.get(name, before)
 
-    def check(self, run: Value, handler: str, _result: Value = None) -> None:
-        """Raise now what the commit would, so that the run can compensate.
+    def check(self, run: Value, handler: str, result: bool = True) -> bool:
+        """Return a handler's result, or raise what the commit would while the run can compensate.
 
         The caller who starts a run gets such a violation instead, and may yet resolve it.
         """
         notes, rules = self._notes(run), self._app.rules
         if rules is not None and not notes.is_starting and handler not in notes.blameless:
             drive(rules.before_commit(CURRENT.get()), "a rule")
+        return result
 
     def pass_undo(self, run: Value, handler: str) -> None:
         """Note whether a later violation may be blamed on the code above an `undo`."""
