@@ -27,8 +27,16 @@ def test_after_soma_fix_a_generic_helper_has_the_same_result_and_no_warning(seed
     assert generic_trial(seed).mismatch(form) == ""
 
 
-@pytest.mark.parametrize("form", FORMS | LIMIT_FORMS)
-@pytest.mark.parametrize("seed", range(len(TYPES)))
+def hiding_cases():
+    """Yield each type in each form. The slowest forms run with most types only in `make soak`."""
+    for seed, name in enumerate(TYPES):
+        for form in FORMS | LIMIT_FORMS:
+            is_slow = form in ("untyped slot", "untyped field", "nested loops")
+            is_soak = is_slow and name not in ("String", "DateTime")
+            yield pytest.param(seed, form, marks=[pytest.mark.soak] if is_soak else [])
+
+
+@pytest.mark.parametrize(("seed", "form"), list(hiding_cases()))
 def test_hiding_a_type_changes_no_result_unless_check_reports_it(seed, form):
     assert generic_trial(seed).mismatch(form) == ""
 
