@@ -16,10 +16,17 @@ from .builtin_calls import Call
 from .context import BodyContext
 from .model import Absence, Type
 
-NODES_WITH_RULES = frozenset(
-    {n.If, n.Match, n.ListLit, n.Call, n.Field, n.Method, n.Binary, n.Propagate}
-)
-"""The nodes for which `exact_type` may know more. A search of every body skips the others."""
+
+def nodes_with_rules(nodes: Iterable[n.Node]) -> list[n.Node]:
+    """Return the nodes for which `exact_type` may know more. A search skips the others."""
+    return [
+        node
+        for node in nodes
+        if type(node) in (n.If, n.Match, n.ListLit, n.Method, n.Propagate)
+        or (type(node) is n.Call and node.name in _BUILTINS)
+        or (type(node) is n.Field and node.name == "values")
+        or (type(node) is n.Binary and node.op == "??")
+    ]
 
 
 def exact_type(context: BodyContext, node: n.Node) -> Type | None:
@@ -40,9 +47,9 @@ def exact_type(context: BodyContext, node: n.Node) -> Type | None:
             value = _any_field(context, context.type(record))
             return value and value.optional(Absence.UNCHECKED)
         case n.Binary("??", value, default) if context.type(default).fields == {}:
-            return context.type(value).present
+            return _partial(context, context.type(value).present)
         case n.Propagate(value) if context.type(value).members:
-            return t.join_all(_unwrapped(context, one) for one in context.type(value).options)
+            return t.join_all(_unwrapped(context, x) for x in context.type(value).options)
     return None
 
 
@@ -115,26 +122,38 @@ def _map(call: Call) -> Type | None:
 
 def _merge(call: Call) -> Type | None:
     sides = call.type(0), call.type(1)
-    fields = [_owned_fields(call, side) for side in sides]
+    fields = [owned_fields(call.context, side) for side in sides]
     if fields[0] is None or fields[1] is None:
         return t.map_of(_values(call.context, sides))
     if any(map(call.context.declarations.is_patch, fields[1].values())):
         return None  # the spread changes a nested patch, as `patches.py` describes
-    return t.shape(fields[0] | fields[1])
+    merged = fields[0] | fields[1]
+    certain = {name for at in (0, 1) if not sides[at].absence for name in fields[at] or ()}
+    return t.shape(_omissible(merged) | {name: merged[name] for name in certain})
 
 
 def _joined_rows(call: Call) -> Type | None:
-    left, right = _owned_fields(call, call.item), _owned_fields(call, call.type(1).element)
+    left, right = (owned_fields(call.context, row) for row in (call.item, call.type(1).element))
     if left is None or right is None:
         return None
     if call.name == "left_join":
-        right = {name: field.optional(Absence.UNCHECKED) for name, field in right.items()}
+        right = _omissible(right)
     return t.list_of(t.shape(right | left))
 
 
-def _owned_fields(call: Call, record: Type) -> dict[str, Type] | None:
+def _omissible(fields: dict[str, Type]) -> dict[str, Type]:
+    return {name: field._replace(omissible=True) for name, field in fields.items()}
+
+
+def _partial(context: BodyContext, record: Type) -> Type:
+    """Return the type of a record that may lack any of its fields."""
+    fields = owned_fields(context, record)
+    return t.shape(_omissible(fields), name=record.name) if fields else record
+
+
+def owned_fields(context: BodyContext, record: Type) -> dict[str, Type] | None:
     """Return the fields of a record, which keep their wire names in another one."""
-    fields = call.context.declarations.fields(record)
+    fields = context.declarations.fields(record)
     if fields is None:
         return None
     return {name: x._replace(owner=x.owner or record.name) for name, x in fields.items()}
@@ -143,6 +162,13 @@ def _owned_fields(call: Call, record: Type) -> dict[str, Type] | None:
 def _flatten(call: Call) -> Type:
     members = call.item.options
     return t.list_of(t.join_all(x.element if x.kind == "List" else x for x in members))
+
+
+def _concat(call: Call) -> Type | None:
+    if not call.args[1:]:
+        return call.type(0)
+    may_join_lists = all(call.type(at).kind in ("Any", "List") for at in (0, 1))
+    return None if may_join_lists else t.STRING
 
 
 def _list(call: Call) -> Type | None:
@@ -157,10 +183,10 @@ _BUILTINS: dict[str, Callable[[Call], Type | None]] = {
     "merge": _merge,
     "without": lambda call: t.map_of(_values(call.context, [call.type(0)])),
     "pluck": lambda call: t.list_of(_any_field(call.context, call.item) or t.ANY),
-    "select": lambda call: call.items,
+    "select": lambda call: t.list_of(_partial(call.context, call.item)),
     "flatten": _flatten,
     "list": _list,
-    "concat": lambda call: t.STRING if call.args[1:] else call.type(0),
+    "concat": _concat,
     "regex_find": lambda call: t.list_of(t.STRING).optional(Absence.UNCHECKED),
     "regex_find_all": lambda call: t.list_of(t.STRING),
     **dict.fromkeys(("inner_join", "left_join", "join"), _joined_rows),

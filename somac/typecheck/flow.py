@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 
 from . import model as t
 from .model import Type
@@ -24,6 +24,7 @@ class Flow:
         self._known: Changes = {}
         self._log: list[tuple[Hashable, Type | None]] = []
         self.reachable = True
+        self.join: Callable[[list[Type]], Type] = t.join_all  # of a variable after branches
 
     def get(self, key: Hashable) -> Type | None:
         return self._known.get(key)
@@ -69,18 +70,17 @@ class Flow:
             for key, value in branch.items():
                 values.setdefault(key, []).append(value)
         changed = []
-        for key, found in values.items():
+        for key, kinds in values.items():
             before = self._known.get(key)
-            after = _either(found if len(found) == len(live) else [before, *found])
+            after = self._either(kinds if len(kinds) == len(live) else [before, *kinds])
             if after != before:
                 self.set(key, after)
                 if before is not None:
                     changed.append(key)
         return changed
 
-
-def _either(values: list[Type | None]) -> Type | None:
-    if PRESENT in values:
-        return None if None in values else PRESENT
-    known = [value for value in values if value is not None]
-    return t.join_all(known) if known else None
+    def _either(self, values: list[Type | None]) -> Type | None:
+        if PRESENT in values:
+            return None if None in values else PRESENT
+        known = [value for value in values if value is not None]
+        return self.join(known) if known else None

@@ -9,6 +9,7 @@ generated code would then be another, the program gets a warning and keeps its m
 A second search follows values and lambdas through declarations such as `Any` and `List<Map>`. It is
 separate because code with those may read fields that only some of its values have. It is
 repeated for the types in `written_types.py`. At a limit, `cut_offs.py` finds what is inconclusive.
+Where typed values meet untyped data, another search follows them as `mixed_types.py` describes.
 """
 
 from __future__ import annotations
@@ -32,10 +33,11 @@ from .context import BodyContext, quoted
 from .conversions import Action
 from .cut_offs import CutOffs, depends_on_untyped_values, inherited, marked
 from .declarations import Declarations
-from .exact_rules import NODES_WITH_RULES, exact_type
+from .exact_rules import exact_type, nodes_with_rules
 from .findings import FIELD, RESETTING_PATCH, UNTYPED_WIRE, NodeFacts, Trap
 from .generics import bound_types, exact_result, has_int_key_variable
 from .members import POSITIONAL_INDEX
+from .mixed_types import mixes_types, typed_part
 from .model import Type
 from .operators import compared_enums, time_function
 from .orders import KEYED, has_typed_items, named_fields
@@ -77,9 +79,15 @@ def _searches(types: ProgramTypes) -> Iterator[Search]:
     """Yield each search after running it. What one finds to be written may call for another."""
     exact, values, writes = Search(types).run(), _ValueSearch(types).run(), WrittenTypes(types)
     yield from (exact, values)
+    checkers = [*exact.checkers, *values.checkers]
+    if mixing := _mixing_bodies(types, checkers):
+        graph = types.signatures.graph
+        roots = {id(body.root) for body in graph.reachable(graph.reaching(mixing))}
+        mixed = _MixedSearch(types, mixing).run(roots)
+        yield mixed
+        checkers += mixed.checkers
     if not writes.has_targets:
         return
-    checkers = [*exact.checkers, *values.checkers]
     rechecked = {id(checker.context.body.root) for checker in checkers}
     for body in (x for x in types.signatures.graph.bodies if id(x.root) not in rechecked):
         writes.collect(BodyContext(types.signatures, body, types.facts), [types.facts])
@@ -96,6 +104,14 @@ def _searches(types: ProgramTypes) -> Iterator[Search]:
         search = _ReadSearch(types, assumed, readers).run()
         yield search
         checkers = search.checkers
+
+
+def _mixing_bodies(types: ProgramTypes, checkers: Sequence[_ExactChecker]) -> list[Body]:
+    """Return the bodies in which typed values meet untyped data, as compiled or in a search."""
+    bodies = types.signatures.graph.bodies
+    checked = [(BodyContext(types.signatures, body, types.facts), types.facts) for body in bodies]
+    checked += [(checker.context, facts) for checker in checkers for facts in checker.all_facts]
+    return [x.body for x, facts in checked if not x.body.is_test and mixes_types(x, facts.types)]
 
 
 class Instance(NamedTuple):
@@ -259,6 +275,23 @@ class _ValueChecker(_ExactChecker):
         return result if _has_one_callee(node) else None
 
 
+class _MixedChecker(_ValueChecker):
+    """Gives a value that is partly untyped the type of its typed part."""
+
+    def run(self) -> Type:
+        self.flow.join = lambda kinds: t.typed_alternative(t.join_all(kinds))
+        return t.typed_alternative(super().run())
+
+    def as_declared(self, declared: Type, value: Type) -> Type:
+        return super().as_declared(declared, t.typed_alternative(value))
+
+    def infer(self, node: n.Node) -> Type:
+        super().infer(node)
+        types = self.context.facts.types
+        types[id(node)] = typed_part(self.context, types, node)
+        return types[id(node)]
+
+
 def _passed(kind: Type) -> Type:
     """Return the type that a value has in another body. A lambda keeps its identity."""
     return kind if kind.kind == "Lambda" else t.detached(kind)
@@ -284,6 +317,7 @@ class Search:
         self.warnings: dict[int, Trap] = {}
         self.inconclusive: dict[int, Trap] = {}
         self.differences: set[tuple[int, Hashable]] = set()
+        self.comparing: set[Hashable] = set()  # the instances in which omitted fields matter
 
     def run(self, roots: Container[int] | None = None) -> Search:
         """Check each body that loses a type, or those with these `roots`. Return the search."""
@@ -326,7 +360,8 @@ class Search:
                 return True
             if type(node) is n.Lambda and context.type(node).name:  # it is not applied on the spot
                 return True
-            if type(node) in NODES_WITH_RULES and _is_inexact(kind := context.type(node)):
+        for node in nodes_with_rules(nodes):
+            if _is_inexact(kind := context.type(node)):
                 exact = exact_type(context, node)
                 if exact is not None and t.fingerprint(exact) != t.fingerprint(kind):
                     return True
@@ -399,7 +434,7 @@ class Search:
             fix = "declare the type where it is lost, as in `let rows: List<Row> = …`"
             return "its type was lost on the way here", fix
         listed = " and ".join(f"{name} is {kind}" for name, kind in bound.items())
-        fix = f"run `soma fix`, or declare the type in place of `{next(iter(bound))}`"
+        fix = f"declare the type in place of `{next(iter(bound))}`, if necessary in a copy"
         return f"the generic '{body.name}' does not know that {listed}", fix
 
     def _report_limits(self, checker: _ExactChecker) -> None:
@@ -416,6 +451,8 @@ class Search:
             trap = Trap(LOST_TYPE, node, t.ANY, f"{effect}, because {cause}", fix)
             self.warnings.setdefault(id(node), trap)
             self.differences.add((id(node), checker.instance.key))
+            if any(_WITHOUT_CONVERSION[x] in effect for x in (Action.COMPARE, Action.COMPLETE)):
+                self.comparing.add(checker.instance.key)
         for facts in checker.all_facts:
             for key, traps in facts.traps.items():
                 if POSITIONAL_INDEX in traps.keys() - self._types.facts.traps.get(key, {}).keys():
@@ -518,6 +555,29 @@ class _ValueSearch(Search):
                 yield node, effect
 
 
+class _MixedSearch(_ValueSearch):
+    """Follows the typed values that meet untyped data in the `mixing` bodies."""
+
+    def __init__(self, types: ProgramTypes, mixing: Sequence[Body]) -> None:
+        super().__init__(types)
+        self._mixing = {id(body.root) for body in mixing}
+
+    def _checker(self, instance: Instance, arguments: Sequence[Type], depth: int) -> _ExactChecker:
+        return _MixedChecker(self, instance, arguments, depth)
+
+    def _hides_a_value(self, body: Body) -> bool:
+        return id(body.root) in self._mixing or super()._hides_a_value(body)
+
+    def _reports_wire_names(self, body: Body) -> bool:
+        if id(body.root) in self._mixing:  # a warning in another body is about another loss
+            return Search._reports_wire_names(self, body)
+        return super()._reports_wire_names(body)
+
+    def _explanation(self, instance: Instance) -> tuple[str, str]:
+        fix = "declare the type of the combined value, as in `let rows: List<Row> = …`"
+        return "its type was lost where it met untyped data or a computed key", fix
+
+
 class _ReadSearch(_ValueSearch):
     """Checks the `readers` of untyped slots and fields, with one `written` type for each."""
 
@@ -609,6 +669,8 @@ def _typed_operations(context: BodyContext, facts: NodeFacts, node: n.Node) -> I
         if node.name == "sort" and has_typed_items(type_of(rows)):
             yield "`sort` orders variants and Lists as untyped data"
         fields = named_fields(context.declarations, rows, keys, type_of)
+        if node.name == "sort_by" and list(map(str, fields.values())) == ["Date"]:
+            return  # a Date is never read as a number, so it has the same order without its type
         for name, field in fields.items() if node.name in KEYED else ():
             if _depends_on_type(node.name, field):
                 yield f'`{node.name}` treats "{name}" as untyped data instead of {field}'

@@ -32,6 +32,12 @@ class _CutOffName(str):
     """The empty name of `CUT_OFF`, whose class marks it."""
 
 
+class _MixedName(str):
+    """The empty name of an `Any` that was joined with a `typed` value. It still equals `ANY`."""
+
+    typed: Type
+
+
 class Type(NamedTuple):
     """A type. `kind` is a scalar's name or one of the following.
 
@@ -270,12 +276,56 @@ def join(a: Type, b: Type) -> Type:
             return a
         return other.optional(Absence.CHECKED if is_specific(other) else Absence.UNCHECKED)
     if "Any" in (a.kind, b.kind):
-        return untyped(a, b)
+        return _mixed(a, b)
     members = [member.present for member in a.options]
     for new in b.options:
         _add_member(members, new.present)
     cause = (b.cause if b.absence > a.absence else a.cause) or a.cause or b.cause
     return _union(members)._replace(absence=max(a.absence, b.absence), cause=cause)
+
+
+def _mixed(a: Type, b: Type) -> Type:
+    """Return the `Any` that joins two types, which remembers its `typed_alternative`."""
+    if a.is_cut_off or b.is_cut_off:
+        return CUT_OFF
+    options = (*typed_alternative(a).options, *typed_alternative(b).options)
+    if not (typed := list(filter(affects_results, options))):
+        return ANY
+    name = _MixedName()
+    name.typed = typed_alternative(join_all(typed))
+    return Type("Any", name)
+
+
+def affects_results(kind: Type) -> bool:
+    """Return whether a value may be ordered, listed or sent differently without its type."""
+    if kind.kind == "String":
+        return bool(kind.format or kind.ref)
+    if kind.kind in ("Record", "Variant") or kind.key or kind.owner or kind.is_cut_off:
+        return True
+    if not (kind.item or kind.fields or kind.members) or kind.is_response:
+        return False
+    return bool(kind.fields and not kind.is_error) or any(map(affects_results, inner_types(kind)))
+
+
+def typed_alternative(kind: Type) -> Type:
+    """Return a type without the untyped data that it was joined with, or else the same object."""
+    if type(kind.name) is _MixedName:
+        return detached(kind.name.typed)
+    if not (kind.item or kind.fields or kind.members) or kind.is_response:
+        return kind
+    before = list(inner_types(kind))
+    after = list(map(typed_alternative, before))
+    if kind.members and any(map(affects_results, after)):
+        after = [x for x in after if x.kind != "Map" or x.is_response or affects_results(x)]
+    if list(map(id, after)) == list(map(id, before)):
+        return kind
+    if kind.members:
+        return join_all(after)
+    if kind.fields:
+        return shape(dict(zip(kind.fields, after, strict=True)), kind.origin, kind.name)
+    if kind.parts:
+        return tuple_of(after)
+    return _collection(kind.kind, after[0])._replace(key=kind.key)
 
 
 def is_specific(kind: Type) -> bool:

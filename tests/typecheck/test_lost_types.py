@@ -470,3 +470,60 @@ def test_wire_names_that_a_slot_or_field_loses_are_reported_at_the_write(body):
 def test_a_part_of_a_value_beyond_a_limit_is_inconclusive_too(use):
     [warning] = reported(LIMITS["nested loops"][1].replace("USE", use))
     assert "inconclusive" in warning.message
+
+
+JOINS = [
+    "let rows = from_json(name) ?? TYPED",
+    'let rows = if name == "" { from_json(name) } else { TYPED }',
+    'let rows = match name { "" -> TYPED  _ -> from_json(name) }',
+    "let rows = from_json(name)\nif rows == () { rows = TYPED }",
+    "let rows = TYPED\nfor line in lines { rows = from_json(name) }",
+    "let rows = _cached_TYPED(name, TYPED)",
+    "let rows = concat(from_json(name), TYPED)",
+    "let rows = from_json(name) + TYPED",
+    "let rows = push(from_json(name), TYPED[0])",
+    "let rows = [from_json(name), TYPED[0]]",
+    'let rows = inner_join(TYPED, from_json(name), "shop")',
+]
+CACHED = """
+on _cached_lines(s: String, xs: List<Line>) { if s != "" { return from_json(s) }  xs }
+on _cached_shops(s: String, xs: List<Shop>) { if s != "" { return from_json(s) }  xs }"""
+
+
+@pytest.mark.parametrize("join", JOINS)
+def test_a_type_that_is_joined_with_untyped_data_is_reported(join):
+    lines, shops = (join.replace("TYPED", rows) for rows in ("lines", "shops"))
+    [order] = reported(f'{lines}\nsort_by(rows, "sku")', CACHED)
+    assert order.message.startswith('`sort_by` treats "sku" as untyped data')
+    [names] = reported(f"{shops}\nto_json(rows)", CACHED)
+    assert "wire names" in names.message
+    assert reported(f'{lines}\nsort_by(rows, "shop") |> map(row => row.other)', CACHED) == []
+
+
+@pytest.mark.parametrize(
+    "row",
+    [
+        "{ ...extra, ...line }",
+        "{ ...line, ...extra }",
+        "{ ...extra, sku: line.sku }",
+        "{ sku: extra.sku ?? line.sku }",
+        "without(line, name)",
+        '{ ...line, "{name}": 1 }',
+        '{ sku: line.sku, "{name}": 1 }',
+        'if name == "" { extra } else { line }',
+    ],
+)
+def test_the_known_fields_of_a_partly_untyped_row_are_followed(row):
+    rows = f"let extra: Map = from_json(name)\nlet rows = lines |> map(line => {row})\n"
+    [warning] = reported(rows + 'sort_by(rows, "sku")')
+    assert warning.message.startswith('`sort_by` treats "sku" as untyped data')
+    assert reported(rows + 'sort_by(rows, "other")') == []
+
+
+@pytest.mark.parametrize(
+    ("builtin", "day", "count"),
+    [("sort_by", "Date", 0), ("sort_by", "Date?", 1), ("min_by", "Date", 1)],
+)
+def test_only_sorting_by_a_required_date_needs_no_type(builtin, day, count):
+    helper = f'on by_day(day: {day}) {{ {builtin}(_all([{{ day: day }}]), "day") }}'
+    assert len(reported("1", helper)) == count
