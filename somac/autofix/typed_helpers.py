@@ -16,9 +16,9 @@ from ..frontend.program import Program
 from ..frontend.source import Source, Span
 from ..frontend.text_edits import Edit, apply_edits
 from ..typecheck import infer
+from ..typecheck.conversions import action_for
 from ..typecheck.declarations import Declarations
-from ..typecheck.lossy_calls import Use, lossy_calls
-from ..typecheck.lost_types import Instance
+from ..typecheck.lossy_calls import LossyCall, lossy_calls
 from ..typecheck.model import Type
 from .fixes import Fix
 
@@ -35,11 +35,11 @@ def typed_helper_fixes(program: Program) -> Iterator[list[tuple[str, Fix]]]:
         for node in walk(module, lambda node: not isinstance(node, n.Handler))
         if isinstance(node, n.Handler) and node.type_params
     }
-    for instance, uses, is_only in lossy_calls(types) if written and types.are_enforced else ():
-        handler = written[instance.body.root.span]
-        edits = _edits(types.declarations, handler, instance, uses, is_only)
+    for call in lossy_calls(types) if written and types.are_enforced else ():
+        handler = written[call.instance.body.root.span]
+        edits = _edits(types.declarations, handler, call)
         if edits and edits.keys().isdisjoint(program.imports.libraries):
-            listed = " and ".join(map(str, instance.bound.values()))
+            listed = " and ".join(map(str, call.instance.bound.values()))
             message = f"specialized '{handler.name}' for {listed} in"
             yield [
                 (file.path, Fix("type", f"{message} {file.path}", _line(file, own[0]), tuple(own)))
@@ -52,17 +52,16 @@ def _line(file: Source, edit: Edit) -> int:
 
 
 def _edits(
-    declarations: Declarations,
-    handler: n.Handler,
-    instance: Instance,
-    uses: list[Use],
-    is_only: bool,
+    declarations: Declarations, handler: n.Handler, call: LossyCall
 ) -> dict[Source, list[Edit]]:
     span, file = handler.span, handler.span.source
-    names = _TypeNames(declarations, handler.name.title().replace("_", "") + "Row")
+    instance, uses, is_only, compares = call
+    names = _TypeNames(declarations, handler.name.title().replace("_", "") + "Row", compares)
     bound = {name: names.of(kind) for name, kind in instance.bound.items() if kind.kind != "Never"}
     if not bound or not names.are_exact:
         return {}
+    if not all(declarations.program.imports.sees(file, owner) for owner in names.files):
+        return {}  # an import would add that file's cells to every program that uses this one
     edits: dict[Source, list[Edit]] = {}
     if is_only and handler.name.startswith("_"):
         edits[file] = [Edit(span.start, span.end, _specialized(handler, handler.name, bound))]
@@ -106,16 +105,21 @@ def _specialized(handler: n.Handler, name: str, bound: Mapping[str, str]) -> str
 
 
 class _TypeNames:
-    """Writes types as source. `records` declares those of literals, which have no name."""
+    """Writes types as source. `records` declares those of literals, which have no name.
 
-    def __init__(self, declarations: Declarations, stem: str) -> None:
+    `files` declare the named types. Unless they `are_exact`, declaring them could change a value.
+    """
+
+    def __init__(self, declarations: Declarations, stem: str, completes: bool) -> None:
+        self._completes = completes  # whether the purpose of the fix is to add omitted fields
         self._declarations, self._stem = declarations, stem
         self._taken = {cell.name for cell in declarations.program.all_cells}
         self.records: list[str] = []
+        self.files: set[Source] = set()
         self.are_exact = True
 
     def of(self, kind: Type) -> str:
-        self.are_exact &= not kind.is_cut_off
+        self.are_exact &= not (kind.is_cut_off or kind.inexact or kind.is_outcome)
         if kind.dynamic or kind.kind in ("Unit", "Lambda"):
             return "Any"
         if kind.absence:
@@ -125,6 +129,8 @@ class _TypeNames:
         if kind.fields:
             return self._record(kind, kind.fields)
         if kind.item is None or kind.is_response:
+            words, cells = re.findall(r"\w+", str(kind)), self._declarations.program.all_cells
+            self.files |= {cell.span.source for cell in cells if cell.name in words}
             return str(kind)
         if kind.parts:
             return f"({', '.join(map(self.of, kind.parts))})"
@@ -136,9 +142,23 @@ class _TypeNames:
         self.are_exact &= all(member.kind != "Map" for member in kind.members)
         for member in kind.members:
             if member.kind == "Record" and not self._declarations.misfit(kind, member):
-                return member.name
+                self.are_exact &= not self._converts(kind, member)
+                return self.of(member)
         self.are_exact = False
         return "Any"
+
+    def _converts(self, union: Type, record: Type) -> bool:
+        """Return whether a value of a union would change if it were passed as a record."""
+        for value, wanted in self._declarations.paired_parts(union, record):
+            if wanted.kind == "Record" and (fields := self._declarations.fields(value)) is not None:
+                if (
+                    self._declarations.completed(wanted.name) - fields.keys()
+                    and not self._completes
+                ):
+                    return True
+            elif action_for(self._declarations, value, wanted):
+                return True
+        return False
 
     def _record(self, kind: Type, fields: Mapping[str, Type]) -> str:
         name, number = self._stem, 1

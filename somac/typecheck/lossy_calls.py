@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterator
+from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..resolve.bodies import Body
@@ -14,8 +15,17 @@ Use = tuple[Body, n.Call | n.Later | n.Emit]
 """A call, and the body that makes it."""
 
 
-def lossy_calls(types: ProgramTypes) -> Iterator[tuple[Instance, list[Use], bool]]:
-    """Yield each instance that loses a type, its calls, and whether its handler has no others.
+class LossyCall(NamedTuple):
+    """An instance that loses a type, and its calls."""
+
+    instance: Instance
+    uses: list[Use]
+    is_only: bool  # whether its handler has no other calls
+    compares: bool  # whether it or a caller is reported for records that lack optional fields
+
+
+def lossy_calls(types: ProgramTypes) -> Iterator[LossyCall]:
+    """Yield each instance that loses a type.
 
     Calls in generic handlers are left out, since their types are only known in a typed copy.
     """
@@ -39,7 +49,9 @@ def lossy_calls(types: ProgramTypes) -> Iterator[tuple[Instance, list[Use], bool
         traps = (types.facts.traps.get(id(x), ()) for _, node in uses for x in node.args)
         is_lossy = key in differing or any(UNTYPED_WIRE in codes for codes in traps)
         if is_lossy or (differing and _has_lossy_result(types, instance, uses)):
-            yield instance, uses, len(uses) == len(calls[id(instance.body.root)])
+            is_only = len(uses) == len(calls[id(instance.body.root)])
+            keys = {key, *(Instance(body, {}).key for body, _ in uses)}
+            yield LossyCall(instance, uses, is_only, not keys.isdisjoint(search.comparing))
 
 
 def _orders_a_variable(types: ProgramTypes, instance: Instance) -> bool:

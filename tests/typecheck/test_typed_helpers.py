@@ -21,6 +21,7 @@ cell A {
 }
 """
 BY = 'on _by<T>(rows: List<T>) -> List<T> { sort_by(rows, "sku") }\n'
+PAGING = f"cell Paging {{ {BY.replace('_by<', 'page<')} }}"
 ALL = "on _all<T>(rows: List<T>) { rows }\n"
 
 
@@ -66,8 +67,9 @@ def test_a_fixed_call_has_the_order_of_its_type(tmp_path, helpers, rows, expecte
 
 def test_a_handler_in_another_file_gets_its_copy_there(tmp_path):
     shared = tmp_path / "paging.cell"
-    shared.write_text(f"cell Paging {{ {BY.replace('_by<', 'page<')} }}")
-    after, codes = fixed(tmp_path, "use paging\n" + PROGRAM % ("", "Paging.page(lines)"))
+    record, rest = (PROGRAM % ("", "Paging.page(lines)")).split("\n", 1)
+    shared.write_text(f"{record}\n{PAGING}")
+    after, codes = fixed(tmp_path, f"use paging\n{rest}")
     assert "Paging.page_line(lines)" in after
     assert "on page_line(rows: List<Line>)" in shared.read_text()
     assert codes == []
@@ -77,3 +79,37 @@ def test_a_program_that_relies_on_the_lost_type_keeps_working(tmp_path):
     text = PROGRAM % ("on _keys<K, V>(m: Map<K, V>) { m.keys }", '"id-" + _keys(ids)[0]')
     assert fixed(tmp_path, text) == (text, ["A467"])
     assert running(text).call("A", "run", []) == "id-10"
+
+
+@pytest.mark.parametrize("rows", ["lines", "lines |> map(x => { sku: x.sku, line: x })"])
+def test_a_shared_file_never_imports_the_types_of_its_caller(tmp_path, rows):
+    shared = tmp_path / "paging.cell"
+    shared.write_text(PAGING)
+    text = "use paging\n" + PROGRAM % ("", f"Paging.page({rows})")
+    assert fixed(tmp_path, text) == (text, ["A467"])
+    assert shared.read_text() == PAGING
+    [warning] = check(load(tmp_path / "app.cell").program, Manifest())
+    assert "soma fix" not in warning.fix
+
+
+@pytest.mark.parametrize(
+    "rows",
+    [
+        '[{ sku: "a", boxes: 12 / 6 }]',
+        '[{ sku: "a", boxes: [12 / 6] }]',
+        'left_join(lines, [{ sku: "9", n: 1 }], "sku")',
+        'left_join(lines, [_box()], "sku")',
+        'select([_box()], lowercase("SKU"))',
+        '[_box(), { sku: "a", weight: 1 }]',
+        '[_box(), { sku: "a" }]',
+    ],
+)
+def test_a_type_that_would_change_a_value_is_not_declared(tmp_path, rows):
+    text = PROGRAM % (BY + 'on _box() -> Box { return { sku: "9" } }', f"_by({rows})")
+    text += "cell type Box { sku: String, weight: Float? }\n"
+    assert fixed(tmp_path, text) == (text, ["A467"])
+
+
+def test_rows_that_may_be_untyped_get_no_type(tmp_path):
+    text = PROGRAM % (BY, '_by(from_json("null") ?? lines)')
+    assert fixed(tmp_path, text) == (text, ["A467"])
