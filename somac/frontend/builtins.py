@@ -227,7 +227,7 @@ SETTING = Builtin("a setting", 2, Effect.ENVIRONMENT)  # no program can write th
 _RUN_OPERATIONS = """
     start 2 Unit, resume 1 Unit, check_cancel 1 Unit, enter 2 Unit, end 1 Unit, abort 1 Int,
     accept 2 Unit, assign 3 Unit, assigned 3, check 3 Bool, pass_undo 2 Unit, rejected 2 Unit,
-    failed 2 Unit, add_item 2 Unit, report 5 Unit, results 2 List, with_parts 3 Map, watch 1 Unit,
+    failed 2 Unit, add_item 3 Unit, report 5 Unit, results 2 List, with_parts 3 Map, watch 1 Unit,
     notify 2 Unit"""
 
 RUN_OPERATIONS: dict[str, Builtin] = {

@@ -578,13 +578,13 @@ class _MixedSearch(_ValueSearch):
         return "its type was lost where it met untyped data or a computed key", fix
 
 
-class _ReadSearch(_ValueSearch):
+class _ReadSearch(_MixedSearch):
     """Checks the `readers` of untyped slots and fields, with one `written` type for each."""
 
     def __init__(
         self, types: ProgramTypes, written: Mapping[int, Written], readers: set[int]
     ) -> None:
-        super().__init__(types)
+        super().__init__(types, ())
         self.written, self._readers = written, readers
         self._signatures.declarations = _BoundDeclarations(types.signatures.program, {}, written)
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
-from somart.core.model.workflow_spec import DONE
+from somart.core.model.workflow_spec import ALL, CALL, DONE
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import bound_names, children, rewrite, walk
@@ -64,9 +64,13 @@ def up_to_boundaries(code: Code) -> n.Block:
 
 
 def is_cleanup(step: n.Step, rest: Code, flow: n.Workflow) -> bool:
-    """Return whether a step is in an `else`, and the `rest` after it always ends in an abort."""
-    blocks = (other.otherwise for other in steps_in(flow) if other.otherwise)
-    if not any(inner.span == step.span for block in blocks for inner in steps_in(block)):
+    """Return whether a step compensates for a failed call.
+
+    It does in an `else` that has only calls, if the `rest` after it always ends in an abort.
+    """
+    calls = [other for other in steps_in(flow) if other.kind in (CALL, ALL)]
+    blocks = ({x.span for x in steps_in(call.otherwise)} for call in calls if call.otherwise)
+    if not any(step.span in block and block <= {x.span for x in calls} for block in blocks):
         return False
     reached = rest[: next((at for at, line in enumerate(rest, 1) if leaves(line)), None)]
     nodes = (node for statement in (step, *reached) for node in walk(statement))

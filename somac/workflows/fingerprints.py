@@ -14,7 +14,9 @@ from itertools import takewhile
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
+from ..frontend.builtins import BUILTINS, Effect
 from ..frontend.printer import ExpressionPrinter, expr_text
+from ..frontend.slot_operations import WRITES
 from .control_flow import Code, has_boundary, steps_in, stored_name, with_explicit_ends
 from .outline import Point
 
@@ -31,16 +33,25 @@ class Fingerprints:
         self._body = with_explicit_ends(flow)
         self._undos = [node.body for node in walk(self._body) if isinstance(node, n.Undo)]
         self._plain = {
-            statement.span: digest(ExpressionPrinter(None).stmt(statement))
+            statement.span: digest(ExpressionPrinter(None).stmt(rewrite(statement, _as_return)))
             for block in (self._body, *self._undos)
             for statement in _plain_statements(block)
             if self._may_have_effect(statement)
         }
 
     def _may_have_effect(self, statement: n.Stmt) -> bool:
-        if not isinstance(statement, n.Let | n.Require | n.Ensure | n.Break | n.Continue):
-            return True
-        return any(isinstance(x, n.Call) and self._find_handler(x.name) for x in walk(statement))
+        if not isinstance(statement, n.Let):
+            return not isinstance(statement, n.Break | n.Continue | n.End)
+        return any(map(self._acts, walk(statement)))
+
+    def _acts(self, node: n.Node) -> bool:
+        if isinstance(node, n.Call):
+            builtin = BUILTINS.get(node.name)
+            return bool(
+                self._find_handler(node.name) or (builtin and builtin.effects & Effect.CHANGES)
+            )
+        is_write = isinstance(node, n.Method) and node.name in WRITES
+        return is_write or isinstance(node, n.Later | n.Emit | n.Require)
 
     def _digests(self, code: Code, is_wanted: Callable[[int], bool]) -> tuple[str, ...]:
         spans = {node.span for node in walk(n.Block(code), lambda x: not isinstance(x, n.Undo))}
@@ -65,9 +76,12 @@ class Fingerprints:
 
     def contents(self, undo: Point) -> tuple[str, ...]:
         """Return the steps of an `undo` block, or its plain statements if it has no step."""
+        return tuple(map(stored_name, steps_in(undo.node))) or self.inside(undo)
+
+    def inside(self, undo: Point) -> tuple[str, ...]:
+        """Return the plain statements of an `undo` block."""
         assert isinstance(undo.node, n.Undo)
-        steps = tuple(map(stored_name, steps_in(undo.node)))
-        return steps or self._digests(undo.node.body.statements, lambda _: True)
+        return self._digests(undo.node.body.statements, lambda _: True)
 
     def arguments(self, step: n.Step, params: Iterable[n.Param]) -> str:
         """Return a digest of what a call passes to each parameter, whatever their order."""
@@ -95,8 +109,17 @@ class Fingerprints:
         return digest(values)
 
 
+def _as_return(node: n.Node) -> n.Node:
+    """Give an end, as in `if blocked { abort }`, a form that the printer knows."""
+    return n.Return(n.Name(node.state or "abort")) if isinstance(node, n.End) else node
+
+
+def _is_plain(node: n.Node) -> bool:
+    return not any(isinstance(inner, n.Step | n.Undo) for inner in walk(node))
+
+
 def _plain_statements(block: n.Block) -> Iterator[n.Stmt]:
-    """Yield the outermost statements that contain no boundary, outside `undo` blocks."""
-    for node in walk(block, lambda x: has_boundary(x) and not isinstance(x, n.Undo)):
+    """Yield the outermost statements that contain no step or `undo`, outside `undo` blocks."""
+    for node in walk(block, lambda x: not (_is_plain(x) or isinstance(x, n.Undo))):
         if isinstance(node, n.Block):
-            yield from (statement for statement in node.statements if not has_boundary(statement))
+            yield from filter(_is_plain, node.statements)

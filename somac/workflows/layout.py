@@ -14,7 +14,7 @@ from ..frontend.program import python_of, sections, slots_of
 from ..resolve.name_resolution import Resolution
 from ..resolve.policies import BYPASS, ROWS
 from . import syntax as s
-from .control_flow import Boundary, Code, free_names, head_of, stored_name
+from .control_flow import Boundary, Code, free_names, head_of, is_cleanup, steps_in, stored_name
 from .errors import MISPLACED, UNSTORABLE, InvalidWorkflow
 from .fingerprints import Fingerprints, digest
 from .outline import Outline, Point, Variables
@@ -34,9 +34,10 @@ class StepLayout:
         self.may_fail = is_call and (node.otherwise is not None or not point.context.in_undo)
         condition = node.value if node.kind == w.UNTIL else n.Unit()
         waiting = n.Step("", "", condition, node.result, otherwise=n.Block(point.otherwise))
+        self.is_cleanup = is_cleanup(node, point.rest, layout.flow)
         self.variables = outline.variables(point, (waiting, *point.rest))
         spec = self._with_fingerprints(layout, self._unplaced_spec(layout))
-        past = spec.before, spec.behind, spec.undo_contents, spec.in_undo
+        past = spec.before, spec.behind, spec.undo_contents, spec.undo_code, spec.in_undo
         call = spec.callee, spec.arguments, self.may_fail, self._form()
         version = digest(w.RUN_FORMAT, past, call, spec.variables, spec.origins, spec.shapes)
         roles = [*self._roles()]
@@ -83,6 +84,7 @@ class StepLayout:
             ahead=code.ahead(point),
             trailing=code.trailing(point),
             undo_contents={name: code.contents(undo) for name, undo in undos.items()},
+            undo_code={name: _undo_digest(layout, undo) for name, undo in undos.items()},
             carried={name: tuple(x for x in undos if name in uses[x]) for name in carried},
             origins={name: code.origin(name, point) for name in self.variables},
             shapes={name: shape for name, shape in shapes.items() if shape},
@@ -130,6 +132,15 @@ class StepLayout:
         python = python_of(self.callee[1]) if self.callee else None
         if python and python.timeout and "timeout" not in words:
             yield n.Option("timeout", n.Duration(python.timeout, span=span), span=span)
+
+
+def _undo_digest(layout: Layout, undo: Point) -> str:
+    calls = [
+        (_queue(*callee), layout.fingerprints.arguments(step, callee[1].params))
+        for step in steps_in(undo.node)
+        if (callee := layout.handler(getattr(step.value, "name", "")))
+    ]
+    return digest(calls, layout.fingerprints.inside(undo))
 
 
 def _queue(cell: n.Cell, handler: n.Handler) -> str:

@@ -20,7 +20,7 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.program import LoweredWorkflow
 from . import syntax as s
-from .control_flow import is_cleanup, steps_in
+from .control_flow import steps_in
 from .encryption import can_encrypt
 from .layout import Layout
 from .step_jobs import StepJobs
@@ -72,6 +72,7 @@ class WorkflowLowering:
             tuple(sorted(layout.skipped)),
             layout.adopts,
             retried=tuple(x.name for x in steps_in(flow) if "tries" in (o.word for o in x.options)),
+            cleanups=tuple(name for name, step in layout.steps.items() if step.is_cleanup),
             bypasses=bool(layout.rights),
             keep=getattr(keep.args[0], "milliseconds", 0) if keep else 0,
             secret=self._secret,
@@ -181,16 +182,13 @@ class WorkflowLowering:
 
     def _aborts(self) -> None:
         layout = self._layout
-        steps = [jobs for jobs in self._steps if not jobs.step.spec.in_undo]
+        steps = [x for x in self._steps if not (x.step.spec.in_undo or x.step.is_cleanup)]
         marks = [jobs.if_there(jobs.request_abort(), {}) for jobs in steps]
         unabortable = s.reject(409, s.text("the run has ended, or is compensating"))
         self._entry("abort", [layout.read_row, *marks, unabortable], *layout.as_system)
         if self._code.is_cancellable:
             body: Lines = [s.do(layout.operation("check_cancel")), layout.read_row]
-            for jobs, mark in zip(steps, marks, strict=True):
-                if not is_cleanup(jobs.step.node, jobs.step.point.rest, layout.flow):
-                    body.append(mark)
-            self._handler("cancel", Header(), [*body, *self._unless_foreign()])
+            self._handler("cancel", Header(), [*body, *marks, *self._unless_foreign()])
 
     def _operations(self) -> None:
         layout = self._layout

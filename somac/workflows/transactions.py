@@ -32,7 +32,7 @@ from ..frontend.ast_walk import rewrite
 from ..frontend.program import sections
 from ..frontend.source import Span
 from . import syntax as s
-from .control_flow import Boundary, Code, free_names, has_boundary, is_cleanup, up_to_boundaries
+from .control_flow import Boundary, Code, free_names, has_boundary, up_to_boundaries
 from .layout import Layout, StepLayout
 from .outline import Point, Variables
 from .run_access import may_lose_rows
@@ -74,7 +74,9 @@ class Transactions:
         program = layout.resolution.program
         self._may_lose_state = layout.rows and may_lose_rows(program, layout.cell, layout.rows)
         rules = (rule for cell in program.all_cells for rule in sections(cell, n.DataRule))
-        self._has_enforced_rules = any(rule.enforced for rule in rules)
+        flows = [flow for cell in program.all_cells for flow in sections(cell, n.Workflow)]
+        may_admit_late = bool(layout.as_system and flows[1:])  # the start of a child run
+        self._has_commit_checks = may_admit_late or any(rule.enforced for rule in rules)
 
     def targets(self, state: str) -> list[str]:
         """Return the states that a run can enter from a state."""
@@ -121,7 +123,7 @@ class Transactions:
             inner = Caller(name, params, caller.follows, caller.has_failed)
             code, assigned = self._noting_assignments(point, code)
             recovery = self._recovery(inner._replace(assigned=assigned & params.keys()), point)
-            if self._has_enforced_rules and not point.context.in_undo:
+            if self._has_commit_checks and not point.context.in_undo:
                 self._checked.add(f"{name}_body")
             attempt = self.run(inner, f"{name}_body", params, code, point.span)
             if attempt.name in self._checked:
@@ -266,7 +268,7 @@ class Transactions:
         if caller.follows is None or point.context.in_undo:
             return False
         if isinstance(node, n.Step):
-            return not is_cleanup(node, point.rest, self._layout.flow)
+            return not self._layout.steps[node.name].is_cleanup
         # If the last call has succeeded and nothing undoes it, an abort comes too late.
         return caller.follows is n.Undo or (caller.has_failed and node == n.End(w.DONE))
 
@@ -324,8 +326,8 @@ class Transactions:
         options, args = [*step.job_options()], getattr(node.value, "args", ())
         if node.item and node.items:
             part: Lines = [s.later(jobs["call"], run, w.PART_COUNT, *args, options=options)]
-            if node.error:
-                part.append(s.do(layout.operation("add_item", node.item.name)))
+            item = w.PART_COUNT if node.item.name == "_" else node.item.name
+            part.append(s.do(layout.operation("add_item", item, n.Bool(node.error is not None))))
             count = n.Assign(w.PART_COUNT, "+=", n.Int(1))
             return [
                 s.let(w.PART_COUNT, n.Int(0)),

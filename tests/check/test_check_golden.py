@@ -33,6 +33,7 @@ NEED_AN_EDITION = {"A470": "2027"} | dict.fromkeys(("E209", "E406", "A480", "A48
 NEED_AN_EDITION |= dict.fromkeys(("E462", "A463", "A464", "A465", "A466"), "2028")
 NEED_AN_EDITION |= dict.fromkeys(("E265", "E266", "E267", "A268", "A269"), "2028")
 NEED_AN_EDITION |= dict.fromkeys(("A467", "A468", "A483", "A484", "A485"), "2028")
+NEED_AN_EDITION |= dict.fromkeys(("A486", "A487", "A488", "A489", "A490", "A491"), "2028")
 NOT_IN_A_TEXT |= NEED_AN_EDITION.keys()
 FRONTEND_CODES = {code: info for code, info in CODES.items() if code.startswith("E0")}
 CHECK_CODES = {code: info for code, info in CODES.items() if code not in FRONTEND_CODES}

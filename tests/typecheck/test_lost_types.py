@@ -10,7 +10,7 @@ from somac.check import check
 from somac.cli import run_command
 from somac.frontend.diagnostics import Severity
 from somac.frontend.limits import TYPE_SIZE, TYPED_DEPTH, UNION_MEMBERS
-from somac.load import load
+from somac.load import load, load_text
 from somac.manifest import Manifest
 from somac.typecheck.written_types import WRITTEN_TYPES_MAX
 
@@ -527,3 +527,14 @@ def test_the_known_fields_of_a_partly_untyped_row_are_followed(row):
 def test_only_sorting_by_a_required_date_needs_no_type(builtin, day, count):
     helper = f'on by_day(day: {day}) {{ {builtin}(_all([{{ day: day }}]), "day") }}'
     assert len(reported("1", helper)) == count
+
+
+def test_a_record_from_an_untyped_slot_is_followed_into_untyped_data():
+    source = """cell type Line { sku: String }
+    cell Shop {
+        memory { cache: Map<String, Any> }
+        on store(lines: List<Line>) { cache.set("lines", lines) }
+        on sorted(text: String) { sort_by(from_json(text) ?? cache["lines"], "sku") }
+    }"""
+    program = load_text(source, edition="2028").program
+    assert "A467" in {diagnostic.code for diagnostic in check(program, Manifest())}

@@ -165,6 +165,7 @@ def test_a_rejection_rolls_back_writes_but_not_variables(first, change, seen, re
     ("above", "below", "expected"),
     [
         ("", "seats.set(1, { room: 9 })", ["failed", "written", "second", "first"]),
+        ("let _ = try { flow(id) }  seats.set(1, { room: 9 })", "", ["failed", "first"]),
         ("seats.set(1, { room: 9 })", "", ["failed", "first"]),
         ("seats.set(1, { room: 9 })", "rooms.set(9, 0)", ["done", "written"]),
     ],
@@ -204,6 +205,46 @@ def test_keys_survive_a_restore_and_differ_between_rounds_parts_and_runs(tmp_pat
             app.Shop.again()
             assert len({*report(app)[1:]}) == 10
     assert keys[0] == keys[1]
+
+
+def test_a_part_keeps_the_key_of_its_item_in_a_restored_list(tmp_path):
+    body = """step a: until rooms.has(9)
+        step b: let keys = all key() for room in [...rooms.keys, 9]
+        for x in keys { note(x) }"""
+    more = "on add(numbers: List<Int>) { for room in numbers { rooms.set(room, 0) } }"
+    with shop(body, more, data=tmp_path / "data") as app:
+        app.Shop.flow(1)
+    shutil.copytree(tmp_path / "data", tmp_path / "backup")
+    keys = {}
+    for folder, rooms in {"data": [1, 9], "backup": [9]}.items():
+        with shop(body, more, data=tmp_path / folder) as app:
+            app.Shop.add(rooms)
+            keys[folder] = report(app)[1:]
+    assert (len({*keys["data"]}), keys["data"][1:]) == (3, keys["backup"])
+
+
+def test_an_adopted_run_is_not_aborted_while_its_old_node_may_continue_it(tmp_path):
+    old = """cell Shop { memory { rooms: Map<Int, Int> [persistent] }
+        state flow { initial: new  new -> a }  on begin() { transition(1, "a") } }"""
+    with TestApp(spec_of(old, "2028"), tmp_path) as app:
+        app.Shop.begin()
+    with shop(
+        "step a: until rooms.has(1)", "on stop() { cancel flow(1) }", "[adopts]", tmp_path
+    ) as app:
+        app.portal.value.deploy.status = {"versions": {"old": ["n1"], "new": ["n2"]}}
+        with pytest.raises(SomaError, match="an old node may continue"):
+            app.Shop.stop()
+        app.portal.value.deploy.status = {}
+        app.Shop.stop()
+        assert report(app) == ["failed"]
+
+
+def test_the_log_gets_no_secret_of_a_run(caplog):
+    with shop('step a: key()  fail(500, "card {id + 41}")', head="[encrypted]") as app:
+        app.Shop.flow(1)
+        assert report(app, 3 * 3600) == ["a"]
+    assert "has failed permanently" in caplog.text
+    assert "card 42" not in caplog.text
 
 
 def test_keep_and_forget_touch_only_their_own_run():

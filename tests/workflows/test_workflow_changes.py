@@ -373,3 +373,23 @@ def test_a_rolling_upgrade_inserts_a_step_behind_a_run(backend):
         return await trial.call(cluster, 1, "report")
 
     assert trial.run_on_backend(backend, program, 1, trial.Provider(1), script) == "y failed"
+
+
+GUARD, UNDO = "if !go.has(2) { abort }\n", "undo {{ {} }}\n".format
+MARK, TRIED = 'notes.append("x")\n', 'let _ = try { notes.append("x") }\n'
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "weight", "text"),
+    [
+        (UNDO(step("u") + step("v")) + W, UNDO(step("u")) + W, "breaks", "may not undo"),
+        (UNDO(step("u")) + W, UNDO(step("u") + step("v")) + B + W, "breaks", "may not undo"),
+        (UNDO(step("u")) + W, UNDO("step u: seven()") + W, "adds", "with the changed 'u'"),
+        (W + GUARD, GUARD + W, "breaks", "would skip code"),
+        (TRIED + W, W + TRIED, "breaks", "would repeat code"),
+        (MARK + W, W + TRIED, "adds", "may repeat code"),
+    ],
+)
+def test_changed_compensation_and_moved_code_are_never_silent(old, new, weight, text):
+    findings = [x for x in compare(spec(old), spec(new)) if "step 'w'" in x.text and x.hint]
+    assert [(x.weight, text in x.text) for x in findings] == [(weight, True)]

@@ -146,3 +146,18 @@ def test_the_rejection_that_aborts_a_run_is_logged_once(body, state, caplog):
     head = "run \"r\" aborts after step 'a' of 'flow'"
     logged = [line for line in caplog.messages if head in line and "sold out" in line]
     assert len(logged) == (state == "failed")
+
+
+@pytest.mark.parametrize(
+    ("code", "warnings"),
+    [
+        ('require go.has(id) else 409 "no"  n += 1', ["A488"]),
+        ('require reply > 0 else 409 "no"  n += 1', []),
+        ('n += 1  require go.has(id) else 409 "no"', []),
+        ("go.set(id, 1 % len(id))  undo { step c: act(0) }", ["A488"]),
+        ("later untyped()  n += 1", ["A487"]),
+    ],
+)
+def test_code_that_can_mislead_an_undo_gets_a_warning(code, warnings):
+    body = f"let n = 0  undo {{ step b: act(n) }}  step a: let reply = act(1)  {code}  abort"
+    assert [x.code for x in diagnostics(CELL.format(body, "")) if "A48" in x.code] == warnings

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 
 class Peer(NamedTuple):
@@ -44,3 +44,9 @@ class DeployLink:
     status: dict[str, object] = field(default_factory=dict)
     complete: Callable[[bool], Awaitable[str]] | None = None
     """Completes the deploy, with True also beside live nodes. Raises SomaError."""
+
+    @property
+    def running_versions(self) -> list[str]:
+        """The versions that have a live node, while a deploy is open."""
+        nodes = cast("dict[str, list[str]]", self.status.get("versions", {}))
+        return sorted(version for version in nodes if nodes[version])

@@ -18,11 +18,13 @@ from ..context import trace_context
 from ..context.call_context import LATER, JobAudience, call_scope
 from ..context.job_context import ERROR_OBSERVER, Attempt
 from ..errors import SomaError
+from ..executor.concealment import shown_error
 from ..executor.job_binding import arguments_for, find_handler
 from ..executor.workflow_jobs import failure_of
 from ..model.error_location import trace_lines
 from ..model.retry_policy import DEFAULT, FAILED
 from ..model.step_labels import handler_label
+from ..model.workflow_spec import is_generated
 from ..txn.call_metrics import is_rejection
 from ..txn.job_failures import CANCELLED_ERROR, RequestFailed, check_result, error_of
 from ..txn.job_outbox import CALL, CANCELLED_LATE, WITHDRAWN, Job, job_id_of
@@ -174,6 +176,7 @@ class RunningJob:
         trace = trace_lines(error, self._app.spec.source_map) if is_new_fault else []
         if is_new_fault or error.is_concealed:
             message = str(error) if error.is_concealed else without_url_paths(str(error))
+            message = _logged(self._app, self.outbox, job, message)
             for line in (f"[later] warning: {job.cell}.{job.runs} failed: {message}", *trace):
                 self.outbox.log(printable(line))
         why = failure_of(self._app, job, error)
@@ -182,7 +185,7 @@ class RunningJob:
     def _after_failure(self, job: Job, why: Mapping[str, Value], retry_after: int = 0) -> Job:
         now, draw = self._app.engine.clock(), self._rng.random()
         after = job.failed(why, now, draw, _has_failure_handler(self._app, job), retry_after)
-        _report(self.outbox, job, after)
+        _report(self._app, self.outbox, job, after)
         return after
 
     async def _run_stage_handler(self, job: Job) -> None:
@@ -295,7 +298,7 @@ class RunningJob:
             await commit(self._app, self.outbox.owner, partial(self._settle, job))
         except SomaError as error:  # for example, the result cannot be stored
             stuck = job.stuck(str(error))
-            _report(self.outbox, job, stuck)
+            _report(self._app, self.outbox, job, stuck)
             await commit(self._app, self.outbox.owner, partial(self._settle, stuck))
 
 
@@ -321,7 +324,7 @@ async def recover_job(
         return job, after
 
     if change := await commit(app, rows.ledger.owner, recover):
-        _report(outbox, *change)
+        _report(app, outbox, *change)
 
 
 def _has_failure_handler(app: App, job: Job) -> bool:
@@ -329,9 +332,15 @@ def _has_failure_handler(app: App, job: Job) -> bool:
     return FAILED in job.callbacks or find_handler(app, job, job.handler + FAILED) is not None
 
 
-def _report(outbox: OutboxSelection, before: Job, after: Job) -> None:
+def _logged(app: App, outbox: OutboxSelection, job: Job, message: str) -> str:
+    """Return an error for the log, which must not get the secrets of a run."""
+    return shown_error(app, outbox.table, message) if is_generated(job.runs) else message
+
+
+def _report(app: App, outbox: OutboxSelection, before: Job, after: Job) -> None:
     if after.is_dead:
-        outbox.log(f"[later] {before.cell}.{before.runs} has failed permanently: {after.error}")
+        error = _logged(app, outbox, before, after.error)
+        outbox.log(f"[later] {before.cell}.{before.runs} has failed permanently: {error}")
 
 
 def _owner(method: Callable[..., Any]) -> Cell:

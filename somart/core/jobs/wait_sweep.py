@@ -6,7 +6,7 @@ Another version may have written a row that it does not await, or may have had a
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING
 
 from ..base import limits
 from ..errors import SomaError
@@ -48,8 +48,7 @@ class WaitSweep:
     async def sweep_if_due(self) -> None:
         """Sweep once if that is due. Raises SomaError."""
         link, clock = self._app.deploy, self._app.engine.clock
-        nodes = cast("dict[str, list[str]]", link.status.get("versions", {}))
-        running = sorted(version for version in nodes if nodes[version])
+        running = link.running_versions
         deploy = link.serial, link.is_open, running
         is_overdue = len(running) > 1 and abs(clock() - self._swept_at) >= limits.WAIT_POLL_MS
         if self._app.runs_jobs and (deploy != self._deploy or is_overdue):

@@ -48,6 +48,7 @@ class StepSpec(NamedTuple):
     * `behind`, `ahead` and `trailing`: digests of the plain statements above it, below it, and
       from it to the next step.
     * `undo_contents`: the steps, or else the digests of the statements, of each of `undos`.
+    * `undo_code`: a digest of the calls and plain statements of each of `undos`.
     * `carried`: the variables that only `undos` in other branches use, each with those blocks.
     * `origins`: a digest of the expressions that have computed each variable.
     * `shapes`: the types of the parts of each variable by path, where its stored type says less.
@@ -71,6 +72,7 @@ class StepSpec(NamedTuple):
     ahead: tuple[str, ...] = ()
     trailing: tuple[str, ...] = ()
     undo_contents: Mapping[str, tuple[str, ...]] = {}
+    undo_code: Mapping[str, str] = {}
     carried: Mapping[str, tuple[str, ...]] = {}
     origins: Mapping[str, str] = {}
     shapes: Mapping[str, Mapping[str, str]] = {}
@@ -90,7 +92,7 @@ class WorkflowSpec(NamedTuple):
 
     `conditions` is a digest of those of its waits, which may read the `awaited` tables. The
     `retried` steps repeat a handler that rejects the call. It `bypasses` policies or not, and
-    keeps an ended run for `keep` ms.
+    keeps an ended run for `keep` ms. The `cleanups` are the steps that compensate in an `else`.
 
     `secret` names an encrypted slot or a secret setting whose values its runs may store. If the
     compiler therefore `encrypts` them, its slots have a property that the source lacks.
@@ -107,6 +109,7 @@ class WorkflowSpec(NamedTuple):
     adopts: bool = False
     awaited: tuple[str, ...] = ()
     retried: tuple[str, ...] = ()
+    cleanups: tuple[str, ...] = ()
     bypasses: bool = False
     keep: int = 0
     conditions: str = ""

@@ -43,6 +43,8 @@ class RunOwners:
             return
         if policy is None:
             is_allowed = owner.public or owner.user in (None, caller.user)
+        elif owner.token and policy.lifetime.token(owner.key) != owner.token:
+            is_allowed = owner.user == caller.user  # a later row under its key gives no right
         else:
             key = policy.slot.stored_key(text(run))
             is_allowed = policy.may_read(caller, key) and policy.may_change(key)

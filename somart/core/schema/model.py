@@ -66,6 +66,7 @@ class StoredStep:
     ahead: tuple[str, ...] = ()
     trailing: tuple[str, ...] = ()
     undo_contents: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    undo_code: Mapping[str, str] = field(default_factory=dict)
     carried: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     origins: Mapping[str, str] = field(default_factory=dict)
     shapes: Mapping[str, Mapping[str, str]] = field(default_factory=dict)

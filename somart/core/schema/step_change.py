@@ -107,6 +107,19 @@ class StepChange:
         pairs = ((name, kept[name]) for name in now.undos if name in kept)
         return {name: old for name, old in pairs if name == old or "?" not in name + old}
 
+    def _changed_undos(self, now: StoredStep) -> list[str]:
+        was, kept = self.was, self.kept_undos(now)
+        described = kept.items() if was.is_described and now.is_described else ()
+        return [old for name, old in described if was.undo_code[old] != now.undo_code[name]]
+
+    def mismatched_undos(self, now: StoredStep) -> list[str]:
+        """Return the blocks that have lost a step, or have changed with the code that they undo."""
+        was, changed = self.was, self._changed_undos(now)
+        if _past(was, self.old_steps) != _past(now, self.new_steps):
+            return changed
+        removed = self.old_steps.keys() - self.new_steps.keys()
+        return [name for name in changed if not removed.isdisjoint(was.undo_contents[name])]
+
     def _of_compensation(self, now: StoredStep) -> Iterator[str]:
         was, kept = self.was, self.kept_undos(now)
         added = [name for name in now.undos if name not in kept]
@@ -118,6 +131,9 @@ class StepChange:
             {
                 "would compensate with {} without cause": [x for x in added if x[-1] != "?"],
                 "would not compensate with {}": lost,
+                "would compensate with a {} that may not undo their work": self.mismatched_undos(
+                    now
+                ),
             }
         )
         if not lost and (*kept.values(),) != was.undos:
@@ -154,6 +170,25 @@ class StepChange:
             yield "may repeat or skip moved code, which Soma 0.4 has not recorded"
         changed = [x for x, origin in now.origins.items() if was.origins.get(x, origin) != origin]
         yield from _phrases({"keep {} as the other version has computed it": changed})
+        yield from _phrases({"will compensate with the changed {}": self._changed_undos(now)})
+        if was.is_described and _may_have_moved(was, self.old_steps, now, self.new_steps):
+            yield "may repeat code that was removed above it and added below it in another form"
+        if was.is_described and _may_have_moved(now, self.new_steps, was, self.old_steps):
+            yield "may skip code that was removed below it and added above it in another form"
+
+
+def _past(step: StoredStep, steps: Mapping[str, StoredStep]) -> object:
+    calls = (steps[name] for name in step.before if steps[name].is_call)
+    return step.behind, sorted((call.callee, call.arguments) for call in calls)
+
+
+def _may_have_moved(
+    was: StoredStep, old: Mapping[str, StoredStep], now: StoredStep, new: Mapping[str, StoredStep]
+) -> bool:
+    """Return whether something has gone from above a step while something is new below it."""
+    is_removed = Counter(was.behind) - Counter(now.behind) or {*was.before} - new.keys()
+    is_added = Counter(now.ahead) - Counter(was.ahead) or new.keys() - old.keys() - {*now.before}
+    return bool(is_removed and is_added)
 
 
 def _moved_steps(

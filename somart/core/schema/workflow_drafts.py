@@ -35,7 +35,7 @@ def _move(change: StepChange, retyped: Collection[str]) -> str:
         end = w.FAILED if was.in_undo else w.DONE
         has_work = was.ahead or not was.is_described or (was.in_undo and was.undos)
         return end if end in change.new.ends and not has_work else _UNDECIDED
-    if not _is_exact(change, target):
+    if change.mismatched_undos(target) or not _is_exact(change, target):
         return _UNDECIDED
     kept, words = change.kept_undos(target), [target.name]
     unpassed = [name for name in target.undos if name[-1] != "?" and name not in kept]

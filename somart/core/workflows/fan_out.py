@@ -6,16 +6,18 @@ from the first one, so an argument that all parts share is stored once.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import NamedTuple
 
 from ..base import limits
+from ..base.key_digest import key_digest
 from ..storage.fetching import gather
 from ..storage.value_codec import encode, storable
 from ..txn.job_outbox import WITHDRAWN, Job, decode_job
-from ..values import Value
+from ..values import Value, text
 from .run_jobs import RunJobs
 from .run_table import RunRecord, RunTable, key_beside
 
@@ -40,23 +42,33 @@ class _Progress(NamedTuple):
 
 @dataclass
 class NewParts:
-    """The parts that a transaction creates in the round with `round_key`."""
+    """The parts that a transaction creates in the round with `round_key`.
+
+    Each is its due time, its name, and the fields and arguments in which it differs from `first`.
+    """
 
     round_key: str
     first: Job
     parts: list[list[Value]] = field(default_factory=list)
     items: list[Value] = field(default_factory=list)
+    names: Counter[str] = field(default_factory=Counter)
 
     def add(self, job: Job) -> None:
         first = self.first
         names = (x for x in ("by", "fair", "audience") if getattr(job, x) != getattr(first, x))
-        part: list[Value] = [job.due]
+        part: list[Value] = [job.due, ""]
         for name in names:
             part += name, getattr(job, name)
         for position, (value, shared) in enumerate(zip(job.args, first.args, strict=True)):
             if value is not shared and encode(value) != encode(shared):
                 part += position, value
         self.parts.append(part)
+
+    def name_last(self, item: Value) -> None:
+        """After a restore, an item must get its own key again, even at another position."""
+        name = key_digest(text(item), 8)
+        self.names[name] += 1
+        self.parts[-1][1] = f"{name}{self.names[name]}"
 
     @property
     def window(self) -> int:
@@ -71,7 +83,7 @@ def _page_length(window: int) -> int:
 
 
 def _job_of(first: Job, part: list[Value]) -> Job:
-    own = dict(zip(part[1::2], part[2::2], strict=True))
+    own = dict(zip(part[2::2], part[3::2], strict=True))
     args = [own.pop(position, shared) for position, shared in enumerate(first.args)]
     return replace(first, args=args, due=part[0], **own)
 
@@ -113,8 +125,7 @@ class FanOut:
 
     def _enqueue(self, first: Job, parts: Iterable[list[Value]]) -> None:
         for part in parts:
-            job = _job_of(first, part)
-            self._jobs.enqueue(job, self._record, "call", job.args[1])
+            self._jobs.enqueue(_job_of(first, part), self._record, "call", part[1])
 
     @property
     def has_begun(self) -> bool:

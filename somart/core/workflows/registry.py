@@ -26,7 +26,7 @@ class Workflows(LoopExtension):
     def __init__(self, app: WorkflowHost) -> None:
         self._app = app
         self.by_name = {
-            (cell, spec.name): Workflow(cell, spec, self._new_generation)
+            (cell, spec.name): Workflow(cell, spec, self)
             for cell in app.top_level
             for spec in cell.soma_workflows
             if spec.has_run_operations
@@ -39,14 +39,20 @@ class Workflows(LoopExtension):
             for role, handler in handlers.items()
         }
 
-    def _new_generation(self, name: str) -> str:
-        """A run that another one starts gets the same generation again after a restore."""
+    def new_generation(self, name: str) -> str:
+        """Return the generation of a new run. That of a child is the same after a restore."""
         transaction, attempt = CURRENT.get(), ATTEMPT.get()
         if transaction.trial:  # equal states must have equal rows
             return "trial"
         if attempt and transaction.cause and w.is_generated(transaction.cause.handler):
             return key_digest(f"{notes_of(transaction, self).get('round', attempt.key)} {name}")
         return self._app.new_key()
+
+    def admit_late_starts(self) -> None:
+        """Raise SomaError if a run has started on a row that its user still may not update."""
+        for flow in self.by_name.values():
+            for run in flow.notes:
+                flow.admit_late(run)
 
     def perform(self, cell: Cell, workflow: str, operation: str, *args: Value) -> Value:
         """See `RunHost`."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Protocol, cast
@@ -15,6 +14,7 @@ from ..model import workflow_spec as w
 from ..model.error_location import trace_lines
 from ..model.policy_spec import IDENTITY
 from ..model.slot_properties import SlotRules
+from ..ops import refused
 from ..policies.rights import call_as, current_caller, is_restricted, notes_of
 from ..policies.row_lifetime import is_written
 from ..policies.run_owners import RunOwners
@@ -48,6 +48,16 @@ class WorkflowHost(Host, Protocol):
     policies: Policies | None
     rules: Rules | None
 
+    def has_other_versions(self) -> bool: ...
+
+
+class Registry(Protocol):
+    """What concerns all workflows of an app. See `Workflows`."""
+
+    def new_generation(self, name: str) -> str: ...
+
+    def admit_late_starts(self) -> None: ...
+
 
 @dataclass
 class RunNotes:
@@ -58,7 +68,6 @@ class RunNotes:
     * `blameless`: the handlers whose own writes have passed the rules.
     """
 
-    is_starting: bool = False
     needs_admission: RunRecord | None = None
     needs_watches: bool = False
     parts: NewParts | None = None
@@ -68,15 +77,10 @@ class RunNotes:
 
 
 class Workflow:
-    """The runs of a workflow. Methods may raise `NotFetched`, and need a rollback then.
+    """The runs of a workflow. Methods may raise `NotFetched`, and need a rollback then."""
 
-    `new_generation` returns the generation of a new run, given what tells it from others.
-    """
-
-    def __init__(
-        self, cell: Cell, spec: w.WorkflowSpec, new_generation: Callable[[str], str]
-    ) -> None:
-        self.cell, self.spec, self._new_generation = cell, spec, new_generation
+    def __init__(self, cell: Cell, spec: w.WorkflowSpec, registry: Registry) -> None:
+        self.cell, self.spec, self._registry = cell, spec, registry
         self._app = app = cast("WorkflowHost", cell.app)
         self.machine = next(x for x in cell.soma_bound if x.decl.name == spec.name)
         self.machine.workflow = self
@@ -105,7 +109,7 @@ class Workflow:
         return self.table.record(run) or RunRecord(self._generation(run))
 
     def _generation(self, run: Value) -> str:
-        return self._new_generation(f"{self.runs.table.name} {run}")
+        return self._registry.new_generation(f"{self.runs.table.name} {run}")
 
     def _position(self, run: Value) -> str:
         row = uncounted().get(self.runs.table, self.runs.stored_key(text(run)))
@@ -139,10 +143,12 @@ class Workflow:
                 notes.needs_admission = record
             else:
                 record = record._replace(audience=[*self._owners.admit(run)])
-        notes.is_starting = True
         self.table.save(run, record)
 
-    def _admit_late(self, run: Value, started: RunRecord) -> None:
+    def admit_late(self, run: Value) -> None:
+        """Check the right to a row that was missing at the start. Raises SomaError."""
+        if (started := self.notes[run].needs_admission) is None:
+            return
         state = self.machine.stored_key(uncounted(), text(run))
         if not (self._owners and is_written(self.machine.table, state)):
             return  # the start was rolled back
@@ -224,6 +230,9 @@ class Workflow:
         """Stop the attempts of a run's step. Return the number of parts that will never report."""
         step, cause = self.step_of(run), CURRENT.get().cause
         assert step is not None
+        if not self._record(run).step and self._app.has_other_versions():
+            # Its old node would ignore the mark, or delete the withdrawn job.
+            raise refused(503, "an old node may continue this run: retry once they have stopped")
         if cause is not None and cause.handler == BY_HAND:
             self._note_failure(run, f"aborted by {cause.by}")
         else:
@@ -278,10 +287,17 @@ class Workflow:
 
         The caller who starts a run gets such a violation instead, and may yet resolve it.
         """
-        notes, rules = self._notes(run), self._app.rules
-        if rules is not None and not notes.is_starting and handler not in notes.blameless:
-            drive(rules.before_commit(CURRENT.get()), "a rule")
+        if handler not in self._notes(run).blameless and not self._is_starting(run):
+            self._registry.admit_late_starts()
+            if self._app.rules is not None:
+                drive(self._app.rules.before_commit(CURRENT.get()), "a rule")
         return result
+
+    def _is_starting(self, run: Value) -> bool:
+        stored = CURRENT.get().base
+        state = stored.get(self.machine.table, self.machine.stored_key(stored, text(run)))
+        has_row = stored.get(self.runs.table, self.runs.stored_key(text(run))) is not None
+        return not (has_row or (state and state.value in self._steps))
 
     def pass_undo(self, run: Value, handler: str) -> None:
         """Note whether a later violation may be blamed on the code above an `undo`."""
@@ -311,7 +327,7 @@ class Workflow:
         self._warn(run, "has failed at", reason)
 
     def _reason(self, error: Value) -> str:
-        if self.table.handle.rules.encrypted:  # a message may quote the run's variables
+        if self.spec.secret or self.table.handle.rules.encrypted:  # a message may quote a variable
             return f"status {error.get('status', 'unknown')}; its message may hold encrypted data"
         return public_error(error)
 
@@ -341,11 +357,13 @@ class Workflow:
         if record.has_parts and record.derived_key() == parts.round_key and not fan_out.has_begun:
             fan_out.begin(parts)  # otherwise a rollback has taken the run out of that step
 
-    def add_item(self, run: Value, item: Value) -> None:
-        """Keep the item of the part that was just enqueued, for the step's `else`."""
+    def add_item(self, run: Value, item: Value, is_kept: bool) -> None:
+        """Name the part that was just enqueued after its item, which `is_kept` for an `else`."""
         parts = self._notes(run).parts
         assert parts is not None
-        parts.items.append(storable(item))
+        parts.name_last(item)
+        if is_kept:
+            parts.items.append(storable(item))
 
     def report(self, run: Value, index: int, result: Value, error: Value, pending: int) -> None:
         """Store the outcome of a part, of which `pending` others are still to come."""
@@ -413,8 +431,7 @@ class Workflow:
     def settle(self, run: Value) -> None:
         """Do what has to wait until the transaction's code has ended."""
         notes = self.notes[run]
-        if notes.needs_admission:
-            self._admit_late(run, notes.needs_admission)
+        self.admit_late(run)
         if notes.parts:
             self._begin_parts(run, notes.parts)
         if notes.needs_watches:

@@ -28,7 +28,9 @@ async def describe_run(
     """Return the description of an entity as a run. `row` is empty if the run has ended."""
     step = next((step for step in workflow.steps if step.name == entity["state"]), None)
     jobs = [*(await failing_jobs(app, workflow, entity["id"])).values()] if step else []
-    is_aborting = bool(row.get(ABORTING) or (step and step.in_undo))
+    is_aborting = bool(
+        row.get(ABORTING) or (step and (step.in_undo or step.name in workflow.cleanups))
+    )
     is_parked = any(is_retryable(app, job) for job in jobs)
     is_encrypted = getattr(cell, cell.soma_slots[workflow.runs].attribute).rules.encrypted
     is_hidden = is_encrypted or bool(workflow.secret)
