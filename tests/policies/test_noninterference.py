@@ -1,5 +1,6 @@
 """Hidden rows never change a caller's responses, which are those of data without these rows."""
 
+import re
 from random import Random
 
 import pytest
@@ -9,6 +10,8 @@ from soak_cases import soak_count
 
 from somart import SomaError
 from somart.core.context.call_context import SYSTEM, Identity, call_scope
+from somart.core.jobs.dispatcher import JobDispatcher
+from somart.core.workflows.run_table import RunRecord
 
 pytestmark = pytest.mark.slow
 
@@ -147,6 +150,87 @@ def test_hidden_rows_change_no_response(backend, seeds):
                 await check(version.app, seed)
 
     trio.run(main)
+
+
+PLACES = ("start", "step", "part 1", "part 2", "next", "woken", "job", "undo", "undo step")
+QUERIES = [x for x in READS if not x.startswith(("for ", "each ", "_undone"))]
+RUNS = """
+    memory {
+        go: Map<Int, Bool> [persistent, public]
+        seen: Map<String, String> [persistent, public]
+    }
+    workflow tour(id: Int, n: Int) [public] {
+        look("start", n)
+        undo { look("undo", n)  step undoing: look("undo step", n) }
+        step calling: look("step", n)
+        step spreading: all look("part {part}", n) for part in [1, 2]
+        look("next", n)
+        step waiting: until go.has(id)
+        look("woken", n)
+        later look("job", n) [public]
+        step prying: until docs.values |> any(d => d.team == "blue")
+    }
+    on look(place: String, n: Int) { seen.set(place, to_string(try { [QUERIES] })) }
+    on begin(id: Int, n: Int) { for place in seen.keys { seen.delete(place) }  tour(id, n) }
+    on release(id: Int) { go.set(id, true) }
+    on stop(id: Int) [bypass_policies] { cancel tour(id) }
+    on progress(id: Int) { [get_status(id, "tour"), seen.keys, seen.values] }
+""".replace("QUERIES", ", ".join(f"h{READS.index(x)}(n)" for x in QUERIES))
+WITH_RUNS = re.sub(r"(get_status|valid_transitions)\(([\w.]+)\)", r'\1(\2, "flow")', PROGRAM)
+WITH_RUNS = WITH_RUNS.replace("    on fill", RUNS + "    on fill")
+
+
+async def observations(app, run, n):
+    """Return the end of Ann's run, which Bob signals and cancels, and what it has read where."""
+
+    async def after(user, handler, args, state, place):
+        await app.invoke("A", handler, args, caller=Identity(user))
+        while True:
+            reached, places, reads = await app.invoke("A", "progress", [run], caller=SYSTEM)
+            if reached == "done" or (reached == state and place in places):
+                return reached, dict(zip(places, reads, strict=True))
+            await trio.sleep(0.02)
+
+    with trio.fail_after(60):
+        await after("ann", "begin", [run, n], "waiting", "next")
+        await after("bob", "release", [run], "prying", "job")
+        return await after("bob", "stop", [run], "failed", "undo step")
+
+
+async def compare_runs(backend, seeds):
+    """Return pairs of observations, without and with hidden rows."""
+    pairs = []
+    async with backend.deploy(WITH_RUNS, "2028") as version, trio.open_nursery() as nursery:
+        app = version.app
+        nursery.start_soon(JobDispatcher(app, print).run)
+        for seed in range(seeds):
+            rng = Random(seed)
+            ids = rng.sample(range(12), 12)
+            own, hidden, n = rows(rng, ids[:5], "red"), rows(rng, ids[7:], "blue"), ids[-1]
+            await app.invoke("A", "fill", [own], caller=SYSTEM)
+            expected = await observations(app, 100 + seed, n)
+            await app.invoke("A", "fill", [own + hidden], caller=SYSTEM)
+            await app.invoke("A", "note", [hidden], caller=SYSTEM)
+            pairs.append((expected, await observations(app, 200 + seed, n)))
+        nursery.cancel_scope.cancel()
+    return pairs
+
+
+@pytest.mark.parametrize("seeds", [1, soak_count(10)])
+@pytest.mark.parametrize("backend", BACKENDS, indirect=True)
+def test_hidden_rows_change_nothing_in_a_run_or_its_jobs(backend, seeds):
+    for (state, reads), actual in trio.run(compare_runs, backend, seeds):
+        assert (state, reads) == ("failed", dict.fromkeys(PLACES, reads["start"]))
+        assert "red" in reads["start"]
+        assert actual == (state, reads)
+
+
+@pytest.mark.parametrize("backend", ["node"], indirect=True)
+def test_the_law_fails_if_a_run_acts_as_the_system(backend, monkeypatch):
+    monkeypatch.setattr(RunRecord, "identity", SYSTEM)
+    (((_, expected), (_, actual)),) = trio.run(compare_runs, backend, 1)
+    assert actual["start"] == expected["start"]
+    assert actual["woken"] != expected["woken"]
 
 
 TEAMS = """
