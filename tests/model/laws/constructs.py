@@ -491,9 +491,9 @@ def workflows(program, rng):
         step copying: let copy = same(value)
         undo {{ outcomes.set(run, [copy])  busy.delete(run) }}
         step spreading: let copies = all same(copy) for _ in [1, 2]
-        if !verdicts.has(run) {{ busy.delete(run) }}
-        step waiting: until verdicts.has(run)
-        require verdicts[run] == true else 409 "rejected"
+        if !verdicts.has(run + 10) {{ busy.delete(run) }}
+        step waiting: until verdicts.has(run + 10)
+        require verdicts[run + 10] == true else 409 "rejected"
         outcomes.set(run, copies)
         busy.delete(run)
         }}
@@ -501,9 +501,15 @@ def workflows(program, rng):
     program.add_section(source, cell=cell)
     program.samples["run"] = [1, 2]
     program.pending.append("busy.len > 0")
-    body = "busy.set(run, true)\nreview(run, «value»)"
+    body = """if get_status(run) == "failed" { forget(run, "review")  verdicts.delete(run + 10) }
+        busy.set(run, true)
+        review(run, «value»)"""
     program.add_route("POST submit", {"run": "Int", "value": value}, body, cell=cell, weight=2)
-    body = 'verdicts.set(run, «yes»)\nif get_status(run) == "waiting" { busy.set(run, true) }'
+    body = """verdicts.set(run + 10, «yes»)
+        if get_status(run) == "waiting" {
+            busy.set(run, true)
+            if run == 2 { cancel review(run) }
+        }"""
     program.add_route("POST judge", {"run": "Int", "yes": "Bool"}, body, cell=cell, weight=2)
     program.add_route("GET reviews", {}, "return [outcomes.values, get_status(1)]", cell=cell)
 
