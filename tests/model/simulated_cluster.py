@@ -37,11 +37,14 @@ class SimulatedCluster(Stage):
         self._upgraded = set()
 
         def factory(context):
-            return start_process(context, specs(context.machine.name in self._upgraded))
+            return start_process(context, self.spec_of(self.machines.index(context.machine)))
 
         self.clients = BackgroundWork(specs(False), self.start_background_work)
         Simulation.__init__(self, SimulationSettings(self.size, seed), factory, self.clients)
         self.world.note = lambda *_: None
+
+    def spec_of(self, node):
+        return self._specs(self.machines[node].name in self._upgraded)
 
     def start_background_work(self, machine):
         self.clients.start_jobs_and_timers(machine)
@@ -77,8 +80,7 @@ class SimulatedCluster(Stage):
         return history
 
     async def _back_up(self, node, app):
-        machine = self.machines[node]
-        spec = self._specs(machine.name in self._upgraded)
+        machine, spec = self.machines[node], self.spec_of(node)
         return await take_backup(spec, machine.name, lambda: machine.process.wake(), app)
 
     def _is_ready(self):

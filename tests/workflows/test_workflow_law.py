@@ -1,23 +1,63 @@
 """A workflow has the effects of its sequential reading, whatever happens to its nodes."""
 
+import re
+
 import pytest
 import trio
 from migration_programs import one_quick
 from postgres_server import needs_postgres
+from workflow_law import check_law
 from workflow_programs import CELL, RETRIES
-from workflow_trial import POLL_SECONDS, Provider, call, check_law, fault, run_on_backend
+from workflow_trial import POLL_SECONDS, Provider, call, fault, run_on_backend
+
+from somart.core.executor.continued_runs import ContinuedRuns
+from somart.core.schema.step_change import StepChange
+from somart.core.workflows.run_jobs import RunJobs
+from somart.core.workflows.watches import Watches
+from somart.core.workflows.workflow import Workflow
 
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize(("seed", "backend"), [(9, "memory"), (1, "sqlite"), (2, "raft-3")])
+@pytest.mark.parametrize(("seed", "backend"), [(9, "memory"), (2, "sqlite"), (8, "raft-3")])
 def test_the_law_holds(seed, backend):
-    check_law(seed, backend, size=4)
+    check_law(seed, backend)
 
 
 @needs_postgres
 def test_the_law_holds_on_postgresql():
-    check_law(4, "postgres-3", size=2)
+    check_law(7, "postgres-3")
+
+
+def do_nothing(*_):
+    pass
+
+
+def with_random_key(jobs, job, record, *purpose, enqueue=RunJobs.enqueue):
+    enqueue(jobs, job, record, *purpose, jobs._app.new_key())
+
+
+REVERTED_FIXES = {
+    "variables": (18, Workflow, "assign", do_nothing, "differs from its reading"),
+    "refusal": (24, Workflow, "accept", do_nothing, "are stuck"),
+    "foreign key": (6, Workflow, "check", do_nothing, "are stuck"),
+    "abort": (6, RunJobs, "withdraw", do_nothing, "has started after an abort"),
+    "restore": (6, RunJobs, "enqueue", with_random_key, "a call has two keys"),
+    "signal": (18, Watches, "signal", do_nothing, "are stuck"),
+    "inserted step": (6, ContinuedRuns, "admit", do_nothing, "are stuck"),
+    "callee": (23, StepChange, "has_other_call", False, "wrong verdict"),
+}
+"""A seed, the attribute to replace, its replacement, and the symptom."""
+
+
+@pytest.mark.parametrize("fix", REVERTED_FIXES)
+def test_the_law_fails_without_a_fix(fix, monkeypatch):
+    seed, *replacement, symptom = REVERTED_FIXES[fix]
+    check_law(seed, "standalone", seeds_per_program=3)
+    monkeypatch.setattr(*replacement)
+    with pytest.raises((AssertionError, ExceptionGroup)) as failure:
+        check_law(seed, "standalone", seeds_per_program=3)
+    assert re.search(symptom, repr(failure.value))
 
 
 @pytest.mark.parametrize("parts", one_quick(100, 2000))

@@ -1,9 +1,10 @@
-"""Runs a workflow on a backend while nodes are killed, responses are lost and a deploy rolls."""
+"""Runs a script against a workflow on a backend, with a provider that loses responses."""
 
 import tempfile
+from contextlib import ExitStack, redirect_stdout
 from dataclasses import replace
 from functools import partial
-from itertools import groupby
+from io import StringIO
 from pathlib import Path
 from random import Random
 from types import SimpleNamespace
@@ -13,17 +14,17 @@ import pytest
 import simulated_cluster
 import trio
 from history_recorder import History
-from migration_programs import STRONG, errors_of, spec_of
+from migration_programs import STRONG, spec_of
 from model_backends import BACKENDS
 from postgres_server import database_name
-from workflow_programs import ENDS, RandomWorkflow, reply_to
+from workflow_programs import reply_to
 
+from somac.cli import run_command
 from somart import std
 from somart.core.base import limits
 from somart.core.errors import SomaError
 from somart.sim.fake_http_service import FakeHttpService
 
-LAW_BACKENDS = ("sqlite", "raft-3", "postgres-3")
 LOST_SHARE = 0.3
 RESPONSE_SECONDS, POLL_SECONDS, PATIENCE_SECONDS = 0.2, 0.1, 500
 
@@ -69,10 +70,21 @@ def fault(kind, node=0):
 
 def run_on_backend(name, source, seed, provider, script):
     """Return `script(cluster)`. `source(scale, is_upgraded)` gives the program."""
-    backend, results = replace(BACKENDS[name], has_backup=False), []
+    backend = BACKENDS[name]
+    if backend.on_postgres:
+        backend = replace(backend, record=on_postgres)
+    return run_script(backend, partial(version_of, source, backend), seed, provider, script)
 
-    def specs(is_upgraded):
-        return spec_of(source(STRONG * bool(backend.consistency), is_upgraded), "2028")
+
+def version_of(source, backend, is_upgraded):
+    scale = STRONG if backend.consistency else ""
+    if backend.databases > 1:
+        scale = scale.replace("consistency", "shard: notes, consistency")
+    return spec_of(source(scale, is_upgraded), "2028")
+
+
+def run_script(backend, specs, seed, provider, script):
+    backend, results = replace(backend, has_backup=False), []
 
     async def play(_scenario, _program, cluster):
         with trio.fail_after(PATIENCE_SECONDS):
@@ -84,53 +96,23 @@ def run_on_backend(name, source, seed, provider, script):
         patch.setattr(FakeHttpService, "any_request", provider.request)
         patch.setattr(limits, "JOB_CRASHES", 1000)  # no job is to blame for these kills
         patch.setattr(postgres_cluster if backend.on_postgres else simulated_cluster, "play", play)
-        record = _on_postgres if backend.on_postgres else backend.record
-        assert record(backend, specs, seed, SimpleNamespace(faults=()), None).crashes == []
+        crashes = backend.record(backend, specs, seed, SimpleNamespace(faults=()), None).crashes
+    assert crashes == [], crashes
     return results[0]
 
 
-def _on_postgres(backend, specs, seed, *scenario):
-    with postgres_cluster._server().database() as url, tempfile.TemporaryDirectory() as folder:
-        names = [database_name(url)]
+def on_postgres(backend, specs, seed, *scenario, backup=None):
+    with ExitStack() as stack, tempfile.TemporaryDirectory() as folder:
+        server = postgres_cluster._server()
+        urls = [stack.enter_context(server.database()) for _ in range(backend.databases)]
+        if backup:
+            run_quietly("restore", str(backup), "--database", " ".join(urls))
+        names = [*map(database_name, urls)]
         cluster = postgres_cluster.PostgresCluster(backend, specs, seed, names, Path(folder))
+        cluster.urls = urls
         return trio.run(cluster.run, *scenario, clock=cluster.clock)
 
 
-async def _drive(runs, rng, has_faults, cluster):
-    """Kill a node whenever some run is first seen at a step, and deploy after the first kill."""
-    seen = set(ENDS)
-    for run in runs:
-        if run % 2:
-            await call(cluster, run, "release", run)
-        await call(cluster, run + 1, "begin", run)
-    while True:
-        reports = {run: await call(cluster, run, "report", run) for run in runs}
-        states = {state for state, _ in reports.values()}
-        if states <= {*ENDS}:
-            return reports
-        if has_faults and states - seen:
-            await cluster.inject(fault("crash", rng.randrange(cluster.size)))
-            if seen == {*ENDS}:
-                await cluster.inject(fault("upgrade"))
-        seen |= states
-        for run in (run for run in runs if reports[run][0].startswith("w")):
-            await call(cluster, run + 2, "release", run)
-        await trio.sleep(POLL_SECONDS)
-
-
-def _ordered(effects):
-    """Return the effects with the parts of each fan-out, which have no order, sorted."""
-    groups = groupby(effects, lambda effect: effect[0])
-    return [sorted(group) if name[0] == "p" else [*group] for name, group in groups]
-
-
-def check_law(seed, backend, size=6, runs=range(4)):
-    """Assert that each run has the effects of its sequential reading."""
-    workflow, provider = RandomWorkflow(seed, size), Provider(seed)
-    assert [error.message for error in errors_of(workflow.source(), "2028")] == []
-    script = partial(_drive, runs, Random(seed), bool(BACKENDS[backend].faults))
-    for run, report in run_on_backend(backend, workflow.source, seed, provider, script).items():
-        *outcome, effects = workflow.expected(run)
-        made = [(name, n) for owner, name, n in provider.effects.values() if owner == run]
-        actual, expected = (report, _ordered(made)), (outcome, _ordered(effects))
-        assert actual == expected, f"run {run}:\n{actual}\n{expected}\n{workflow.source()}"
+def run_quietly(*command):
+    with redirect_stdout(StringIO()):
+        assert run_command([*command]) == 0
