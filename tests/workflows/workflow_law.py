@@ -117,12 +117,15 @@ class Trial:
     def _compare(self, run, report, provider):
         sent = [call for _, call in provider.sent if call[0] == run]
         before = [call for _, call in self._sent_before if call not in sent]
+        # An abort may forestall calls that the run had made between the backup and the restore.
+        forestalled = [call for call in before if call[1].split()[0] == report.aborted_step]
         facts, allowed = (run, report.notes, before + sent, provider.answered), []
         for reading in readings(self.workflow.python, *facts):
             # `keep` may delete a state while the node that is asked for it is down.
             state = reading.state if report.state == "new" else report.state
-            calls = [call for call in before if call in reading.calls] + sent
-            allowed.append((reading.state, reading.notes, _ordered(reading.calls)))
+            expected = [call for call in reading.calls if call not in forestalled]
+            calls = [call for call in before if call in expected] + sent
+            allowed.append((reading.state, reading.notes, _ordered(expected)))
             if (state, report.notes, _ordered(calls)) == allowed[-1]:
                 self.events.update(reading.events)
                 self.events[f"runs last seen as {report.state}"] += 1
