@@ -231,6 +231,7 @@ def test_an_adopted_run_is_not_aborted_while_its_old_node_may_continue_it(tmp_pa
     with shop(
         "step a: until rooms.has(1)", "on stop() { cancel flow(1) }", "[adopts]", tmp_path
     ) as app:
+        assert report(app) == ["a"]
         app.portal.value.deploy.status = {"versions": {"old": ["n1"], "new": ["n2"]}}
         with pytest.raises(SomaError, match="an old node may continue"):
             app.Shop.stop()
@@ -242,9 +243,9 @@ def test_an_adopted_run_is_not_aborted_while_its_old_node_may_continue_it(tmp_pa
 def test_the_log_gets_no_secret_of_a_run(caplog):
     with shop('step a: key()  fail(500, "card {id + 41}")', head="[encrypted]") as app:
         app.Shop.flow(1)
-        assert report(app, 3 * 3600) == ["a"]
-    assert "has failed permanently" in caplog.text
-    assert "card 42" not in caplog.text
+        with pytest.raises(SomaError, match="has failed permanently") as parked:
+            report(app, 3 * 3600)
+    assert "card 42" not in f"{caplog.text} {parked.value}"
 
 
 def test_keep_and_forget_touch_only_their_own_run():

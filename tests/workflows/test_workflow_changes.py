@@ -393,3 +393,10 @@ MARK, TRIED = 'notes.append("x")\n', 'let _ = try { notes.append("x") }\n'
 def test_changed_compensation_and_moved_code_are_never_silent(old, new, weight, text):
     findings = [x for x in compare(spec(old), spec(new)) if "step 'w'" in x.text and x.hint]
     assert [(x.weight, text in x.text) for x in findings] == [(weight, True)]
+
+
+@pytest.mark.parametrize(("test", "effects"), [("id > 0", "x"), ("id < 0", "failed")])
+def test_a_step_can_be_inserted_above_an_undo_in_a_branch(tmp_path, test, effects):
+    body = f"if {test} {{ {UNDO(MARK)} }}\n{W}"
+    begin(spec(body), tmp_path)
+    assert finish(spec(B + body), tmp_path)[0] == effects

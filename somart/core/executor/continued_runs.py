@@ -22,6 +22,9 @@ from ..txn.transaction import Transaction, fetched
 from ..values import Value
 from .transaction_loop import TransactionLoop
 
+Flags = dict[str, dict[str, str]]
+"""For each position, the stored names of the `undo` flags by this version's."""
+
 
 class ContinuedRuns(LoopExtension):
     """The positions of other versions that fit this one, as the schema check has found."""
@@ -31,13 +34,15 @@ class ContinuedRuns(LoopExtension):
     def __init__(self, app: Host, loop: TransactionLoop) -> None:
         self._app, self._loop = app, loop
         self._positions: dict[TableHandle, dict[str, str]] = {}
+        self._flags: dict[str, Flags] = {}
         self._own_stems: dict[str, str] = {}
         self._slots: dict[str, Slot] = {}
         """The slot of the runs, by this version's job stem of each step that continues some."""
         self.on_change: Callable[[], None] = lambda: None
 
-    def admit(self, table: str, positions: Mapping[str, str]) -> None:
+    def admit(self, table: str, positions: Mapping[str, str], flags: Flags) -> None:
         """Continue the runs in a table at each of `positions` as if they were at its value."""
+        self._flags.setdefault(table, {}).update(flags)
         slot = self._slot_of(table)
         if positions.keys() <= self._positions.get(slot.table, {}).keys():
             return
@@ -45,7 +50,9 @@ class ContinuedRuns(LoopExtension):
             self._loop.attach(self)
         if slot.table not in self._positions:
             self._positions[slot.table] = {}
-            slot.convert_reads(partial(_at_own_position, self._positions[slot.table]))
+            slot.convert_reads(
+                partial(_at_own_position, self._positions[slot.table], self._flags[table])
+            )
         self._positions[slot.table].update(positions)
         for other, own in positions.items():
             self._own_stems[w.queue_at(table, other)] = w.queue_at(table, own)
@@ -84,7 +91,7 @@ class ContinuedRuns(LoopExtension):
         if run.get(w.ABORTING) and (stored := transaction.base.get(table, key)):
             position = stored.value[w.POSITION]
             if self._positions[table].get(position) == run[w.POSITION]:
-                transaction.write(table, key, TableEntry({**run, w.POSITION: position}))
+                transaction.write(table, key, TableEntry({**stored.value, w.ABORTING: True}))
 
     def _keep_job_name(
         self, transaction: Transaction, outbox: TableHandle, key: Key, row: Value
@@ -100,6 +107,8 @@ class ContinuedRuns(LoopExtension):
             transaction.write(outbox, key, job_entry(key, job, position_of(row.get(RANK, ""))))
 
 
-def _at_own_position(positions: Mapping[str, str], run: Value) -> Value:
-    own = positions.get(run[w.POSITION])
-    return run if own is None else {**run, w.POSITION: own}
+def _at_own_position(positions: Mapping[str, str], flags: Flags, run: Value) -> Value:
+    if (own := positions.get(run[w.POSITION])) is None:
+        return run
+    renamed = {name: run.get(stored) for name, stored in flags[run[w.POSITION]].items()}
+    return {**run, **renamed, w.POSITION: own}

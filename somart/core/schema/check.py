@@ -134,7 +134,8 @@ class SchemaCheck:
             targets = [(change.was.position, change.continues_at) for change in changes]
             # Versions that differ only below a step share its position, and all must fit.
             unfit = {position for position, target in targets if not target}
-            runs.admit(table, {old: new for old, new in targets if old not in unfit})
+            flags = {x.was.position: x.renamed_flags(x.now) for x in changes if x.now}
+            runs.admit(table, {old: new for old, new in targets if old not in unfit}, flags)
             self._app.changed_calls.update(
                 queue_at(table, change.was.position) for change in changes if change.has_other_call
             )

@@ -96,7 +96,7 @@ class StepChange:
         """Return the former names of the `undo` blocks above a step, by their present ones.
 
         The name of a block changes with its first step, or without steps with the step above it.
-        In a branch it must stay, because it also names the flag that a run has stored.
+        A block that moves into a branch or out of one is another block.
         """
         was, kept = self.was, dict[str, str]()
         for name, contents in now.undo_contents.items():
@@ -105,7 +105,12 @@ class StepChange:
                     kept.setdefault(name, former)
         kept = {x: x for x in now.undos if x in was.undos and x not in kept.values()} | kept
         pairs = ((name, kept[name]) for name in now.undos if name in kept)
-        return {name: old for name, old in pairs if name == old or "?" not in name + old}
+        return {name: old for name, old in pairs if name.endswith("?") == old.endswith("?")}
+
+    def renamed_flags(self, now: StoredStep) -> dict[str, str]:
+        """Return the former flags of the renamed blocks in branches, by their present ones."""
+        renamed = ((x, old) for x, old in self.kept_undos(now).items() if x != old and x[-1] == "?")
+        return {w.UNDO_FLAG + name[:-1]: w.UNDO_FLAG + old[:-1] for name, old in renamed}
 
     def _changed_undos(self, now: StoredStep) -> list[str]:
         was, kept = self.was, self.kept_undos(now)
@@ -144,6 +149,7 @@ class StepChange:
     def _of_variables(self, now: StoredStep) -> Iterator[str]:
         kept = self.kept_undos(now).keys()
         unused = {name for name, undos in now.carried.items() if kept.isdisjoint(undos)}
+        unused |= self.renamed_flags(now).keys()
         lacking = [x for x in now.variables if x not in self.was.variables and x not in unused]
         yield from _phrases({"have not stored {}": [x for x in lacking if x[0] != "_"]})
         if any(name[0] == "_" for name in lacking):

@@ -75,6 +75,8 @@ def _values(change: StepChange, target: StoredStep, retyped: Collection[str]) ->
     for name in target.variables if change.keeps_jobs(target) else target.inputs:
         if name in retyped:
             yield f"{name}: {_UNDECIDED}"
+        elif former := change.renamed_flags(target).get(name):
+            yield f"{name}: old.{former}"
         elif name.startswith(w.UNDO_FLAG):
             if name.removeprefix(w.UNDO_FLAG) in change.was.undos:
                 yield f"{name}: true"

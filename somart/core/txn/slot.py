@@ -146,7 +146,7 @@ class Slot(ReleasedMethods):
             self.view = partial(_secret_view, self.view)
 
     def convert_reads(self, convert: Callable[[Value], Value]) -> None:
-        """Pass each row through a function before the program sees it."""
+        """Pass each stored row through a function before the program sees it."""
         from .translation import RowTranslation
 
         if (translation := self._translation) is None:
@@ -155,7 +155,7 @@ class Slot(ReleasedMethods):
             if self.rules.encrypted:
                 self.view = partial(_secret_view, self.view)
         read = translation.read
-        translation.read = lambda stored: convert(read(stored))
+        translation.read = lambda stored: read(convert(stored))
 
     def protect(self, policy: RowGuard) -> None:
         """Have policies check every write."""
