@@ -33,7 +33,7 @@ class Fingerprints:
         self._body = with_explicit_ends(flow)
         self._undos = [node.body for node in walk(self._body) if isinstance(node, n.Undo)]
         self._plain = {
-            statement.span: digest(ExpressionPrinter(None).stmt(rewrite(statement, _as_return)))
+            statement.span: digest(ExpressionPrinter(None).stmt(statement))
             for block in (self._body, *self._undos)
             for statement in _plain_statements(block)
             if self._may_have_effect(statement)
@@ -41,7 +41,7 @@ class Fingerprints:
 
     def _may_have_effect(self, statement: n.Stmt) -> bool:
         if not isinstance(statement, n.Let):
-            return not isinstance(statement, n.Break | n.Continue | n.End)
+            return not isinstance(statement, n.Break | n.Continue)
         return any(map(self._acts, walk(statement)))
 
     def _acts(self, node: n.Node) -> bool:
@@ -109,17 +109,17 @@ class Fingerprints:
         return digest(values)
 
 
-def _as_return(node: n.Node) -> n.Node:
-    """Give an end, as in `if blocked { abort }`, a form that the printer knows."""
-    return n.Return(n.Name(node.state or "abort")) if isinstance(node, n.End) else node
-
-
-def _is_plain(node: n.Node) -> bool:
-    return not any(isinstance(inner, n.Step | n.Undo) for inner in walk(node))
-
-
 def _plain_statements(block: n.Block) -> Iterator[n.Stmt]:
-    """Yield the outermost statements that contain no step or `undo`, outside `undo` blocks."""
-    for node in walk(block, lambda x: not (_is_plain(x) or isinstance(x, n.Undo))):
+    """Yield the statements outside `undo` blocks, and the conditions that may end a run.
+
+    Branches and loops are taken apart, so that a new step in one changes no other digest.
+    """
+
+    def is_compound(node: n.Node) -> bool:
+        return isinstance(node, n.Block | n.If | n.For | n.While) or has_boundary(node)
+
+    for node in walk(block, lambda x: is_compound(x) and not isinstance(x, n.Undo)):
         if isinstance(node, n.Block):
-            yield from filter(_is_plain, node.statements)
+            yield from (statement for statement in node.statements if not is_compound(statement))
+        elif isinstance(node, n.If) and any(isinstance(inner, n.End) for inner in walk(node)):
+            yield n.Ensure(node.condition, span=node.condition.span)

@@ -117,9 +117,9 @@ class RandomWorkflow:
         self.has_keep = rng.random() < 0.3
         self.python = re.sub(r"<\d+>", "", python.replace(gap, "flow.inserted()"))
         head = f"step {self.changed}:"
-        old = soma.replace(head, f"stamp(run)  {head}")
+        old = soma.replace(head, f"stamp(run)  {head}").replace(gap, f"stamp(run)  {gap} ")
         new = re.sub(rf'({head}.*) act(\(run, ".*?", )', r"\1 shifted\g<2>100 + ", old)
-        new = new.replace(gap, "stamp(run)  step inserted: sleep 300ms")
+        new = new.replace(gap, "step inserted: sleep 300ms")
         self._bodies = [re.sub(r" *<\d+>\n?", "", body) for body in (old, new)]
 
     def source(self, scale="", is_upgraded=False):
