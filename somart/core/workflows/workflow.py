@@ -121,7 +121,14 @@ class Workflow:
         return "" if entry is None else str(entry.value)
 
     def _prefetch(self, run: Value) -> None:
-        gather(partial(read, run) for read in (self.table.record, self._position, self._state))
+        if self.table.handle.remote:
+            key = self.runs.stored_key(text(run))
+            rows = (
+                (self.table.handle, key_beside(run)),
+                (self.runs.table, key),
+                (self.machine.table, key),
+            )
+            gather(partial(uncounted().get, *row) for row in rows)
 
     def step_of(self, run: Value) -> w.StepSpec | None:
         """Return the step that a run is at, if it has not ended and this version has that step."""
@@ -213,12 +220,12 @@ class Workflow:
             self.jobs.add(job)
             return
         run = job.args[0]
-        record, step = self._record(run), self.step_of(run)
+        record = self._record(run)
         if role == "call" and record.has_parts:
             notes = self._notes(run)
             notes.parts = notes.parts or NewParts(record.derived_key(), job)
             notes.parts.add(job)
-        elif role == "done" and step and step.kind == w.ALL:
+        elif role == "done" and (step := self.step_of(run)) and step.kind == w.ALL:
             self.jobs.enqueue(job, record, role, job.args[1])
         else:
             self.jobs.enqueue(job, record, role)
