@@ -33,15 +33,17 @@ from .failures import FallibleExecution, FallibleInterpreter, fits
 from .functions import key_number
 from .induction import FAILURES, Induction
 from .interpreter import Interpreter
+from .limits import WITNESSES
 from .properties import KEY, properties_of
 from .queries import GOAL, Fact, script_of
 from .row_facts import row_facts
 from .run_operations import may_be_failed_request
-from .solver import Solver
+from .solver import Script, Solver
 from .state import BEFORE, WRITTEN, State
 from .steps import Step, job_steps, start_hook_of, transactions_of, translate_steps
 from .tables import Table
 from .terms import FALSE, TRUE, Symbol, Term
+from .witnesses import Witnesses, choices_in, positions_in
 from .workflow_facts import workflow_facts
 
 ENTITY = t.apply(Symbol("input", "the entity"), "String")
@@ -55,6 +57,13 @@ class Reason(NamedTuple):
     span: Span | None
     reads_result: bool = False  # it concerns a callback that uses the result of its job
     needs_lost_access: bool = False
+
+
+class Attempt(NamedTuple):
+    """A client's call, and the condition that it advances the entity."""
+
+    run: FallibleExecution
+    goal: Term
 
 
 def _likeliest(reasons: Iterator[Reason]) -> Reason | None:
@@ -130,12 +139,44 @@ class LivenessModel:
         if formula is FALSE:
             return False
         with suppress(*FAILURES):
-            columns = (term for term in t.subterms([formula]) if t.has_role(term, "column"))
-            keys = dict.fromkeys((ENTITY, *(x.args[0] for x in columns if not x.args[0].free)))
-            known = (t.not_(t.substitute(fact.term, KEY, key)) for fact in given for key in keys)
-            self._solver.load(script_of(t.and_(formula, *known), self.context.tables.by_name), [])
+            self._solver.load(self._script(formula, given), [])
             return self._solver.check("true") != "unsat"
         return True
+
+    def _script(self, formula: Term, given: Sequence[Fact]) -> Script:
+        columns = (term for term in t.subterms([formula]) if t.has_role(term, "column"))
+        keys = dict.fromkeys((ENTITY, *(x.args[0] for x in columns if not x.args[0].free)))
+        known = (t.not_(t.substitute(fact.term, KEY, key)) for fact in given for key in keys)
+        return script_of(t.and_(formula, *known), self.context.tables.by_name)
+
+    def can_always_succeed(
+        self, waits: Term, calls: Sequence[Attempt], given: Sequence[Fact] = ()
+    ) -> bool:
+        """Return True only if one of the calls can reach its goal in each state with `waits`."""
+        success, choices, fixed = FALSE, set[Term](), set(t.subterms([waits]))
+        for run, goal in calls:
+            # The call has to succeed for any item of a List, so none needs to be selected.
+            premises = (x for x in run.premises if not positions_in(x))
+            commits = t.and_(*premises, run.alive, t.not_(self.rejection(run)), goal)
+            choices |= choices_in(commits, run) - fixed
+            success = t.or_(success, commits)
+            waits = t.and_(waits, *(x for x in run.premises if choices.isdisjoint(t.subterms([x]))))
+        witnesses = Witnesses(success, choices, [ENTITY, key_number(ENTITY)])
+        # A term with a sum has no name in a script, so each value is read through an alias.
+        aliases = {x: t.pure(f"alias {at}", x.sort) for at, x in enumerate(witnesses.terms)}
+        observed = t.and_(success, *(t.eq(alias, term) for term, alias in aliases.items()))
+        with suppress(*FAILURES):
+            for _ in range(WITNESSES):
+                if not self.is_possible(waits, given=given):
+                    return True
+                script = self._script(t.and_(waits, observed), given)
+                names = [script.name(alias) for alias in aliases.values()]
+                self._solver.load(script, [])
+                if self._solver.check("true") != "sat":
+                    break
+                values = dict(zip(aliases, self._solver.values(names), strict=True))
+                waits = t.and_(waits, t.not_(witnesses.condition(values)))
+        return False
 
     def invariants(self, facts: Sequence[Fact], steps: Sequence[Step]) -> list[Fact]:
         """Return those of the facts that none of the steps can ever make true."""
@@ -211,7 +252,10 @@ class MachineLiveness:
 
     @cached_property
     def _lemmas(self) -> list[Fact]:
-        """The facts that never hold, among the rules and guesses such as "it has no row"."""
+        return self._lemmas_for(())
+
+    def _lemmas_for(self, calls: Sequence[Execution]) -> list[Fact]:
+        """Return the facts that never hold, among the rules and guesses such as "it has no row"."""
         model, level = self._model, self._table.consistency
         if self._table.is_weak:
             return []
@@ -219,7 +263,7 @@ class MachineLiveness:
         movers = (
             run for run in runs if any(x.key and x.table is self._table for x in run.now.writes)
         )
-        read = {name for run in movers for name in run.tables_read}
+        read = {name for run in (*movers, *calls) for name in run.tables_read}
         shared = [x for x in self._context.tables if x.persistent and x.consistency == level]
         names = read.intersection(table.name for table in shared)
         guesses = [
@@ -336,6 +380,30 @@ class MachineLiveness:
             result.reasons += [entry] if entry else reasons.values()
             result.reasons.append(Reason("nothing leaves this state", self._machine.span))
         return result
+
+    def blocked_routes(self, state: str, routes: Sequence[Body]) -> Reason | None:
+        """Return a reason, unless one of the routes can advance any entity in a state."""
+        is_entered = any(edge.target == state for edge in self._machine.transitions)
+        if not is_entered:  # Nothing waits before its first transition.
+            return None
+        waits, calls = self._attempts(state, [self._steps[id(body.root)] for body in routes])
+        waits = t.and_(waits, BEFORE.has(self._table.name, ENTITY))
+        is_proved = partial(self._model.can_always_succeed, waits, calls)
+        if is_proved() or is_proved(self._lemmas_for([call.run for call in calls])):
+            return None
+        names = " or ".join(f"`{body.name}`" for body in routes)
+        text = f"for some data, no call of {names} is known to advance it"
+        return Reason(text, routes[0].root.span)
+
+    def _attempts(self, state: str, calls: Sequence[Step]) -> tuple[Term, list[Attempt]]:
+        """Return the condition that the entity waits for a client, and the run of each call."""
+        jobs = self._certain_jobs(self._jobs_leaving(state), state)[0]
+        runs = (self._model.run(call.action).run for call in calls)
+        idle = (t.not_(t.substitute(self._is_pending(job), KEY, ENTITY)) for job in jobs)
+        return t.and_(self._waits_in(state), *idle), [
+            Attempt(run, t.or_(self._has_moved(run.now.state), self._enqueues(run, jobs)))
+            for run in runs
+        ]
 
     # --- What is certain to advance it ------------------------------------------------------------
 

@@ -6,7 +6,7 @@ to be proved is that each outcome of that job commits and continues the run.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import cached_property, partial
 
 from somart.core.model.workflow_spec import ALL, NEW, UNTIL, StepSpec
@@ -19,7 +19,7 @@ from ..resolve.jobs import JobCall, is_outside
 from . import terms as t
 from .declared_types import argument
 from .failures import FallibleInterpreter
-from .liveness import ENTITY, Exits, Job, LivenessModel, MachineLiveness, Reason
+from .liveness import ENTITY, Attempt, Exits, Job, LivenessModel, MachineLiveness, Reason
 from .queries import Fact
 from .state import BEFORE
 from .steps import Step
@@ -142,16 +142,24 @@ class WorkflowLiveness(MachineLiveness):
 
     def _may_wake(self, call: Step, wake: Job, step: StepSpec) -> bool:
         """Return whether a call may satisfy a condition that did not hold before it."""
-
-        def action(code: FallibleInterpreter) -> None:
-            self._end(wake, wake.callee, code)
-            code.run.assume(t.not_(self._has_moved(code.run.now.state)))
-            call.action(code)
-            self._end(wake, wake.callee, code)
-
         read = self._steps[id(wake.callee.root)].run.tables_read
         if not any(write.table.name in read for write in call.run.now.writes):
             return False
-        run = self._model.run(action).run
-        has_moved = self._has_moved(run.now.state)
-        return self._is_reachable(self._waits_in(step.name), *run.premises, run.alive, has_moved)
+        waits, [(run, goal)] = self._attempts(step.name, [call])
+        return self._is_reachable(waits, *run.premises, run.alive, goal)
+
+    def _attempts(self, state: str, calls: Sequence[Step]) -> tuple[Term, list[Attempt]]:
+        """A run waits if a wake-up leaves it at its step. Another wake-up follows each call."""
+        job = self._named[self._spec.handlers["wake"]]
+        wake = partial(self._end, job, job.callee)
+
+        def action(call: Step, code: FallibleInterpreter) -> None:
+            wake(code)
+            call.action(code)
+            wake(code)
+
+        idle = self._model.run(wake).run
+        stays = t.and_(*idle.premises, idle.alive, t.not_(self._has_moved(idle.now.state)))
+        runs = (self._model.run(partial(action, call)).run for call in calls)
+        attempts = [Attempt(run, self._has_moved(run.now.state)) for run in runs]
+        return t.and_(self._waits_in(state), stays), attempts

@@ -95,6 +95,7 @@ class _Judge:
             else MachineLiveness(model, declared)
         )
         self._exits = cache(self._prover.exits)
+        self._blocked = cache(lambda x: self._prover.blocked_routes(x, self._exits(x).routes))
         self._entity, self._is_fair = with_article(entity_noun(results.machine)), results.is_fair
         self._has_liveness = any(x.prop and x.prop.kind in LIVENESS for x in results.verdicts)
         self.notes: list[Diagnostic] = []
@@ -111,7 +112,7 @@ class _Judge:
         if self._workflow:  # Its cycles are judged on the source, and its ends by the prover.
             verdict = PropertyVerdict(verdict.property, True, "no run gets stuck", prop=prop)
         if verdict.passed and not reasons:
-            return self._proved(verdict, states)
+            return self._without_call(verdict, states) or self._proved(verdict, states)
         # A route that can still advance the entity makes its wait no violation.
         finals = self._machine.declared.final or ()
         if self._workflow:
@@ -146,6 +147,17 @@ class _Judge:
             for state, own in exits.items()
             if own.reasons and not (own.routes and prop.kind == _NO_DEADLOCK.kind)
         }
+
+    def _without_call(
+        self, verdict: PropertyVerdict, states: Sequence[str]
+    ) -> PropertyVerdict | None:
+        """Return an inconclusive verdict if an entity may wait for a call that cannot succeed."""
+        for state in states:
+            if self._exits(state).routes and (reason := self._blocked(state)):
+                message = f"{self._entity} may remain in '{state}' forever: {reason.text}"
+                open_ = PropertyVerdict(verdict.property, True, message, inconclusive=True)
+                return replace(open_, prop=verdict.prop, is_about_graph=False, location=reason.span)
+        return None
 
     def _proved(self, verdict: PropertyVerdict, states: Sequence[str]) -> PropertyVerdict:
         exits = {state: self._exits(state) for state in states}

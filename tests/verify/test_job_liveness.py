@@ -188,6 +188,24 @@ def test_a_proof_names_the_route_that_a_client_must_call() -> None:
     assert dict(verdict.remarks)["needs"].endswith("`give_up` (DELETE /orders/{id}) in 'review'")
 
 
+@pytest.mark.parametrize(
+    ("condition", "verdict"),
+    [
+        ("paid[id] == n && len(note) > 3 && note != id && next_id() > 0", "proved"),
+        ("paid[id] == n && n > 0", "inconclusive"),
+        ("now() < (paid[id] ?? 0)", "inconclusive"),
+    ],
+)
+def test_a_route_must_be_able_to_succeed_for_all_data(condition: str, verdict: str) -> None:
+    pay = ROUTED.replace("String", "String, n: Int").replace('"last", 1', "id, n")
+    settle = f"""on settle(id: String, n: Int, note: String) [POST "/settle", role(clerk)] {{
+        require {condition} else 409 "no"
+        transition(id, "refused") }}"""
+    transitions = "new -> paying -> paid  paying -> review -> refused"
+    report = judged(pay, DONE, FAILED.replace("refused", "review"), settle, transitions=transitions)
+    assert verdict_of(report.verdicts[-1]) == verdict
+
+
 @pytest.mark.parametrize(("step", "verdict"), [(0, "violated"), (1, "inconclusive")])
 def test_a_cycle_is_a_violation_only_if_calls_repeat_it(step: int, verdict: str) -> None:
     timeout = f"""after 1min in paying {{

@@ -131,6 +131,16 @@ def test_termination_is_proved_but_not_for_the_twin(termination, body, old, new,
     assert reason in twin.message
 
 
+@pytest.mark.parametrize(
+    ("condition", "verdict"), [("refunds.has(id)", "proved"), ("refunds[id] == 1", "inconclusive")]
+)
+def test_a_wait_needs_a_call_that_can_always_succeed(termination, condition, verdict):
+    decide = """on decide(id: String, n: Int) [POST "/decisions"] {
+        require !refunds.has(id) else 409 "decided"
+        refunds.set(id, n) }"""
+    assert verdict_of(termination(source_of(f"step a: until {condition}", decide))) == verdict
+
+
 def test_a_goal_must_include_every_end(termination):
     verdict = termination(source_of(PAY), '[verify]\neventually = ["done"]\n')
     assert "'failed' forever" in verdict.message
