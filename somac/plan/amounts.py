@@ -133,9 +133,15 @@ def capacity_of(found: FoundSlot) -> int | None:
 
 
 class Amounts:
-    """The amounts in one call of an instance. A helper has those of its `arguments`."""
+    """The amounts in one call of an instance. A helper has those of its `arguments`.
 
-    def __init__(self, code: Code, instance: Instance, arguments: Mapping[Var, Amount]) -> None:
+    If it `is_lenient`, it trusts every constraint and count (see `ProgramCosts`).
+    """
+
+    def __init__(
+        self, code: Code, instance: Instance, arguments: Mapping[Var, Amount], is_lenient: bool
+    ) -> None:
+        self._is_lenient = is_lenient
         self._code, self._body, self._arguments = code, instance.body, arguments
         self._scopes = code.resolution.scopes(instance.body)
         self.known: dict[int, Amount] = {}
@@ -174,25 +180,53 @@ class Amounts:
             one.size.open or one.most.open or not one.most for one in map(self.of, names)
         )
 
-    def _constrained(self, node: n.Node, found: Amount) -> Amount:
+    def _constrained(self, node: n.Node, amount: Amount) -> Amount:
         """Apply the constraints of a parameter, field or setting, as in `n: Int [ge(1), le(9)]`."""
         var, handler = self._scopes.var(node), self._body.handler
         ref = None
         if isinstance(node, n.Field) and self._code.types.of(node.target).kind == "Record":
             ref = self._code.types.of(node).ref
+            if ref and ref.constraints and not (self._is_lenient or self._is_validated(node)):
+                return amount
         elif name := setting_read(node):
             ref = self._code.program.settings[name].field.type
         elif var and handler and var.origin == "param" and var.writes == 1:
             ref = handler.params[self._scopes.function.variables.index(var)].type
-        for one in ref.constraints if ref else ():
-            match one.name, one.args:
+        for constraint in ref.constraints if ref else ():
+            match constraint.name, constraint.args:
                 case "ge" | "gt", (n.Int(value),):
-                    found = found._replace(least=value + (one.name == "gt"))
+                    amount = amount._replace(least=value + (constraint.name == "gt"))
                 case "le" | "lt", (n.Int(value),):
-                    found = found._replace(most=_smallest([found.most, Bound.of(value)]))
+                    amount = amount._replace(most=_smallest([amount.most, Bound.of(value)]))
                 case "max_length", (n.Int(value),):
-                    found = found._replace(size=_smallest([found.size, Bound.of(value)]))
-        return found
+                    amount = amount._replace(size=_smallest([amount.size, Bound.of(value)]))
+        return amount
+
+    def _is_validated(self, field: n.Field) -> bool:
+        key = self._code.types.of(field.target).name, field.name
+        return self._is_input(field.target) or key not in self._code.replaced_fields(self._body)
+
+    def _is_input(self, node: n.Node) -> bool:
+        """Return whether a value comes unchanged from the request or from a slot."""
+        match node:
+            case n.Name() if (var := self._scopes.var(node)) and var.writes == 1:
+                if value := self._code.definition(self._body, var):
+                    return self._is_input(value)
+                is_called = self._arguments or id(self._body.root) in self._code.recursive
+                params = self._scopes.function.variables[: len(self._body.params)]
+                return var in params and not is_called
+            case n.Binary("??", left, right):
+                fails = self._code.types.of(right).kind == "Never"
+                return self._is_input(left) and (fails or self._is_input(right))
+            case n.Field(target) | n.Method(target, n.INDEX | "get", (_,)):
+                is_row = self._code.resolution.slot(self._body, target) is not None
+                return is_row or self._is_input(target)
+        return False
+
+    def may_be_omitted(self, end: n.Node) -> bool:
+        """Return whether the end of a `slice` may be `()`, which selects all the rest."""
+        static = self._code.types.of(end)
+        return not self._is_lenient and bool(static.absence or static.kind == "Unit")
 
     def _derived(self, node: n.Node) -> Amount | None:
         match node:
@@ -220,7 +254,9 @@ class Amounts:
         if not args or (name == "map" and not self._code.function(self._body, args[-1])):
             return None
         if name in ("take", "top", "bottom", "slice") and len(args) == 2 + (name == "slice"):
-            return _list(_smallest([self.of(args[0]).size, self.of(args[-1]).most]))
+            size, count = self.of(args[0]).size, self.of(args[-1])
+            is_limit = count.is_natural and not (name == "slice" and self.may_be_omitted(args[-1]))
+            return _list(_smallest([size, count.most]) if is_limit or self._is_lenient else size)
         if items_of(name, len(args)) in (Items.SOME, Items.EACH):
             return _list(self.of(args[0]).size)
         if name in ("len", "count"):
@@ -231,12 +267,12 @@ class Amounts:
             case "min", [a, b]:
                 return _number((a | b).least, _smallest([a.most, b.most]))
             case "max", [a, b]:
-                lows = (one.least for one in (a, b) if one.least is not None)
+                lows = (x.least for x in (a, b) if x.least is not None)
                 return _number(max(lows, default=None), a.most | b.most)
             case "clamp", [_, low, high]:
                 return _number(low.least, high.most)
-            case "range", [low, high] if found := _operation("-", high, low):
-                return _list(found.most)
+            case "range", [low, high] if length := _operation("-", high, low):
+                return _list(length.most)
         return None
 
 

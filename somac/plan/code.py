@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import cached_property
 from typing import NamedTuple
 
@@ -12,6 +13,7 @@ from ..frontend.printer import expr_text
 from ..frontend.program import Program
 from ..frontend.slot_operations import OPERATIONS
 from ..resolve.bodies import Body
+from ..resolve.call_syntax import literal_string
 from ..resolve.effects import Operation, effects_of
 from ..resolve.name_resolution import BuiltinCall, FoundSlot, HandlerCall, Target
 from ..resolve.policies import bypasses, restricting
@@ -47,6 +49,7 @@ class Code:
         self.graph, self.resolution = self.effects.graph, self.effects.resolution
         self.types = infer(program)
         self._summaries: dict[int, Effect] = {}
+        self._replaced: dict[int, set[tuple[str, str]]] = {}
 
     def source(self, body: Body, node: n.Node) -> Source | None:
         """Return the slot whose rows `node` lists, if it does."""
@@ -119,6 +122,27 @@ class Code:
             return node
         found = self.definition(body, self.resolution.scopes(body).var(node))
         return found if isinstance(found, n.Lambda) else None
+
+    def replaced_fields(self, body: Body) -> set[tuple[str, str]]:
+        """Return each record and field that a spread may replace in a call that runs `body`.
+
+        The result of a spread keeps the record's type, but nothing validates its constraints.
+        """
+        if id(body.root) not in self._replaced:
+            bodies = self.graph.reachable(self.graph.reaching([body]))
+            self._replaced[id(body.root)] = {x for other in bodies for x in self._spreads(other)}
+        return self._replaced[id(body.root)]
+
+    def _spreads(self, body: Body) -> Iterator[tuple[str, str]]:
+        for node in self.resolution.nodes(body):
+            match self.builtin(body, node):
+                case "with", (base, *pairs):
+                    names = [literal_string(key) or "" for key in pairs[::2]]
+                case "merge", (base, update):
+                    names = list(self.types.declarations.fields(self.types.of(update)) or ())
+                case _:
+                    continue
+            yield from ((x.name, name) for x in self.types.of(base).options for name in names)
 
     # --- effects ----------------------------------------------------------------------------------
 

@@ -71,11 +71,19 @@ def _hidden_work(growth: Growth, text: str, node: n.Node, warns: bool = False) -
 
 
 class ProgramCosts:
-    """The costs of a program's bodies. `properties` gives those of a slot, also implied ones."""
+    """The costs of a program's bodies. `properties` gives those of a slot, also implied ones.
+
+    If it `is_lenient`, it trusts counts and constraints that nothing has validated. Releases did,
+    so that decides whether a false `[bounded]` still compiles, but never a verdict.
+    """
 
     def __init__(
-        self, plans: ProgramPlans, properties: Callable[[n.Slot], Collection[str]]
+        self,
+        plans: ProgramPlans,
+        properties: Callable[[n.Slot], Collection[str]],
+        is_lenient: bool = False,
     ) -> None:
+        self.is_lenient = is_lenient
         self.plans, self.code, self.properties = plans, plans.code, properties
         self.calls: dict[Instance, _CallCost] = {}
         """The latest call of each instance, in which the stages that it has deferred are costed."""
@@ -85,14 +93,14 @@ class ProgramCosts:
         """Whether these are the costs for a caller under policies."""
         self.kept: tuple[n.Slot, ...] = ()
         """The slots in which a job keeps the right to a row, so that no policy selects a range."""
-        self.has_shared_cells = any(is_shared(plans.program, one) for one in plans.program.live)
+        self.has_shared_cells = any(is_shared(plans.program, x) for x in plans.program.live)
 
     def of(self, body: Body) -> Cost:
         """Return the cost of calling a body from outside."""
         instance, rights = self.plans.pipelines.of(body), rights_of(self.plans.program)
         cost = self.of_call(instance, ())[0] if rights.is_restricted(body) else _FREE
         if rights.is_restricted(body) and rights.kept_slots(body):
-            of_job = ProgramCosts(self.plans, self.properties)
+            of_job = ProgramCosts(self.plans, self.properties, self.is_lenient)
             of_job.kept = rights.kept_slots(body)
             cost |= of_job.of_call(instance, ())[0]
         if rights.may_be_system(body):
@@ -160,7 +168,7 @@ class ProgramCosts:
         """The costs of code that runs as the system, as policies and rules do."""
         if not self.is_restricted:
             return self
-        costs = ProgramCosts(self.plans, self.properties)
+        costs = ProgramCosts(self.plans, self.properties, self.is_lenient)
         costs.is_restricted = False
         return costs
 
@@ -203,7 +211,7 @@ class _CallCost:
         self._scopes = costs.code.resolution.scopes(instance.body)
         self._batching = batched_reads(costs.code.program)
         given = zip(self._scopes.function.variables[: len(self._body.params)], args, strict=False)
-        self.amounts = Amounts(costs.code, instance, dict(given))
+        self.amounts = Amounts(costs.code, instance, dict(given), costs.is_lenient)
         self._prefetched: list[Bound] = []  # the lookups that each enclosing loop batches
         self._known: dict[int, Cost] = {}
 
@@ -609,19 +617,21 @@ class _QueryCost:
 
     def _limit(self) -> tuple[Bound, Cost]:
         """Return the rows up to the end of the page. A negative count would mean all rows."""
-        found, assumed = ZERO, _FREE
+        rows, assumed = ZERO, _FREE
         for instance, stage in self._case.pipeline.stages:
             method, args, amounts = stage.method, stage.args, self._costs.calls[instance].amounts
             if method in ("item", "slice") and isinstance(args[0], n.Int) and len(args) == 1:
-                found += Bound.of(max(args[0].value + 1, -args[0].value))
+                rows += Bound.of(max(args[0].value + 1, -args[0].value))
             elif method in ("drop", "nth"):
-                found += amounts.of(args[0]).most + Bound.of(method == "nth")
+                rows += amounts.of(args[0]).most + Bound.of(method == "nth")
+            elif method == "slice" and amounts.may_be_omitted(args[-1]):
+                return rows, self._costs.scan(self._slot[1], self._read)
             elif method in ("take", "top", "bottom", "slice"):
-                found += amounts.of(args[-1]).most
-                for arg in (one for one in args if not amounts.of(one).is_natural):
+                rows += amounts.of(args[-1]).most
+                for arg in (x for x in args if not amounts.of(x).is_natural):
                     if isinstance(arg, n.Int):
-                        return found, self._costs.scan(self._slot[1], self._read)
+                        return rows, self._costs.scan(self._slot[1], self._read)
                     assumed += _unbounded(Growth.BOUNDED, f"if {text_of(arg)} >= 0", arg)
             elif stage.ends:
-                found += ONE
-        return found, assumed
+                rows += ONE
+        return rows, assumed

@@ -291,6 +291,32 @@ def test_hidden_work_fails_the_check_but_still_compiles(handler, properties, tmp
 
 
 @pytest.mark.parametrize(
+    ("body", "valid", "invalid"),
+    [
+        ("slice(row.path, 0, X) |> map(k => s[k])", "3", "-1"),
+        ("slice(row.path, 0, X) |> map(k => s[k])", "end ?? 3", "end"),
+        ("s.values |> slice(0, X)", "end ?? 3", "end"),
+        ("take(row.path, X) |> map(k => s[k])", "clamp(n, 0, 3)", "min(n, 3)"),
+        ("let new = { ...page, limit: n }\n s.values |> take(X.limit)", "page", "new"),
+        ("let new = { ...row, limit: n }\n s.values |> take(min(X.limit, 5))", "row", "new"),
+        ("_list({ ...page, X })", "path: []", "limit: n"),
+        ("_list(merge(page, { X }))", "path: []", "limit: n"),
+    ],
+)
+def test_a_bound_rests_only_on_what_was_validated(body, valid, invalid):
+    text = f"""cell type Page {{ path: List<Int>, limit: Int [ge(1), le(20)] }}
+    cell A {{ memory {{ s: Map<Int, Page> [persistent] }}
+        on _list(page: Page) {{ s.values |> take(page.limit) }}
+        on f(page: Page, n: Int, end: Int? [ge(0), le(9)]) [bounded] {{
+            let row = s[n] ?? fail(404, "missing")
+            {body} }} }}"""
+    for part, expected in ((valid, []), (invalid, ["W471"])):
+        loaded = load_text(text.replace("X", part), "app.cell", edition=LATEST).program
+        reported = [x.code for x in check(loaded, Manifest())]
+        assert [x for x in reported if x[0] == "E" or x == "W471"] == expected
+
+
+@pytest.mark.parametrize(
     ("narrowing", "warns"),
     [("true", True), ("r.paid", True), ("r.id > 3", True), ("r.id == 3", False)],
 )

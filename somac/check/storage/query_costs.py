@@ -118,17 +118,20 @@ def _remedy(cause: Cause) -> str:
 
 
 def _unbounded(program: Program, body: Body) -> Iterator[Diagnostic]:
-    causes = costs_of(program).of(body).causes
+    costs = costs_of(program)
+    causes = costs.of(body).causes
     if not causes:
         return
-    cause = max(causes, key=lambda one: (not one.compiles, one.growth))
+    lenient = ProgramCosts(costs.plans, costs.properties, is_lenient=True).of(body)
+    cause = max(causes, key=lambda x: (not x.compiles, x.growth))
     problem, fix = f"it {cause.text}", f"{_remedy(cause)}, or remove `{BOUNDED}`"
     if not cause.growth:
         problem = f"only {cause.text}: a negative count selects all rows"
         fix = "constrain the parameter, as in `limit: Int [ge(0), le(100)]`, or use `clamp`"
     message = f"handler '{body.name}' is [{BOUNDED}], but {problem}"
-    if cause.compiles and body.handler is not None:
-        message = f"handler '{body.name}' is [{BOUNDED}], but it {cause}"
+    if all(x.compiles for x in lenient.causes) and body.handler is not None:
+        if cause.growth:
+            message = f"handler '{body.name}' is [{BOUNDED}], but it {cause}"
         yield replace(warning("W471", message, body.handler, fix), edits=_removal(body.handler))
     else:
         yield error("E471", "other", message, n.Node(span=cause.span), fix)
