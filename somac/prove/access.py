@@ -8,23 +8,29 @@ from __future__ import annotations
 
 import math
 from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
 from copy import copy
 from dataclasses import replace
 
 from ..frontend import nodes as n
 from ..frontend.program import Program
 from ..manifest import Manifest
-from ..resolve.absence_checks import AbsenceCheck
+from ..resolve.absence_checks import AbsenceCheck, HiddenRead
 from ..resolve.bodies import Body
+from ..resolve.policies import policies_of, restricting
+from ..resolve.rights import rights_of
 from . import assumptions
 from . import terms as t
 from .context import Context
 from .descriptions import LemmaPrinter
 from .execution import Execution, Unmodelled, gap_of
+from .induction import FAILURES
 from .interpreter import Interpreter
 from .limits import RULE_RESOURCES
+from .policy_comparison import gains_of
 from .properties import Property, properties_of
 from .prover import Effort, Outcome, Prover
+from .queries import script_of
 from .results import Obstacle, Proof
 from .solver import Solver
 from .state import BEFORE
@@ -34,6 +40,10 @@ from .terms import FALSE, TRUE, Term
 from .values import NULL, Value
 
 
+def _table_of(number: int, checks: Sequence[AbsenceCheck]) -> Table:
+    return Table(f"passed checks {number}", "taken", checks[0].entry.cell, True, None)
+
+
 class AccessProver:
     """The proofs about some groups of checks, which are numbered in order."""
 
@@ -41,12 +51,9 @@ class AccessProver:
         self, program: Program, manifest: Manifest, groups: Sequence[Sequence[AbsenceCheck]]
     ) -> None:
         context = self._context = Context(program, manifest)
-        self._validates, self._groups = manifest.serve.types != "loose", groups
+        self._validates, self._groups = manifest.serve.types != "loose", list(groups)
         self._properties = properties_of(context, manifest)
-        self._tables = [
-            Table(f"passed checks {at}", "taken", checks[0].entry.cell, True, None)
-            for at, checks in enumerate(groups)
-        ]
+        self._tables = [_table_of(at, checks) for at, checks in enumerate(groups)]
         self._probes: list[list[Step]] = []
         self._steps = translate_steps(context, self._validates, self._read)
         # Lemmas are proved for one order of transactions, which only these tables share.
@@ -78,6 +85,42 @@ class AccessProver:
                     probe.run = Execution("access", context.types)
                     probe.run.write_anything([table], gap_of(error))
                 yield probe
+
+    def compare_outcomes(self, scoped: Sequence[AbsenceCheck]) -> list[list[AbsenceCheck]]:
+        """Add and return a group for each call and slot whose comparison needs lemmas, or fails.
+
+        The `scoped` queries may be meant to depend on the policy, and have warnings of their own.
+        """
+        skipped = {(id(check.entry.root), id(check.read.slot)) for check in scoped}
+        context, program, solver = self._context, self._context.program, Solver()
+        hiding = {id(x.slot): x.slot for x in policies_of(program) if restricting(program, x.slot)}
+        slots, groups = list(hiding.values()), []
+        for step in (*transactions_of(context, self._validates), *job_steps(context, True)):
+            if not (slots and step.body and rights_of(program).is_restricted(step.body)):
+                continue
+            for slot, gain in zip(slots, gains_of(context, step, slots), strict=True):
+                is_claimed = (id(step.body.root), id(slot)) not in skipped
+                if is_claimed and gain is not FALSE and self._is_possible(gain, solver):
+                    read = HiddenRead(slot, None, column="")
+                    groups.append([AbsenceCheck(step.body, read, step.body.root, False)])
+                    self._add_group(groups[-1], step, gain)
+        return groups
+
+    def _is_possible(self, condition: Term, solver: Solver) -> bool:
+        with suppress(*FAILURES):
+            solver.load(script_of(condition, self._context.tables.by_name), [])
+            return solver.check("true") != "unsat"
+        return True
+
+    def _add_group(self, checks: list[AbsenceCheck], step: Step, gain: Term) -> None:
+        table, probe = _table_of(len(self._groups), checks), copy(step)
+        probe.run, probe.args = Execution("access", self._context.types), []
+        probe.run.tables_read = dict.fromkeys(t.tables_of(gain))
+        with probe.run.when(gain):
+            probe.run.write(table, t.EMPTY, NULL, checks[0].condition)
+        self._groups.append(checks)
+        self._probes.append([probe])
+        self._claims.append(self._claim(table))
 
     def _claim(self, table: Table) -> Property:
         """Return the property that a table stays empty."""

@@ -32,12 +32,14 @@ _OF_STORING = (READ, "insert", "update")
 class PolicyMemory(Memory):
     """The memory that the caller of an execution sees. Without one, it is that of the system.
 
-    `hidden` is the condition that the latest read has missed a row.
+    `hidden` is the condition that the latest read has missed a row. `revealed` has, by the id of a
+    slot, a condition under which its read policies hide nothing.
     """
 
     def __init__(self, code: Evaluator) -> None:
         super().__init__(code)
         self.hidden = FALSE
+        self.revealed: dict[int, Term] = {}
 
     @contextmanager
     def as_system(self) -> Iterator[None]:
@@ -65,7 +67,8 @@ class PolicyMemory(Memory):
             else:
                 rows = dict.fromkeys(filter(None, (old, new)))
                 conditions += (self._holds(policy, table, key, row) for row in rows)
-        return t.and_(*conditions)
+        is_revealed = self.revealed.get(id(self._tables.owners[table.name]), FALSE)
+        return t.or_(t.and_(*conditions), is_revealed if operation == READ else FALSE)
 
     def _holds(self, policy: RowPolicy, table: Table, key: Term, *rows: Value) -> Term:
         run, caller, before = self._run, self._run.caller, self._run.now

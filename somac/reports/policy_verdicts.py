@@ -56,7 +56,10 @@ def policy_verdicts(
 ) -> PolicyVerdicts:
     """Prove what is cheap to prove, search for faults, and try harder to prove the rest."""
     groups, gaps, budget = _groups(program), policy_gaps(program), budget or SearchBudget()
-    prover = AccessProver(program, manifest, groups) if groups else None
+    hides_rows = any(restricting(program, policy.slot) for policy in policies_of(program))
+    prover, checked = AccessProver(program, manifest, groups) if hides_rows else None, len(groups)
+    scoped = [check for check, *_ in groups if is_scoped_query(program, check)]
+    groups += prover.compare_outcomes(scoped) if prover else ()
     proofs = prover.prove(range(len(groups)), False) if prover else {}
     unproved = [at for at, proof in proofs.items() if budget.thorough or not proof.proved]
     examples, idle = AccessResults([], [])
@@ -65,7 +68,7 @@ def policy_verdicts(
         checks = [check for at in unproved for check in groups[at]]
         examples, idle = find_faults(program, manifest, checks, gaps, budget)
     claimed = [at for at in proofs if not is_scoped_query(program, groups[at][0])]
-    refuted = {one.calls[-1].handler for one in examples if one.fault.kind == HIDDEN_ROW}
+    refuted = {x.calls[-1].handler for x in examples if x.fault.kind == HIDDEN_ROW}
     retried = [
         x for x in claimed if not proofs[x].proved and groups[x][0].entry.name not in refuted
     ]
@@ -77,11 +80,14 @@ def policy_verdicts(
     proofs |= prover.prove(retried, True, is_required) if prover else {}
     verdicts = PolicyVerdicts([], [], list(_notes(program)))
     for policy in policies_of(program):
-        own = [
-            proofs[at] for at in claimed if policy in restricting(program, groups[at][0].read.slot)
-        ]
-        proof = _joined(policy, own, gaps)
+        own = [at for at in claimed if policy in restricting(program, groups[at][0].read.slot)]
+        proof = _joined(policy, [proofs[at] for at in own], gaps)
         finding, *others = _findings(program, _finding(policy, proof, idle), policy, examples)
+        required = _joined(policy, [proofs[at] for at in own if at < checked], gaps)
+        if proof.obstacle and required.proved and finding.verdict == ENFORCED:
+            # A comparison also fails for a harmless fallback, which `[proved]` has always accepted.
+            hint = "hint", f"no proof, because {proof.obstacle.message}"
+            finding, proof = replace(finding, remarks=finding.remarks or (hint,)), required
         verdicts.results.append((finding, proof))
         verdicts.warnings.extend(others)
     return verdicts

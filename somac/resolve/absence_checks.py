@@ -32,7 +32,7 @@ _LONGEST_TEXT = 200  # texts can double with each `let`
 _INLINED_CALLS = 400  # per entry; beyond it, every read of a callee counts as a check
 _WHEN_MISSING: dict[str, Outcome] = {"get": None, "has": False, "delete": False, "len": 0}
 _WHEN_MISSING |= dict.fromkeys(("values", "keys", "list"), EMPTY)
-_ACTIONS = (Effect.CHANGES | Effect.SEND) & ~Effect.COMMIT
+ACTIONS = (Effect.CHANGES | Effect.SEND) & ~Effect.COMMIT
 
 
 @dataclass(eq=False)
@@ -201,7 +201,7 @@ class _Finder:
             parts = tuple(one.text for one in args)
             return result._replace(parts=parts, constant=UNKNOWN if args else EMPTY)
         if isinstance(node, n.Propagate):
-            self._arm(node, result, True, _ACTIONS)
+            self._arm(node, result, True, ACTIONS)
         return self._performed(operation, args, self._new(result)) if operation else result
 
     def _note_search(self, name: str, args: list[Flow]) -> None:
@@ -218,7 +218,8 @@ class _Finder:
     def _performed(self, operation: Operation, args: list[Flow], result: Flow) -> Flow:
         self._trigger(operation.effects)
         slot, outcome = self._read_by(operation)
-        if slot is None or not restricting(self._program, slot):
+        sees_all = any(is_exempt(frame.body) for frame in self._frames)
+        if slot is None or sees_all or not restricting(self._program, slot):
             return result
         name = f"{id(slot)}[{args[0].text if args else self._new().text}]"
         if operation.name in ("set", "append"):
@@ -246,7 +247,9 @@ class _Finder:
 
     def _call(self, body: Body, args: Sequence[Flow]) -> Flow:
         is_running = any(frame.body.root is body.root for frame in self._frames)
-        if is_exempt(body) or body.native or is_running:
+        # Without policies, a body can only miss the rows that its caller has read for it.
+        is_unaffected = is_exempt(body) and not any(arg.absent for arg in args)
+        if is_unaffected or body.native or is_running:
             self._trigger(self._effects.summary(body))
             return self._new(*args)
         self._calls += 1
@@ -353,7 +356,7 @@ class _Finder:
             armed += self._exits(node, test, [arm.body], [x.body for x in node.arms[at + 1 :]])
             exits.append(self._side(node, test, True, arm.body))
             self._present = self._given(test, False)
-            self._arm(node, test, False, _ACTIONS)
+            self._arm(node, test, False, ACTIONS)
         self._armed[first:] = [x for x in self._armed[first:] if x[1].condition is not node] + armed
         return self._merged(exits, tests)
 
@@ -367,7 +370,7 @@ class _Finder:
         """Run the code for one outcome of a test. Acting because a row is missing is a check."""
         before, start = self._present, len(self._armed)
         self._frames[-1].tested.append(test)
-        self._arm(node, test, holds, _ACTIONS)
+        self._arm(node, test, holds, ACTIONS)
         end, self._present = len(self._armed), self._given(test, holds)
         result = _Exit(self._value(code), self._present)
         del self._armed[start:end]
@@ -400,11 +403,13 @@ class _Finder:
         """Yield the checks by which a missing row avoids a branch that rejects or ends the call."""
         body, graph = self._frames[-1].body, self._effects.graph
         for holds, avoided in ((False, then), (True, otherwise)) if test.absent else ():
-            own = [one for root in avoided for one in walk(root)]
-            callees = graph.reachable(x.callee for one in own for x in graph.edges_at(body, one))
-            reached = (*own, *(one for callee in callees for one in self._resolution.nodes(callee)))
-            leaves = any(isinstance(one, n.Return | n.Break | n.Continue) for one in own)
-            wanted = _ACTIONS if leaves else Effect.NONE
+            own = [x for root in avoided for x in walk(root)]
+            callees = graph.reachable(edge.callee for x in own for edge in graph.edges_at(body, x))
+            reached = (*own, *(x for callee in callees for x in self._resolution.nodes(callee)))
+            leaves = any(isinstance(x, n.Return | n.Break | n.Continue) for x in own)
+            wanted = ACTIONS if leaves else Effect.NONE
+            if any(map(_withholds, own)):
+                wanted |= Effect.READ_SLOT
             wanted = Effect.IMPURE if any(map(_rejects, reached)) else wanted
             yield from ((read, check, wanted) for read, check in self._favouring(node, test, holds))
 
@@ -442,6 +447,14 @@ def _text(node: n.Node, name: str, args: list[Flow]) -> str:
         name = repr([part if isinstance(part, str) else None for part in node.parts])
     is_known = isinstance(node, n.Call | n.ListLit | n.Str | n.Hole)
     return f"{name}({', '.join(one.text for one in args)})" if is_known else ""
+
+
+def _withholds(node: n.Node) -> bool:
+    """Return whether a statement returns an empty result, instead of the data that follows."""
+    match node:
+        case n.Return(None | n.Unit() | n.ListLit(()) | n.Str("") | n.Call("map", ())):
+            return True
+    return False
 
 
 def _rejects(node: n.Node) -> bool:

@@ -213,6 +213,27 @@ def test_a_check_that_a_hidden_row_passes_is_violated(tmp_path: Path, name: str)
     assert finding.startswith(f"fail: `try_{name}` succeeds for user")
 
 
+@pytest.mark.parametrize(
+    "body",
+    ["_act(notes[id])", "if notes.has(id) { return [] }\n totals.values |> take(5)"],
+    ids=["bypass", "read"],
+)
+def test_a_proof_does_not_rest_on_finding_no_check(tmp_path, monkeypatch, body):
+    act = 'on _act(x: Note?) [bypass_policies] { require x == () else 403 "no"  totals.set("", 1) }'
+    program, manifest = loaded(write(tmp_path, {"it": body}, act))
+    assert "W129" in [x.code for x in check(program, manifest)]
+    monkeypatch.setattr("somac.reports.policy_verdicts.absence_checks", lambda _: [])
+    monkeypatch.setattr("somac.reports.policy_verdicts.find_faults", lambda *_: ([], []))
+    results = policy_verdicts(program, manifest).results
+    assert [finding.verdict for finding, _ in results] == ["enforced", "proved", "proved"]
+
+
+def test_a_fallback_has_no_proof_but_fails_nothing(verify):
+    required = 'policy "required" [read, proved] for note in notes { note.owner == caller.user }'
+    code, report = verify("notes[id]?.id ?? totals[name]", required)
+    assert (code, verdicts(report)['policy "required"']) == (0, "enforced")
+
+
 def test_a_query_that_may_be_meant_for_own_rows_gets_a_warning(tmp_path: Path) -> None:
     [finding] = findings(write(tmp_path, {"it": f'require notes.len < 1 else 409 "full"\n {ACT}'}))
     assert finding.startswith("warning: `try_it` succeeds for user")
