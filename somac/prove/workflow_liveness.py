@@ -20,6 +20,7 @@ from . import terms as t
 from .declared_types import argument
 from .failures import FallibleInterpreter
 from .liveness import ENTITY, Attempt, Exits, Job, LivenessModel, MachineLiveness, Reason
+from .properties import KEY
 from .queries import Fact
 from .state import BEFORE
 from .steps import Step
@@ -54,10 +55,17 @@ class WorkflowLiveness(MachineLiveness):
 
     @cached_property
     def _run_lemmas(self) -> list[Fact]:
-        """The few facts about a run's own row, which suffice for most proofs."""
+        """The few facts about a run's own rows, which suffice for most proofs."""
         names = [] if self._table.is_weak else [self._table.name, self._runs]
-        steps = self._model.steps
-        return self._model.invariants(workflow_facts(self._context, steps, names), steps)
+        steps, tables = self._model.steps, self._context.tables
+        rows, guesses = tables.followed.get(self._table), []
+        if names and rows and rows.consistency == self._table.consistency:
+            # Its fields decide whether a route may delete it, and no new row may take its key.
+            names.append(rows.name)
+            ids = (x for x in tables if x.kind == "ids" and x.consistency == rows.consistency)
+            unused = (t.not_(BEFORE.has(x.name, KEY)) for x in ids)
+            guesses = [Fact(t.and_(BEFORE.has(rows.name, KEY), x), home=rows.name) for x in unused]
+        return self._model.invariants(guesses + workflow_facts(self._context, steps, names), steps)
 
     def _is_reachable(self, *conditions: Term) -> bool:
         is_possible = partial(self._model.is_possible, *conditions)

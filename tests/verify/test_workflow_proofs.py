@@ -151,6 +151,23 @@ def test_an_enforced_rule_may_park_a_run(termination):
     assert verdict_of(termination(source_of(f"{PAY} charges.set(id, cents)", rule))) != "proved"
 
 
+def test_a_row_may_be_deleted_before_its_run_starts(termination):
+    source = """cell Claims [user] {
+        memory { drafts: Map<Int, Bool> [persistent] }
+        policy "anyone" for is_draft in drafts { true }
+        on create() [POST "/claims"] { drafts.set(next_id(), true) }
+        on discard(id: Int) [DELETE "/claims"] { if drafts[id] == true { drafts.delete(id) } }
+        on submit(id: Int) [PUT "/claims"] {
+            require drafts[id] == true else 409 "not a draft"
+            drafts.set(id, false)
+            payout(id)
+        }
+        workflow payout(id: Int) [rows(drafts)] { step waiting: sleep 1d }
+    }"""
+    assert verdict_of(termination(source)) == "proved"
+    assert "lose its state" in termination(source.replace("id, false", "id, true")).message
+
+
 def test_a_run_must_not_lose_the_row_of_its_state(termination):
     source = source_of(f"charges.set(id, cents)\n{PAY}", "MORE", "[rows(charges)]")
     erase = 'on erase(id: String) [DELETE "/orders/{id}"] { charges.delete(id) }'
