@@ -33,7 +33,7 @@ from .conditions import Condition, operands_of, parts_of
 from .descriptions import Extent, column_text, extent_of, full_extent, selection_text
 from .pipelines import Instance, Pipeline, Run
 from .policy_filters import PolicyFilter
-from .program_plans import Case, ProgramPlans, cases_of
+from .program_plans import Case, ProgramPlans
 from .stages import Demand
 from .termination import FOR, WHILE, open_repetitions
 from .verdicts import Cause, Cost, Growth
@@ -174,7 +174,7 @@ class ProgramCosts:
 
     def cases(self, run: Run) -> Iterator[Case]:
         """Yield the cases of a query that code with these rights can run."""
-        for case in cases_of(run):
+        for case in self.plans.cases(run):
             policies = case.pipeline.policies
             if not policies or case.is_restricted == self.is_restricted:
                 yield case

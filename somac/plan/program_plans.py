@@ -105,7 +105,9 @@ class ProgramPlans:
         self.pipelines = pipelines_of(program)
         self.code = self.pipelines.code
         self._layouts: dict[int, Layout] = {}
-        self.helpers = {id(one.body) for one in unrouted_handlers(program) if not is_published(one)}
+        self._plans: dict[tuple[Layout, Shape], Plan] = {}
+        self._cases: dict[int, tuple[Run, list[Case]]] = {}  # holds each run, to reserve its id
+        self.helpers = {id(x.body) for x in unrouted_handlers(program) if not is_published(x)}
         self.bodies = self._used_bodies()
         rules = (part for x in self.bodies if x.kind == "rule" for part in rule_parts(program, x))
         row_by_row = {id(stage) for part in rules for stage in part.stages}
@@ -121,8 +123,8 @@ class ProgramPlans:
         self.referring: dict[Read, Index] = {}
         """The index that finds the rows from which a read of an enforced rule takes its key."""
         for read in (read for _, part in enforced_parts(program) for read in part.reads):
-            if found := referring_columns(self.code, read):
-                self.referring[read] = self._index_from(*found)
+            if referring := referring_columns(self.code, read):
+                self.referring[read] = self._index_from(*referring)
 
     def _index_from(self, slot: FoundSlot, columns: q.Columns) -> Index:
         """Return an index with one entry per row that begins with some columns, or add one."""
@@ -164,7 +166,16 @@ class ProgramPlans:
         steps = case.pipeline.steps
         if case.is_restricted or is_spread(case.source.slot):  # these need the rows themselves
             steps = tuple(step._replace(packed="") for step in steps)
-        return Plan(self.layout(case.source.slot), steps, shape_of(case.clauses))
+        key = layout, shape = self.layout(case.source.slot), (steps, shape_of(case.clauses))
+        if key not in self._plans:
+            self._plans[key] = Plan(layout, *shape)
+        return self._plans[key]
+
+    def cases(self, run: Run) -> list[Case]:
+        """Return the cases of a query, which double with each optional condition."""
+        if id(run) not in self._cases:
+            self._cases[id(run)] = run, list(cases_of(run))
+        return self._cases[id(run)][1]
 
     def packaged(self, slot: FoundSlot) -> dict[str, str]:
         """Return the access paths for each shape of a slot's queries, as its package holds them."""
@@ -185,7 +196,7 @@ class ProgramPlans:
     def _shapes(self) -> dict[int, dict[Shape, None]]:
         """The distinct shapes of the queries, by the id of their slot."""
         shapes: dict[int, dict[Shape, None]] = {}
-        for case in (case for _, _, run in self.runs for case in cases_of(run)):
+        for case in (case for _, _, run in self.runs for case in self.cases(run)):
             shape = case.pipeline.steps, shape_of(case.clauses)
             shapes.setdefault(id(case.source.slot[1]), {})[shape] = None
         return shapes
@@ -220,18 +231,16 @@ class ProgramPlans:
         wanted: list[tuple[Index, Case]] = []
         by_slot: dict[tuple[int, int, bool], list[list[Case]]] = {}
         for (body, _, run), is_restricted in product(self.runs, (False, True)):
-            if cases := [case for case in cases_of(run) if case.is_restricted == is_restricted]:
+            if cases := [case for case in self.cases(run) if case.is_restricted == is_restricted]:
                 key = id(body.root), id(cases[0].source.slot[1]), is_restricted
                 by_slot.setdefault(key, []).append(cases)
         claims = (x for x in self.bodies if x.handler and BOUNDED in x.handler.annotations)
         bounded = {id(body.root) for body in self.code.graph.reachable(claims)}
         for (root, _, _), queries in by_slot.items():
             choose = self._for_bounds if root in bounded else self._added_up
-            wanted += (
-                one for case in choose(queries) for one in product(self._missing(case), [case])
-            )
+            wanted += (x for case in choose(queries) for x in product(self._missing(case), [case]))
         # Of an order that is wanted in both directions, newest first is the commoner.
-        wanted.sort(key=lambda one: (*_priority(one[0]), one[0]))
+        wanted.sort(key=lambda x: (*_priority(x[0]), x[0]))
         for index, case in wanted:
             layout = self.layout(case.source.slot)
             if index in self._missing(case) and index not in layout.indexes:
@@ -275,12 +284,12 @@ class ProgramPlans:
         """Keep the indexes that plans read, and the declared ones that none of those extends."""
         used: dict[int, tuple[FoundSlot, set[Index]]] = {}
         for _, _, run in self.runs:
-            for case in cases_of(run):
+            for case in self.cases(run):
                 slot = case.source.slot
                 used.setdefault(id(slot[1]), (slot, set()))[1].update(self.plan(case).indexes)
         for key, (slot, needed) in used.items():
-            columns, layout = {one.columns for one in needed}, self._layouts[key]
-            needed.update(one for one in self.declared(slot) if one.columns not in columns)
+            columns, layout = {x.columns for x in needed}, self._layouts[key]
+            needed.update(x for x in self.declared(slot) if x.columns not in columns)
             self._layouts[key] = layout._replace(indexes=tuple(sorted(needed)))
 
     def _missing(self, case: Case) -> list[Index]:
