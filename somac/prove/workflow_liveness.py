@@ -6,7 +6,7 @@ to be proved is that each outcome of that job commits and continues the run.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import cached_property, partial
 
 from somart.core.model.workflow_spec import ALL, NEW, UNTIL, StepSpec
@@ -19,7 +19,8 @@ from ..resolve.jobs import JobCall, is_outside
 from . import terms as t
 from .declared_types import argument
 from .failures import FallibleInterpreter
-from .liveness import ENTITY, Exits, Job, LivenessModel, MachineLiveness, Reason
+from .liveness import ENTITY, Attempt, Exits, Job, LivenessModel, MachineLiveness, Reason
+from .properties import KEY
 from .queries import Fact
 from .state import BEFORE
 from .steps import Step
@@ -54,10 +55,17 @@ class WorkflowLiveness(MachineLiveness):
 
     @cached_property
     def _run_lemmas(self) -> list[Fact]:
-        """The few facts about a run's own row, which suffice for most proofs."""
+        """The few facts about a run's own rows, which suffice for most proofs."""
         names = [] if self._table.is_weak else [self._table.name, self._runs]
-        steps = self._model.steps
-        return self._model.invariants(workflow_facts(self._context, steps, names), steps)
+        steps, tables = self._model.steps, self._context.tables
+        rows, guesses = tables.followed.get(self._table), []
+        if names and rows and rows.consistency == self._table.consistency:
+            # Its fields decide whether a route may delete it, and no new row may take its key.
+            names.append(rows.name)
+            ids = (x for x in tables if x.kind == "ids" and x.consistency == rows.consistency)
+            unused = (t.not_(BEFORE.has(x.name, KEY)) for x in ids)
+            guesses = [Fact(t.and_(BEFORE.has(rows.name, KEY), x), home=rows.name) for x in unused]
+        return self._model.invariants(guesses + workflow_facts(self._context, steps, names), steps)
 
     def _is_reachable(self, *conditions: Term) -> bool:
         is_possible = partial(self._model.is_possible, *conditions)
@@ -142,16 +150,24 @@ class WorkflowLiveness(MachineLiveness):
 
     def _may_wake(self, call: Step, wake: Job, step: StepSpec) -> bool:
         """Return whether a call may satisfy a condition that did not hold before it."""
-
-        def action(code: FallibleInterpreter) -> None:
-            self._end(wake, wake.callee, code)
-            code.run.assume(t.not_(self._has_moved(code.run.now.state)))
-            call.action(code)
-            self._end(wake, wake.callee, code)
-
         read = self._steps[id(wake.callee.root)].run.tables_read
         if not any(write.table.name in read for write in call.run.now.writes):
             return False
-        run = self._model.run(action).run
-        has_moved = self._has_moved(run.now.state)
-        return self._is_reachable(self._waits_in(step.name), *run.premises, run.alive, has_moved)
+        waits, [(run, goal)] = self._attempts(step.name, [call])
+        return self._is_reachable(waits, *run.premises, run.alive, goal)
+
+    def _attempts(self, state: str, calls: Sequence[Step]) -> tuple[Term, list[Attempt]]:
+        """A run waits if a wake-up leaves it at its step. Another wake-up follows each call."""
+        job = self._named[self._spec.handlers["wake"]]
+        wake = partial(self._end, job, job.callee)
+
+        def action(call: Step, code: FallibleInterpreter) -> None:
+            wake(code)
+            call.action(code)
+            wake(code)
+
+        idle = self._model.run(wake).run
+        stays = t.and_(*idle.premises, idle.alive, t.not_(self._has_moved(idle.now.state)))
+        runs = (self._model.run(partial(action, call)).run for call in calls)
+        attempts = [Attempt(run, self._has_moved(run.now.state)) for run in runs]
+        return t.and_(self._waits_in(state), stays), attempts

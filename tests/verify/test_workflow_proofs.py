@@ -131,6 +131,16 @@ def test_termination_is_proved_but_not_for_the_twin(termination, body, old, new,
     assert reason in twin.message
 
 
+@pytest.mark.parametrize(
+    ("condition", "verdict"), [("refunds.has(id)", "proved"), ("refunds[id] == 1", "inconclusive")]
+)
+def test_a_wait_needs_a_call_that_can_always_succeed(termination, condition, verdict):
+    decide = """on decide(id: String, n: Int) [POST "/decisions"] {
+        require !refunds.has(id) else 409 "decided"
+        refunds.set(id, n) }"""
+    assert verdict_of(termination(source_of(f"step a: until {condition}", decide))) == verdict
+
+
 def test_a_goal_must_include_every_end(termination):
     verdict = termination(source_of(PAY), '[verify]\neventually = ["done"]\n')
     assert "'failed' forever" in verdict.message
@@ -139,6 +149,23 @@ def test_a_goal_must_include_every_end(termination):
 def test_an_enforced_rule_may_park_a_run(termination):
     rule = 'rule "positive" [enforced] for cents in charges { cents > 0 }'
     assert verdict_of(termination(source_of(f"{PAY} charges.set(id, cents)", rule))) != "proved"
+
+
+def test_a_row_may_be_deleted_before_its_run_starts(termination):
+    source = """cell Claims [user] {
+        memory { drafts: Map<Int, Bool> [persistent] }
+        policy "anyone" for is_draft in drafts { true }
+        on create() [POST "/claims"] { drafts.set(next_id(), true) }
+        on discard(id: Int) [DELETE "/claims"] { if drafts[id] == true { drafts.delete(id) } }
+        on submit(id: Int) [PUT "/claims"] {
+            require drafts[id] == true else 409 "not a draft"
+            drafts.set(id, false)
+            payout(id)
+        }
+        workflow payout(id: Int) [rows(drafts)] { step waiting: sleep 1d }
+    }"""
+    assert verdict_of(termination(source)) == "proved"
+    assert "lose its state" in termination(source.replace("id, false", "id, true")).message
 
 
 def test_a_run_must_not_lose_the_row_of_its_state(termination):
