@@ -14,6 +14,8 @@ from functools import partial
 from typing import NamedTuple
 
 from somart.core.errors import CONFLICT, FINAL, REQUIRE_FAILED, SomaError
+from somart.core.policies.rights import CHECKER, call_as
+from somart.core.txn.transaction import CURRENT
 
 from ..frontend.lazy_dataclass import Frozen
 from .actions import ActionGenerator
@@ -297,7 +299,10 @@ class StateSearch:
     def _decided(self, state: State) -> Decided:
         if not self._open:
             return []
-        return decided_by(self._world, state, self._actions.ids(state), self._open)
+        # This runs in the transaction of a call, whose policies would hide rows from the rules.
+        check = partial(decided_by, self._world, state, self._actions.ids(state), self._open)
+        decided: Decided = call_as(CHECKER, CURRENT.get().cause, check)
+        return decided
 
     def _judge(self, found: Decided, steps: tuple[TraceEvent, ...]) -> None:
         for prop, why in found:

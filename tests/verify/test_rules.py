@@ -217,3 +217,31 @@ def test_partial_exploration_does_not_pass(tmp_path: Path) -> None:
     assert line.startswith("pass never both: holds in all ")
     assert "proved" not in line
     assert not Path("never").exists()
+
+
+WALLETS = """cell Wallets [user] {
+    memory {
+        wallets: Map<String, Int> [persistent]
+        totals: Map<String, Int> [persistent, public]
+    }
+    policy "private" for (user, w) in wallets { user == caller.user }
+    rule "r" %s
+    on top_up(req: Request) [POST "/deposits"] {
+        wallets.set(req.user, (wallets[req.user] ?? 0) + 1)
+        totals.set("paid", (totals["paid"] ?? 0) + 1)
+    }
+}"""
+
+
+@pytest.mark.parametrize(
+    ("rule", "status"),
+    [
+        ('sum(wallets.values) == (totals["paid"] ?? 0)', "pass"),
+        ("len(wallets.values) < 2", "fail"),
+        ("for old -> new in totals { new == sum(wallets.values) }", "pass"),
+    ],
+)
+def test_a_rule_sees_the_rows_that_policies_hide(tmp_path: Path, rule: str, status: str) -> None:
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    [line] = told(tmp_path, WALLETS % rule, SearchBudget(seconds=0.02))
+    assert line.startswith(status)
