@@ -21,6 +21,7 @@ from ..resolve.policies import policies_of
 from ..resolve.python_modules import python_calls
 from ..verify import verify
 from ..verify.data_rules import has_properties, with_rules
+from ..verify.findings import TIMED_OUT
 from ..verify.json_report import summary
 from ..verify.model_cache import ModelCache
 from ..verify.report import PropertyVerdict, VerifyReport
@@ -56,7 +57,9 @@ def verification_of(unit: CompilationUnit, everything: bool) -> Summary:
                 return required
             # A required proof may rest on the other rules.
             report = with_verdicts(report, program, manifest, None, False, cache)
-    store_verdicts(path, program, manifest, complete := summary(report))
+    complete = summary(report)
+    if TIMED_OUT not in report.advice:
+        store_verdicts(path, program, manifest, complete)
     return complete
 
 

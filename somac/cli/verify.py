@@ -186,6 +186,7 @@ class _VerifyRun:
         from ..load import load
         from ..manifest import load_manifest
         from ..verify import verify
+        from ..verify.findings import TIMED_OUT
         from ..verify.json_report import summary
         from .certificate_cache import store_verdicts
 
@@ -223,8 +224,9 @@ class _VerifyRun:
                 report = self.with_rules(report, program, manifest, found, calls)
         if self.has_errors(report.diagnostics):
             return None
-        self.sources = None if self.mistakes else _sources(programs)
-        if len(programs) == 1 and not (self.mistakes or (self.exploration and report.passed)):
+        is_cacheable = not self.mistakes and TIMED_OUT not in report.advice
+        self.sources = _sources(programs) if is_cacheable else None
+        if len(programs) == 1 and is_cacheable and not (self.exploration and report.passed):
             store_verdicts(self.paths[0], programs[0], manifest, summary(report))
         return replace(
             report, diagnostics=(*about_manifest, *report.diagnostics), compiles=compiles

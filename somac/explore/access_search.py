@@ -81,6 +81,7 @@ def find_faults(
     with closing(ProgramExplorer(program, manifest)) as explorer, explorer.model(ALONE, ()) as node:
         search = _Search(program, node.actions, node.start, checks, gaps)
         search.run(budget)
+        budget.pace.timed_out |= node.world.meter.timed_out
     return AccessResults(
         sorted(search.found.values(), key=_rank), sorted({x.info.name for x in search.idle})
     )

@@ -16,7 +16,7 @@ from somart.core.model.program_spec import SourceMap
 from ..frontend.program import Program, handlers_of
 from ..frontend.source import Span
 from ..verify.finding_messages import join_names
-from ..verify.findings import Finding
+from ..verify.findings import TIMED_OUT, Finding
 from .lost_updates import LostUpdate
 from .properties import StateProperty
 from .results import CombinedResults, SearchBounds
@@ -84,6 +84,8 @@ class FindingFormatter:
         broken = seen.broken.get(name)
         if broken is not None:
             return self._trace_finding(prop, broken)
+        if seen.timed_out:
+            return TracedFinding("warning", TIMED_OUT, name, location)
         coverage = describe_bounds(seen.bounds)
         if prop.is_goal:
             sure = seen.alone.whole or (seen.closed and not seen.alone.guessed)
@@ -227,16 +229,25 @@ def _caller_options(step: TraceEvent) -> Iterator[str]:
 
 def describe_bounds(bounds: SearchBounds, brief: bool = False) -> str:
     """Describe the limits of a search. `brief` omits those that another one has already stated."""
-    states = "the only state" if bounds.states == 1 else f"all {bounds.states:,} states"
-    steps = "any number of steps" if bounds.exhausted else count(bounds.steps, "step")
-    text = f"in {states} that {steps} reach{'es' * (bounds.exhausted or bounds.steps == 1)}"
-    if not bounds.exhausted and bounds.longest > bounds.steps:
-        text += f" and in samples of up to {bounds.longest:,} steps"
+    text = _describe_depth(bounds)
     limits = [f"{'id' if len(bounds.ids) == 1 else 'ids'} {join_names(bounds.ids, 'and')}"]
     limits += [] if brief else ["sampled values"]
     if bounds.stand_ins and not brief:
         limits.append(f"stubs for {', '.join(bounds.stand_ins)}")
     return f"{text}, with {', '.join(limits if bounds.ids else limits[1:])}".removesuffix(", with ")
+
+
+def _describe_depth(bounds: SearchBounds) -> str:
+    """Say "all states" only if no call was left out, since another value may fail at any depth."""
+    samples = f"in samples of up to {count(bounds.longest, 'step')}"
+    if bounds.sampled:
+        return samples if bounds.longest else "in the initial state"
+    states = "the only state" if bounds.states == 1 else f"all {bounds.states:,} states"
+    if bounds.exhausted:
+        return f"in {states} that any number of steps reaches"
+    verb = "reaches" if bounds.steps == 1 else "reach"
+    text = f"in {states} that {count(bounds.steps, 'step')} {verb}"
+    return f"{text} and {samples}" if bounds.longest > bounds.steps else text
 
 
 def _python(functions: Sequence[str]) -> str:

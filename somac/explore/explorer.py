@@ -70,13 +70,13 @@ class ExplorationResult(Frozen):
     """The result of an exploration.
 
     `diagnostics` report malformed properties, in which case nothing was explored. `notes` say what
-    was skipped. `late` is set if the search ran out of budget. `failures` is as in `PriorResults`.
+    was skipped. `timed_out` is as in `WorkMeter`, and `failures` as in `PriorResults`.
     """
 
     findings: tuple[TracedFinding, ...] = ()
     diagnostics: tuple[Diagnostic, ...] = ()
     notes: tuple[str, ...] = ()
-    late: bool = False
+    timed_out: bool = False
     failures: Sequence[Sequence[str]] = ()
 
 
@@ -100,7 +100,8 @@ def explore(
         if seen.alone.dry:
             findings += tuple(reporter.stuck(*found) for found in explorer.stuck())
         failures = [[step.title for step in call.steps] for call in seen.alone.failing]
-        return ExplorationResult(findings, (), tuple(explorer.notes()), seen.alone.late, failures)
+        timed_out = explorer.world.meter.timed_out
+        return ExplorationResult(findings, (), tuple(explorer.notes()), timed_out, failures)
     finally:
         explorer.close()
 
@@ -197,6 +198,7 @@ class ProgramExplorer:
             idle={one.name: self._idle([one]) for one in _applicable(props, ALONE, prior)},
             lost_updates=self._lost_updates(usual),
             rejections={self._parts[at]: error for at, (_, error) in self.world.rejections.items()},
+            timed_out=self.world.meter.timed_out,
         )
 
     def _first_rounds(self, budget: SearchBudget, props: list[StateProperty]) -> Done:

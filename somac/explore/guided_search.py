@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
+from decimal import Decimal
 from functools import partial
 from random import Random
 from typing import Any
@@ -137,6 +138,7 @@ class GuidedSearch:
         self._contested: dict[int, Visit] = {}
         """The calls of users in the last walk that a rival will repeat, by the code they ran."""
         self._contests: Counter[int] = Counter()
+        self._list_sizes: set[tuple[EntryPoint, int]] = set()
         self._seeds: list[Trace] = []
         self._attempts = self._last_progress = self._epoch_end = 0
         self._width, self._large = 1, False
@@ -397,6 +399,7 @@ class GuidedSearch:
                 self._needs[entry] = self._needs.get(entry, visit.features) & visit.features
                 written = self._features.of(self._model.facts(reached.state, node) - facts)
                 self._supplies[entry] = self._supplies.get(entry, written) & written
+                self._sweep_numbers(visit, node, entry, args)
                 break
         self._rates[entry].add(reached is not None)
         if (
@@ -408,6 +411,22 @@ class GuidedSearch:
         if reached is not None and entry.info.requests and self._rng.random() < ECHOED:
             return self._by_other_users(reached, node, entry)
         return reached
+
+    def _sweep_numbers(
+        self, visit: Visit, node: int, entry: EntryPoint, args: tuple[object, ...]
+    ) -> None:
+        """Try each candidate number in the first call that commits with a List of some size.
+
+        Several valid items are rare, and so is an amount that cannot be divided among them.
+        """
+        size = max((len(set(map(repr, arg))) for arg in args if type(arg) is list), default=0)
+        if size < 2 or (entry, size) in self._list_sizes:
+            return
+        self._list_sizes.add((entry, size))
+        for at, values in enumerate(entry.values):
+            for number in (x for x in values or () if type(x) in (int, float, Decimal)):
+                action = self._sampler.call(entry, (*args[:at], number, *args[at + 1 :]))
+                self._try_call(visit, node, action)
 
     def _newest_rows(self, visit: Visit, node: int) -> State:
         """Return the last written row of each table, so that an id and its owner go together."""

@@ -388,6 +388,7 @@ class ModelWorld:
             self._note_rejection(error)
             return ActionResult(self.state, as_soma_error(error))
         except HandlerTimeout:
+            self.meter.timed_out = True
             return ActionResult(self.state, SomaError(ENDLESS, INTERNAL))
         finally:
             self.watchdog.busy = False

@@ -16,8 +16,8 @@ SOME = 256
 SPARE = 1.25
 """The factor by which random walks may exceed the memory limit, which stored states have used up.
 """
-SLACK = 2.0
-"""The factor by which CPU time may exceed nominal time, for slow machines and handlers."""
+GRACE, SLACK = 10.0, 10.0
+"""The safety limit for slow handlers: `GRACE` CPU seconds plus `SLACK` times the nominal time."""
 
 SECONDS = 1.0
 """CPU time allowed for one call. A typical call takes a few microseconds."""
@@ -26,11 +26,13 @@ SECONDS = 1.0
 class WorkMeter:
     """A clock that counts work, so that a search ends at the same point on every machine.
 
-    `work` is in nominal microseconds: each operation adds its typical duration.
+    `work` is in nominal microseconds: each operation adds its typical duration. `timed_out` is set
+    once CPU time has ended a call or advanced this clock, so that results depend on the machine.
     """
 
     def __init__(self) -> None:
         self.work = 0
+        self.timed_out = False
         self._begin = time.thread_time()
 
     @contextmanager
@@ -41,8 +43,10 @@ class WorkMeter:
         self._begin += time.thread_time() - begin
 
     def seconds(self) -> float:
-        """Return the nominal time so far."""
-        return max(self.work / 1e6, (time.thread_time() - self._begin) / SLACK)
+        """Return the nominal time so far, or more if the safety limit is exceeded."""
+        nominal, measured = self.work / 1e6, (time.thread_time() - self._begin - GRACE) / SLACK
+        self.timed_out |= measured > nominal
+        return max(nominal, measured)
 
 
 @dataclass(eq=False, repr=False)
@@ -59,6 +63,8 @@ class ExplorationMonitor:
     stopped: bool = False
     full: bool = False
     """Whether the last search ended because it ran out of memory."""
+    timed_out: bool = False
+    """Whether a limit on CPU time has cut the search for faults of policies short."""
     _checked_at: int = 0
 
     def continues(self, states: int, depth: int) -> bool:

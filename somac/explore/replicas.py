@@ -315,9 +315,9 @@ def search_replicas(model: ReplicaModel, budget: SearchBudget) -> SearchResult:
                 budget.pace.continues(len(traces), found.depth) and len(traces) <= budget.states
             )
             if meter.seconds() > end or not model.props or not continues:
-                found.late = bool(model.props)
                 return found
         found.depth += 1
+        found.sampled |= found.guessed or not actions.complete
         level = after
         found.states = len(traces)
     found.whole = not level and actions.complete

@@ -54,9 +54,9 @@ class PriorResults(Frozen):
 class SearchBounds(Frozen):
     """The limits within which a search found no violation.
 
-    All sequences of up to `steps` steps were tried, and they reach `states` states. `exhausted`
-    means that longer ones reach no others. `longest` is the length of the longest sampled sequence.
-    `sampled` means that clients could send other values. `stand_ins` names what was simulated.
+    The sequences of up to `steps` steps reach `states` states. `exhausted` means that longer ones
+    reach no others. `longest` is the length of the longest sampled sequence. `sampled` means that
+    other steps are possible than those tried. `stand_ins` names what was simulated.
     """
 
     ids: tuple[str, ...]
@@ -90,6 +90,7 @@ class CombinedResults(Frozen):
     idle: Mapping[str, Handlers]
     lost_updates: tuple[LostUpdate, ...]
     rejections: Mapping[CoverageBlock, SomaError]
+    timed_out: bool = False
 
 
 def combine_results(

@@ -55,8 +55,11 @@ def traces_of_tests(model: NodeModel) -> Iterator[Trace]:
     for cell, test in tests[:TESTS_MAX]:
         recorder = _Recorder(model)
         model.world.watchdog.busy = True
-        with suppress(_TooLong, HandlerTimeout, *FAILURES):
-            getattr(cell, test.method)(recorder)
+        try:
+            with suppress(_TooLong, *FAILURES):
+                getattr(cell, test.method)(recorder)
+        except HandlerTimeout:
+            model.world.meter.timed_out = True
         model.world.watchdog.busy = False
         yield tuple(recorder.trace)
 

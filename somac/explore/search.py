@@ -116,13 +116,11 @@ class SearchResult:
     calls: int = 0
     longest: int = 0
     """The length of the longest trace that was sampled."""
-    late: bool = False
-    """Whether the search had to stop while a property was still undecided."""
     dry: bool = False
     """Whether the frontier became empty, even if some states were skipped."""
     ids: tuple[str, ...] = ()
     sampled: bool = False
-    """Whether clients could send values other than those tried."""
+    """Whether other arguments, callers or outcomes are possible than those tried."""
     guessed: bool = False
     """Whether handlers used server responses or random numbers."""
     passed: set[int] = field(default_factory=set)
@@ -183,9 +181,9 @@ class StateSearch:
                 reached = self._successors(state)
                 after += filter(self._has_new_shape, reached) if self._quick else reached
                 if self._should_stop(begin):
-                    found.late = bool(self._open)
                     return found
             found.depth += 1
+            found.sampled |= self._unseen or not self._actions.complete
             level = after
             found.states = len(self._parents)
         found.dry = not level

@@ -75,7 +75,7 @@ class SearchCache:
         """Store new findings, and return them with those of the properties that were skipped."""
         findings = result.findings
         names = [finding.prop for finding in findings if finding.prop]
-        if len(set(names)) == len(names):
+        if len(set(names)) == len(names) and not result.timed_out:
             for finding in findings:
                 if finding.prop in self._keys.keys() - self.open and not finding.is_malformed:
                     entry = self._entry(finding, finding.prop in proved)

@@ -21,7 +21,7 @@ from ..verify.data_rules import (
     manifest_line,
     with_rules,
 )
-from ..verify.findings import ENFORCED, INCONCLUSIVE, PROVED, TESTED, VIOLATED, Finding
+from ..verify.findings import ENFORCED, INCONCLUSIVE, PROVED, TESTED, TIMED_OUT, VIOLATED, Finding
 from ..verify.model_cache import ModelCache
 from ..verify.report import PropertyVerdict, VerifyReport
 from ..verify.waiting_states import LIVENESS
@@ -77,6 +77,8 @@ def with_verdicts(
         if on_verdict and policies_of(ruled):
             on_verdict("the policies", "verifying")
         report = _with_policies(report, ruled, manifest, budget)
+    if found.timed_out and TIMED_OUT not in report.advice:
+        report = replace(report, advice=(*report.advice, TIMED_OUT))
     judge = _Judge(ruled, manifest, proofs)
     findings = [judge.decide(one) for one in found.findings if is_complete or one.stuck]
     return with_blocked_entities(
@@ -95,9 +97,13 @@ def _with_policies(
     """Add the verdicts on policies."""
     if not policies_of(program):
         return report
+    from ..explore import SearchBudget
     from .policy_verdicts import policy_verdicts
 
+    budget = budget or SearchBudget()
     results, warnings, notes = policy_verdicts(program, manifest, budget)
+    if budget.pace.timed_out:
+        notes.append(TIMED_OUT)
     judge, findings = _Judge(program, manifest, {}), list(report.findings)
     for found, proof in results:
         remarks = tuple(_hints(proof.obstacle) if proof.obstacle else _proof_remarks(proof, False))

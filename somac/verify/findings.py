@@ -10,6 +10,8 @@ from ..frontend.source import Span
 PROVED, TESTED, VIOLATED, INCONCLUSIVE = "proved", "tested", "violated", "inconclusive"
 ENFORCED = "enforced"
 """Replaces "tested" and "inconclusive" for a rule that holds because violations are rejected."""
+TIMED_OUT = "a limit on CPU time cut the search short, so it may have missed violations"
+"""A report with this advice depends on the machine, and is not cached."""
 
 
 class Finding(Frozen):

@@ -154,3 +154,54 @@ SAFE = """cell Safe {
 )
 def test_the_public_calls_of_tests_lead_to_starting_points(tests, status):
     assert first_finding(SAFE + tests, 100).status == status
+
+
+GROUPS = """cell type Member { group: Int, user: String, balance: Decimal }
+cell type Invite { group: Int, email: String [email] }
+cell Groups [user] {
+    memory {
+        groups: Map<Int, Int> [persistent]
+        members: Map<(Int, String), Member> [persistent]
+        invites: Map<UUID, Invite> [persistent]
+    }
+    rule "balances sum to zero" for g in groups {
+        (members.values |> filter(m => m.group == g) |> sum_by("balance")) == 0
+    }
+    on create(req: Request) [POST "/groups"] {
+        let id = next_id()
+        groups.set(id, id)
+        _join(id, req.user)
+    }
+    on invite(req: Request, id: Int, email: String [email]) [POST "/groups/{id}/invites"] {
+        require members.has((id, req.user)) else 404 "no group"
+        invites.set(uuid(), { group: id, email })
+    }
+    on accept(req: Request, token: UUID) [POST "/invites/{token}"] {
+        let i = invites[token] ?? fail(404, "expired")
+        require i.email == req.user else 403 "another address"
+        invites.delete(token)
+        if !members.has((i.group, req.user)) {
+            _join(i.group, req.user)
+        }
+    }
+    on add(req: Request, id: Int, amount: Decimal [gt(0)], among: List<String> [min_length(1)])
+        [POST "/groups/{id}/expenses"] {
+        require amount == decimal(amount, 2) else 422 "two places"
+        let people = distinct(among)
+        _book(id, req.user, amount)
+        for user in people { _book(id, user, -decimal(amount / len(people), 2)) }
+    }
+    on _join(group: Int, user: String) {
+        members.set((group, user), { group, user, balance: decimal(0) })
+    }
+    on _book(id: Int, user: String, amount: Decimal) {
+        let m = members[(id, user)] ?? fail(409, "no member")
+        members.set((id, user), { ...m, balance: m.balance + amount })
+    }
+}"""
+
+
+@pytest.mark.slow
+def test_a_rare_list_is_tried_with_amounts_that_round():
+    steps = first_finding(GROUPS, 400).trace
+    assert [step.handler for step in steps] == ["create", "invite", "accept", "add"]

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from somac.explore import PriorResults, SearchBudget, explore, progress
+from somac.explore import PriorResults, SearchBudget, explore
 from somac.explore.explorer import ProgramExplorer
 from somac.explore.replay import broken_after
 from somac.explore.search_schedule import ALONE
@@ -56,11 +56,6 @@ BUDGETS = {"pending-debits-ignored": SearchBudget(4)}
 """The bugs that the default search misses, so that their rule is only reported as tested."""
 QUICK = ("expiry-after-posting", "attends-twice", "editor-becomes-author")
 PROGRAMS = {"L": "ledger", "R": "rooms", "C": "conduit"}
-
-
-@pytest.fixture(autouse=True)
-def only_work_counts(monkeypatch):
-    monkeypatch.setattr(progress, "SLACK", float("inf"))
 
 
 def written(folder, name, pattern="", replacement=""):

@@ -214,7 +214,7 @@ def test_partial_exploration_does_not_pass(tmp_path: Path) -> None:
     text = SWITCH % ("never both", "lit.get(_id) != () || !lit.has(_id)")
     text = text[:-1] + '    on save(id: String) { write_file("never", id) }\n}'
     [line] = told(tmp_path, text)
-    assert line.startswith("pass never both: holds in all ")
+    assert line.startswith("pass never both: holds in samples of ")
     assert "proved" not in line
     assert not Path("never").exists()
 

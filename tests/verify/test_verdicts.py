@@ -117,9 +117,21 @@ def test_a_build_records_the_verdicts_and_keeps_a_proved_check(soma):
 def test_a_tested_rule_states_its_bounds_and_why_it_has_no_proof(soma, monkeypatch):
     pretend(monkeypatch, obstacle=Obstacle("induction", "", None, 'give("a")', ('cash["a"] = 1',)))
     found = rule_in_json(soma, till())
-    assert re.fullmatch(r"holds in .* steps? reach.*, with ids .*sampled values", found["message"])
+    assert re.fullmatch(
+        r"holds in samples of .* steps, with ids .*sampled values", found["message"]
+    )
     assert '`give("a")` breaks it from a state where cash["a"] = 1' in found["hint"]
     assert soma(till(), "verify", settings="require_proof = true")[0] == 1
+
+
+def test_a_search_that_times_out_claims_nothing_and_is_not_cached(soma, monkeypatch):
+    pretend(monkeypatch, obstacle=Obstacle("induction", "", None))
+    with monkeypatch.context() as patch:
+        patch.setattr("somac.explore.progress.GRACE", -1000)
+        rule = rule_in_json(soma, till())
+    assert rule["verdict"] == "inconclusive"
+    assert rule["message"].startswith("a limit on CPU time cut the search short")
+    assert rule_in_json(soma, till())["verdict"] == "tested"
 
 
 def test_a_violation_wins_over_a_proof(soma, monkeypatch):
