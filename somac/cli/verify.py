@@ -92,7 +92,7 @@ def verify_files(paths: Sequence[str], options: Wanted) -> int:
         return 1
     form = options.form(paths[0])
     if len(paths) == 1 and options.tests is None:
-        found = load_cached(paths[0], _key(form, options), whole=True)
+        found = load_cached(paths[0], _key(paths[0], form, options), whole=True)
         if isinstance(found, list) and len(found) == 3:
             return _show(VerifyOutput(*found), form, options)
     if not options.deep:
@@ -109,9 +109,20 @@ def verify_files(paths: Sequence[str], options: Wanted) -> int:
     return code or INTERRUPTED * exploration.stopped
 
 
-def _key(form: str, options: Wanted) -> str:
+def _test_files(path: str) -> tuple[Path, ...]:
+    """Return the files in `tests/` that belong to a program."""
+    if not (Path(path).parent / "tests").is_dir():  # keeps a cache hit free of the front end
+        return ()
+    from ..resolve.project_tests import with_test_files
+
+    main, files = with_test_files(path)
+    return files if main == path else ()
+
+
+def _key(path: str, form: str, options: Wanted) -> str:
     """Return the cache key. The summary page does not depend on `--strict` or terminal colors."""
     words = ["verify", form, "deep" * options.deep, "full" * options.full, solver_fingerprint()]
+    words += map(str, _test_files(path))
     if form != PAGE:
         words += ["strict" * options.strict, "colour" * use_colour(), "tty" * sys.stdout.isatty()]
     return " ".join([*words, "plain" * ("NO_COLOR" in os.environ)])
@@ -138,7 +149,7 @@ def _verify(
     if len(paths) == 1 and run.sources is not None and not (exploration and exploration.stopped):
         store_cached(
             paths[0],
-            _key(form, options),
+            _key(paths[0], form, options),
             run.sources,
             [found.failed, found.is_inconclusive, found.shown],
             True,
@@ -175,13 +186,13 @@ class _VerifyRun:
         self.exploration = exploration
         self.preamble: list[str] = []  # printed on stderr before the report
         self.mistakes: list[str] = []
+        self.skips_tests = False
         self.sources: list[str] | None = None  # input files; None if the result is uncacheable
 
     def report(self, options: Wanted) -> VerifyReport | None:
         """Return the report on the files, or None if one of them or the manifest cannot be read."""
         from dataclasses import replace  # slow to import, and not needed on a cache hit
 
-        from ..check import check
         from ..frontend.diagnostics import Severity
         from ..load import load
         from ..manifest import load_manifest
@@ -200,7 +211,7 @@ class _VerifyRun:
         manifest, about_manifest = load_manifest(self.paths[0])
         if self.has_errors([_as_error(found) for found in about_manifest]):
             return None
-        checked = [check(program, manifest) for program in programs]
+        tested, checked = zip(*(self.with_tests(x, manifest) for x in programs), strict=True)
         compiles = True
         for path, program, found in zip(self.paths, programs, checked, strict=True):
             errors = [d for d in found if d.severity is Severity.ERROR]
@@ -215,22 +226,42 @@ class _VerifyRun:
                     show = print_stderr if self.quiet else self.log
                     show("note: without an edition, errors of `check` fail only with --strict")
         with model_cache() as memory:
-            report = verify(programs, manifest, _runtime_supports, memory)
+            report = verify(tested, manifest, _runtime_supports, memory)
         if not any(d.severity is Severity.ERROR for d in report.diagnostics):
             # `quiet` keeps the numbering of the summary the same when it is piped
             calls = options.strict or options.deep or self.quiet
             calls = calls or _reports_as_on_terminal(self.paths[0])
-            for program, found in zip(programs, checked, strict=True):
+            for program, found in zip(tested, checked, strict=True):
                 report = self.with_rules(report, program, manifest, found, calls)
         if self.has_errors(report.diagnostics):
             return None
         is_cacheable = not self.mistakes and TIMED_OUT not in report.advice
-        self.sources = _sources(programs) if is_cacheable else None
+        self.sources = _sources(tested) if is_cacheable and not self.skips_tests else None
         if len(programs) == 1 and is_cacheable and not (self.exploration and report.passed):
             store_verdicts(self.paths[0], programs[0], manifest, summary(report))
         return replace(
             report, diagnostics=(*about_manifest, *report.diagnostics), compiles=compiles
         )
+
+    def with_tests(
+        self, program: Program, manifest: Manifest
+    ) -> tuple[Program, Sequence[Diagnostic]]:
+        """Return the program with the test files that guide its search, and its diagnostics."""
+        from ..check import check
+        from ..frontend.diagnostics import Severity
+        from ..load import load
+
+        if files := _test_files(program.source.path):
+            loaded = load(program.source.path, files)
+            # A further cell could change verdicts, which must be about what is deployed.
+            if loaded.program is not None and len(loaded.program.live) == len(program.live):
+                checked = check(loaded.program, manifest)
+                if all(d.severity is not Severity.ERROR for d in (*loaded.diagnostics, *checked)):
+                    return loaded.program, checked
+            self.skips_tests = True
+            show = print_stderr if self.quiet else self.log
+            show("note: the search skips tests/, which does not pass `soma check` or adds a cell")
+        return program, check(program, manifest)
 
     def with_rules(
         self,

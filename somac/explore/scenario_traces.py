@@ -8,12 +8,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import cached_property
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any
 
 from somart.core.errors import FAILURES
 from somart.core.model.program_spec import TestBlock
-from somart.core.txn.transaction import drive
+from somart.core.txn.transaction import CURRENT, SESSION, drive
+from somart.core.validation.codecs import TESTED_CODECS
 from somart.core.validation.request_type import request_value
 
 from ..frontend import nodes as n
@@ -26,6 +28,8 @@ from .trace_step import TraceEvent
 
 if TYPE_CHECKING:
     from somart.core.txn.cell import Cell
+
+    from .scenario_requests import ModelServer
 
 STEPS_MAX = 200
 """Maximum number of steps of one test."""
@@ -55,12 +59,14 @@ def traces_of_tests(model: NodeModel) -> Iterator[Trace]:
     for cell, test in tests[:TESTS_MAX]:
         recorder = _Recorder(model)
         model.world.watchdog.busy = True
+        token = TESTED_CODECS.set(model.world.app.codecs)
         try:
             with suppress(_TooLong, *FAILURES):
                 getattr(cell, test.method)(recorder)
         except HandlerTimeout:
             model.world.meter.timed_out = True
         model.world.watchdog.busy = False
+        TESTED_CODECS.reset(token)
         yield tuple(recorder.trace)
 
 
@@ -75,6 +81,7 @@ class _Recorder:
         self._model = model
         self._state = model.start
         self._user: Any = None
+        self._signed_in: str | None = None
         self._steps = 0
         self.trace: list[TraceEvent] = []
 
@@ -83,15 +90,25 @@ class _Recorder:
 
     compare = stub = passthrough = failure = check  # the search chooses external results itself
 
-    def send_request(self, *_: object) -> object:
-        """Skip the request. The model has no server, and the search calls each route itself."""
-        return {"status": 0, "headers": {}, "body": None}
+    def send_request(self, method: object, path: object, options: object = None, *_: object) -> Any:
+        return self._server.send(self._user or self._signed_in, method, path, options or {})
+
+    @cached_property
+    def _server(self) -> ModelServer:
+        world = self._model.world
+        world.watchdog.busy = False  # Loading the server can take longer than a call may.
+        with world.meter.paused():
+            from .scenario_requests import ModelServer
+
+            server = ModelServer(world.app, self._call_as, self.run)
+        world.watchdog.busy = True
+        return server
 
     def calls(self, *_: object) -> list[object]:
         return []
 
     def as_user(self, user: object, *_: object) -> None:
-        self._user = user
+        self._user, self._signed_in = user, None
 
     def test_request(self) -> object:
         return request_value(VIA, {"user": self._user})
@@ -111,12 +128,15 @@ class _Recorder:
             self._take(wait)
 
     def call(self, cell: Cell, name: str, args: Sequence[object]) -> Any:
+        return self._call_as(self._user, cell, name, args)
+
+    def _call_as(self, user: str | None, cell: Cell, name: str, args: Sequence[object]) -> Any:
         """Return the result of a handler, and keep its writes if a client could have called it."""
         info = cell.soma_handlers[name]
         result = self.run(getattr(cell, info.method), *args)
         pairs = zip(info.params, args, strict=False)
         given = tuple(arg for param, arg in pairs if param not in info.requests)
-        user = str(self._user or "") if info.requests or info.runs_as == "caller" else ""
+        user = str(user or "") if info.requests or info.runs_as == "caller" else ""
         if action := self._model.actions.call_of(
             TraceEvent("", cell.soma_path, name, given, user=user)
         ):
@@ -133,6 +153,9 @@ class _Recorder:
         def body() -> None:
             result = function(*args, **named)
             results.append(drive(result, "a test") if isawaitable(result) else result)
+            if (session := CURRENT.get().session) is not None and SESSION in session.data:
+                entry = session.data[SESSION]
+                self._signed_in = entry.value.user if entry else None
 
         self._count()
         world.load_state(self._model.facts(self._state, 0))

@@ -94,7 +94,7 @@ class Scenario:
         app = self.portal.value
         self._request = stated_request(app.spec, app.codecs, user, roles, claims)
         if self._client is not None:
-            self._client.cookies.clear()
+            self._client.browser.cookies.clear()
 
     def send_request(self, method: Value, path: Value, options: Value = None, *_: Value) -> Value:
         """Send a request through the server, and return its `status`, `headers` and `body`."""
@@ -104,7 +104,7 @@ class Scenario:
             return ScenarioClient(self.portal.value, self._clock.responses)
 
         client = self._client = self._client or self.portal.call(self._clock.step, connect)
-        outgoing = client.prepare(method, path, {} if options is None else options)
+        outgoing = client.browser.prepare(method, path, {} if options is None else options)
         return self.portal.call(self._clock.step, client.send, outgoing, self._request)
 
     def advance_clock(self, milliseconds: Value, *_: Value) -> None:

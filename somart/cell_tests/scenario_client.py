@@ -55,25 +55,12 @@ class _LineLog(ServerLog):
         return f"{text}\n"
 
 
-class ScenarioClient:
-    """Sends the requests of one test, and keeps their cookies as a browser does."""
+class Browser:
+    """Encodes the requests of one test, decodes their responses, and keeps the cookies."""
 
-    def __init__(self, app: App, responses: IdempotencyStore | None) -> None:
-        spec = app.spec
-        if (cell := served_cell(spec)) is None:
-            raise type_error(f"{_CALL}: the program has no handler")
-        options = SiteOptions(
-            cors=spec.manifest.cors,
-            limits=limits_of(spec.manifest.serve),
-            credentials=_credentials(spec, lambda: app.engine.clock() / 1000),
-        )
-        self._app = app
-        self._log = io.StringIO()
-        self._site = Site(app, cell, options, _LineLog(False, stream=self._log), None, responses)
-        self._site.open()
+    def __init__(self, spec: ProgramSpec) -> None:
+        self._spec = spec
         self.cookies = httpx.Cookies()
-        self.last_exchange: list[str] = []
-        """The last request, its status and the server's log, for the report of a failed test."""
 
     def prepare(self, method: Value, path: Value, options: Value) -> httpx.Request:
         """Encode a request. A mistake in the test raises SomaError."""
@@ -97,19 +84,56 @@ class ScenarioClient:
             files=wanted.files,
         )
         if "signed" in options:
-            if str(options["signed"]) not in self._app.spec.manifest.webhooks:
+            if str(options["signed"]) not in self._spec.manifest.webhooks:
                 raise type_error(f"{_CALL}: `signed` must name a [webhooks.NAME] of soma.toml")
             outgoing.headers[_SIGNED_BY] = options["signed"]
         return outgoing
 
-    async def send(self, outgoing: httpx.Request, stated: Mapping[str, Value]) -> Value:
-        """Return the response. `stated` is the caller, unless there is an Authorization header."""
+    @staticmethod
+    def as_received(outgoing: httpx.Request) -> Request:
+        """Return a request as the server sees it."""
         encoding = outgoing.headers.encoding
         headers = {
             name.encode(): value.encode(encoding) for name, value in outgoing.headers.items()
         }
-        request = Request(outgoing.method, outgoing.url.raw_path.decode(), headers, outgoing.read())
-        if stated["user"] is not None and b"authorization" not in headers:
+        return Request(outgoing.method, outgoing.url.raw_path.decode(), headers, outgoing.read())
+
+    def receive(self, outgoing: httpx.Request, response: Response) -> Value:
+        """Return a response as the test sees it."""
+        media_type = response.content_type if response.stream is None else "text/event-stream"
+        sent = [(name.encode(), value.encode()) for name, value in response.headers]
+        incoming = httpx.Response(response.status, headers=sent, request=outgoing)
+        self.cookies.extract_cookies(incoming)
+        has_body = response.body and outgoing.method != "HEAD" and response.status not in (204, 304)
+        content = body_of(response.body, media_type) if has_body else {"body": ""}
+        headers = {"content-type": media_type, **incoming.headers}
+        return {"status": response.status, "headers": headers, **content}
+
+
+class ScenarioClient:
+    """Sends the requests of one test."""
+
+    def __init__(self, app: App, responses: IdempotencyStore | None) -> None:
+        spec = app.spec
+        if (cell := served_cell(spec)) is None:
+            raise type_error(f"{_CALL}: the program has no handler")
+        options = SiteOptions(
+            cors=spec.manifest.cors,
+            limits=limits_of(spec.manifest.serve),
+            credentials=_credentials(spec, lambda: app.engine.clock() / 1000),
+        )
+        self._app = app
+        self._log = io.StringIO()
+        self._site = Site(app, cell, options, _LineLog(False, stream=self._log), None, responses)
+        self._site.open()
+        self.browser = Browser(spec)
+        self.last_exchange: list[str] = []
+        """The last request, its status and the server's log, for the report of a failed test."""
+
+    async def send(self, outgoing: httpx.Request, stated: Mapping[str, Value]) -> Value:
+        """Return the response. `stated` is the caller, unless there is an Authorization header."""
+        request = self.browser.as_received(outgoing)
+        if stated["user"] is not None and b"authorization" not in request.headers:
             claims = wire_claims(self._app.spec, self._app.codecs, stated["claims"])
             roles, never_revoked = tuple(stated["roles"]), sys.maxsize
             request.bearer = TokenIdentity(
@@ -132,17 +156,7 @@ class ScenarioClient:
             response.stream = None
             while chunk := await response.next_chunk():
                 response.body += chunk
-        return self._received(outgoing, response)
-
-    def _received(self, outgoing: httpx.Request, response: Response) -> Value:
-        media_type = response.content_type if response.stream is None else "text/event-stream"
-        sent = [(name.encode(), value.encode()) for name, value in response.headers]
-        incoming = httpx.Response(response.status, headers=sent, request=outgoing)
-        self.cookies.extract_cookies(incoming)
-        has_body = response.body and outgoing.method != "HEAD" and response.status not in (204, 304)
-        content = body_of(response.body, media_type) if has_body else {"body": ""}
-        headers = {"content-type": media_type, **incoming.headers}
-        return {"status": response.status, "headers": headers, **content}
+        return self.browser.receive(outgoing, response)
 
 
 def _credentials(spec: ProgramSpec, clock: Callable[[], float]) -> Credentials:

@@ -88,3 +88,20 @@ def test_without_an_edition_stderr_qualifies_the_specified_results(program, caps
     out, err = capsys.readouterr()
     assert "✓ budget proven" in out
     assert "is an estimate" in err
+
+
+@pytest.mark.slow
+def test_the_search_follows_the_current_test_files(program, capsys) -> None:
+    program.write_text("""cell A {
+        memory { seen: Map<String, Int> [persistent] }
+        rule "none" seen.len == 0
+        on add(digest: String) { if digest == sha256("tea") { seen.set("a", 1) } }
+    }""")
+    Path("soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\nentry = "app.cell"')
+    assert verify_files(["app.cell"], Wanted()) == 0
+    Path("tests").mkdir()
+    Path("tests/add.cell").write_text('test "t" { unknown() }')
+    assert verify_files(["app.cell"], Wanted()) == 0
+    assert "the search skips tests/" in capsys.readouterr().err
+    Path("tests/add.cell").write_text('test "t" { add(sha256("tea")) }')
+    assert verify_files(["app.cell"], Wanted()) == 1

@@ -205,3 +205,30 @@ cell Groups [user] {
 def test_a_rare_list_is_tried_with_amounts_that_round():
     steps = first_finding(GROUPS, 400).trace
     assert [step.handler for step in steps] == ["create", "invite", "accept", "add"]
+
+
+VAULT = """cell Vault {
+    memory { coins: Map<Int, Int> [persistent] }
+    rule "no debt" for n in coins { n >= 0 }
+    on login() [POST "/login"] { sign_in("ann") }
+    on add() [POST "/safes"] { let id = next_id()  coins.set(id, 0)  return { id } }
+    on take(req: Request, id: Int, word: String) [POST "/safes/{id}", user] {
+        require substring(sha256(word), 0, 8) == "2cf24dba" && coins.has(id) else 403 "wrong"
+        coins.set(id, -1)
+    }
+}
+test "t" {
+    %s
+    assert send_request("GET", "/missing").status == 404
+    let id = send_request("POST", "/safes").body.id
+    send_request("POST", "/safes/{id}", { json: { word: "hel" + "lo" } })
+}"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("login", "status"),
+    [('as_user("ann")', "fail"), ('send_request("POST", "/login")', "fail"), ("", "warning")],
+)
+def test_the_accepted_requests_of_tests_lead_to_starting_points(login, status):
+    assert first_finding(VAULT % login, 10).status == status

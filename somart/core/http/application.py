@@ -30,7 +30,7 @@ from ..txn.program import served_cell as served_cell
 from ..txn.sessions import CURRENT_SESSIONS
 from ..txn.transaction import Transaction
 from ..validation.dispatcher import Dispatcher
-from ..validation.handler_signature import CATCH_ALL, ValidationError
+from ..validation.handler_signature import CATCH_ALL, ContractRegistry, ValidationError
 from ..values import Value, text
 from .access_log import HIDDEN, SECRET_NAME, ServerLog
 from .admission import Admission, with_confirmation
@@ -189,8 +189,8 @@ class Site:
         self._contracts = dispatcher.contracts
         self._bound: dict[tuple[str, str], BoundHandler] = {}
         self.disclosure = Disclosure(app.spec, log)
-        self._routes = self._make_route_table()
-        self._router = self._make_router(dispatcher.handlers)
+        self._routes = make_route_table(self._handlers, self._contracts)
+        self._router = make_router(dispatcher, self._routes)
         shaping = (handler_id for handler_id, info in self._handlers.items() if info.error_handler)
         self._error_handler = next(shaping, None)
         credentials = options.credentials or credentials_of(app.spec)
@@ -237,33 +237,6 @@ class Site:
             self.log,
             self._options.page_everywhere,
         )
-
-    def _make_route_table(self) -> RouteTable | None:
-        endpoints, token_paths = [], set()
-        for (cell, _), info in self._handlers.items():
-            if info.route is not None:
-                endpoints.append(Endpoint(info.route, cell, RouteParameters(info, self._contracts)))
-                if is_token_endpoint(info, self._contracts):
-                    token_paths.add(info.route.path)
-        return RouteTable(endpoints, token_paths) if endpoints else None
-
-    def _make_router(self, infos: dict[tuple[str, str], HandlerInfo]) -> Router:
-        guarded = {
-            handler_id: bool(info.requests)
-            for handler_id, info in infos.items()
-            if info.identifies_caller or info.access
-        }
-        signed = {
-            handler_id for handler_id, info in infos.items() if info.access and info.access.signed
-        }
-        if self._routes is not None:
-            infos = {
-                handler_id: info for handler_id, info in infos.items() if info.name == CATCH_ALL
-            }
-        own = [info.given for (cell, _), info in infos.items() if cell == self.cell]
-        others = [(cell, info.given) for (cell, _), info in infos.items()]
-        codecs, loose = self._contracts.codecs, self._contracts.loose
-        return Router(self.cell, own, codecs, loose, others, guarded, signed, self._routes)
 
     def _served(self, cell: str, handler: str) -> BoundHandler:
         """Return a handler whose result is ready to be sent. An empty `cell` is the served one."""
@@ -798,3 +771,35 @@ async def _wait_for_token(node: NodeStatusSource, token: str) -> None:
         if error.kind == UNAVAILABLE:
             raise
         raise RequestRejected(400, str(error)) from error
+
+
+def make_route_table(
+    handlers: dict[tuple[str, str], HandlerInfo], contracts: ContractRegistry
+) -> RouteTable | None:
+    """Return the routes that the handlers declare, if any."""
+    endpoints, token_paths = [], set()
+    for (cell, _), info in handlers.items():
+        if info.route is not None:
+            endpoints.append(Endpoint(info.route, cell, RouteParameters(info, contracts)))
+            if is_token_endpoint(info, contracts):
+                token_paths.add(info.route.path)
+    return RouteTable(endpoints, token_paths) if endpoints else None
+
+
+def make_router(dispatcher: Dispatcher, routes: RouteTable | None) -> Router:
+    """Return the router for the published handlers."""
+    infos, served, contracts = dispatcher.handlers, dispatcher.served, dispatcher.contracts
+    guarded = {
+        handler_id: bool(info.requests)
+        for handler_id, info in infos.items()
+        if info.identifies_caller or info.access
+    }
+    signed = {
+        handler_id for handler_id, info in infos.items() if info.access and info.access.signed
+    }
+    if routes is not None:
+        infos = {handler_id: info for handler_id, info in infos.items() if info.name == CATCH_ALL}
+    own = [info.given for (cell, _), info in infos.items() if cell == served]
+    others = [(cell, info.given) for (cell, _), info in infos.items()]
+    codecs, loose = contracts.codecs, contracts.loose
+    return Router(served, own, codecs, loose, others, guarded, signed, routes)
