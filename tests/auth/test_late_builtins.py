@@ -6,6 +6,7 @@ import pytest
 from served_programs import Served
 
 from somac.check import check
+from somac.cli.commands import invoke
 from somac.frontend.builtins import BUILTINS
 from somac.load import load_text
 from somac.manifest import Manifest
@@ -82,3 +83,11 @@ def test_password_builtins() -> None:
 def test_wrong_types_are_rejected(call: str) -> None:
     with pytest.raises(SomaError, match="takes the"):
         result(f"cell A {{ on run() {{ {call} }} }}")
+
+
+@pytest.mark.slow
+def test_only_tests_get_cheap_password_hashes(tmp_path) -> None:
+    text = 'cell A { on run() { split(hash_password("tea"), "$")[1] } }'
+    (tmp_path / "app.cell").write_text(text + ' test "t" { assert run() == "2" }')
+    assert invoke(["test", str(tmp_path / "app.cell")]) == 0
+    assert result(text) == "16384"

@@ -11,6 +11,8 @@ import unicodedata
 from base64 import b64encode
 from contextvars import ContextVar
 
+from ...context.call_context import UNDER_TEST
+
 COST, BLOCK, PARALLEL = 2**14, 8, 5
 """One of the settings that OWASP recommends. It briefly uses 16 MiB."""
 
@@ -26,7 +28,8 @@ NORMALIZED_CHARS = 1_024
 
 def make_password_hash(password: str, salt: bytes) -> str:
     """Return the string to store for a password. This is deliberately slow."""
-    cost = 2 if QUICK.get() else COST
+    # Neither a simulation nor `soma test` has data that outlives it.
+    cost = 2 if QUICK.get() or UNDER_TEST.get() else COST
     key = hashlib.scrypt(
         encoded(spellings_of(password)[0]), salt=salt, n=cost, r=BLOCK, p=PARALLEL, dklen=HASH_BYTES
     )
