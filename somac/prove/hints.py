@@ -1,4 +1,4 @@
-"""Explains a failed induction: the write that breaks the property, and a rule that would help."""
+"""Explains a failed induction: the write that it fails at, and a rule that would help."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def explain(
     if step.body is None:
         return Obstacle("induction", f"{step.name} may break it", rule.span, call, state)
     span = _culprit(rule, step, involved, model) or (step.body.handler or step.body.root).span
-    message = f"`{step.name}` breaks it from a state that may be unreachable"
+    message = f"it may not hold after `{step.name}` from a state that may be unreachable"
     return Obstacle("induction", message, span, call, state, handler)
 
 

@@ -291,8 +291,8 @@ def _hints(obstacle: Obstacle) -> Iterator[Remark]:
         line = f" at {span.source.path}:{span.line}" if span else ""
         rows = f"where {', '.join(obstacle.state)}" if obstacle.state else "that has no rows for it"
         yield "hint", (
-            f"no proof, because `{obstacle.step}` breaks it{line} from a state {rows};"
-            " if that state is unreachable, add a rule that excludes it"
+            f"no proof, because it may not hold after `{obstacle.step}`{line} from a state {rows};"
+            " that state may be unreachable: if so, add a rule that excludes it"
         )
     if obstacle.is_cut_short:
         yield "budget", "the prover stopped early; `[proved]` or `--deep` gives it more time"

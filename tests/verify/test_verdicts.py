@@ -120,7 +120,8 @@ def test_a_tested_rule_states_its_bounds_and_why_it_has_no_proof(soma, monkeypat
     assert re.fullmatch(
         r"holds in samples of .* steps, with ids .*sampled values", found["message"]
     )
-    assert '`give("a")` breaks it from a state where cash["a"] = 1' in found["hint"]
+    assert 'may not hold after `give("a")` from a state where cash["a"] = 1' in found["hint"]
+    assert "that state may be unreachable" in found["hint"]
     assert soma(till(), "verify", settings="require_proof = true")[0] == 1
 
 
