@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from ..codegen import generate, load_in_memory
 from ..frontend import nodes as n
@@ -54,8 +54,11 @@ from .trace_step import RESTART, TraceEvent
 
 if TYPE_CHECKING:
     from somart.core.txn.entity_state_machine import Machine
+    from somart.core.txn.program import ProgramSpec
 
     from .write_coverage import CoverageBlock
+
+    Compiled = tuple[ProgramSpec, list[CoverageBlock], dict[str, n.DataRule]]
 
 BEFORE_REPEATING = 3
 """Maximum number of setup steps before a call is repeated."""
@@ -111,22 +114,8 @@ class ProgramExplorer:
 
     def __init__(self, program: Program, manifest: Manifest) -> None:
         self.program, self._manifest = program, manifest
-        demanding = has_properties(program, manifest)
-        self._parts: list[CoverageBlock] = []
-        self._rules: dict[str, n.DataRule] = {}
-        runnable = program  # Reusing the object keeps the cached result of `resolve`.
-        if demanding:
-            from .write_coverage import instrument_coverage
-
-            runnable, self._parts = instrument_coverage(with_assertions_as_tests(program))
-            runnable, self._rules = as_handlers(with_compared_values(runnable))
-        runnable = without_former_names(runnable)
-        if demanding:  # A state has a few rows, which a scan reads faster than a planned query.
-            pipelines_of(runnable).listing.clear()
-        spec = load_in_memory(generate(runnable, manifest, runtime="somart"))
-        forgetful = replace(spec.manifest, history={"keep": 0})  # History is not state.
-        self._spec = replace(spec, manifest=forgetful)
-        self.hints = hints_of(program, inside=demanding)
+        self._spec, self._parts, self._rules = _compiled(program, manifest)
+        self.hints = hints_of(program, inside=has_properties(program, manifest))
         self._shape = ResponseShape(program)
         self._worlds: dict[bool, tuple[ModelWorld, StateProperties]] = {}
         self.world, self.props = self._world_for(ALONE)
@@ -503,6 +492,30 @@ class ProgramExplorer:
         return [
             f"not explored, because no arguments could be generated: {', '.join(self._left_out)}"
         ]
+
+
+def _compiled(program: Program, manifest: Manifest) -> Compiled:
+    """Compile a program once for the searches about liveness, rules and policies."""
+    known = cast("tuple[Manifest, Compiled] | None", program.analyses.get(_compiled))
+    if known is not None and known[0] is manifest:
+        return known[1]
+    demanding = has_properties(program, manifest)
+    parts: list[CoverageBlock] = []
+    rules: dict[str, n.DataRule] = {}
+    runnable = program  # Reusing the object keeps the cached result of `resolve`.
+    if demanding:
+        from .write_coverage import instrument_coverage
+
+        runnable, parts = instrument_coverage(with_assertions_as_tests(program))
+        runnable, rules = as_handlers(with_compared_values(runnable))
+    runnable = without_former_names(runnable)
+    if demanding:  # A state has a few rows, which a scan reads faster than a planned query.
+        pipelines_of(runnable).listing.clear()
+    spec = load_in_memory(generate(runnable, manifest, runtime="somart"))
+    forgetful = replace(spec.manifest, history={"keep": 0})  # History is not state.
+    compiled = replace(spec, manifest=forgetful), parts, rules
+    program.analyses[_compiled] = manifest, compiled
+    return compiled
 
 
 def _events(calls: Sequence[ClientCall]) -> list[TraceEvent]:
