@@ -49,6 +49,8 @@ SECRETS = 0.6
 """The share of the walks that store recognizable values, if data may leak."""
 _FOREIGN_NUMBER = 61
 """The Int claims of the stranger, which no generated argument or id equals."""
+OVERHEAD = 3
+"""The work of judging a walk, which nothing counts, as a multiple of the work of its calls."""
 PATIENCE = 0.25
 """The nominal seconds for which the search goes on after its latest violation."""
 
@@ -157,8 +159,9 @@ class _Search:
         focuses = cycle(self._focuses)
         end = limit = meter.seconds() + budget.seconds
         while self._entries and meter.seconds() < end and not budget.pace.stopped:
-            known = self._violations()
+            known, work = self._violations(), meter.work
             self._walk(next(focuses))
+            meter.work += OVERHEAD * (meter.work - work)
             if self._violations() > known and not budget.thorough:
                 end = min(limit, meter.seconds() + PATIENCE)
 
