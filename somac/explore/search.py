@@ -14,6 +14,8 @@ from functools import partial
 from typing import NamedTuple
 
 from somart.core.errors import CONFLICT, FINAL, REQUIRE_FAILED, SomaError
+from somart.core.policies.rights import CHECKER, call_as
+from somart.core.txn.transaction import CURRENT
 
 from ..frontend.lazy_dataclass import Frozen
 from .actions import ActionGenerator
@@ -114,13 +116,11 @@ class SearchResult:
     calls: int = 0
     longest: int = 0
     """The length of the longest trace that was sampled."""
-    late: bool = False
-    """Whether the search had to stop while a property was still undecided."""
     dry: bool = False
     """Whether the frontier became empty, even if some states were skipped."""
     ids: tuple[str, ...] = ()
     sampled: bool = False
-    """Whether clients could send values other than those tried."""
+    """Whether other arguments, callers or outcomes are possible than those tried."""
     guessed: bool = False
     """Whether handlers used server responses or random numbers."""
     passed: set[int] = field(default_factory=set)
@@ -181,9 +181,9 @@ class StateSearch:
                 reached = self._successors(state)
                 after += filter(self._has_new_shape, reached) if self._quick else reached
                 if self._should_stop(begin):
-                    found.late = bool(self._open)
                     return found
             found.depth += 1
+            found.sampled |= self._unseen or not self._actions.complete
             level = after
             found.states = len(self._parents)
         found.dry = not level
@@ -297,7 +297,10 @@ class StateSearch:
     def _decided(self, state: State) -> Decided:
         if not self._open:
             return []
-        return decided_by(self._world, state, self._actions.ids(state), self._open)
+        # This runs in the transaction of a call, whose policies would hide rows from the rules.
+        check = partial(decided_by, self._world, state, self._actions.ids(state), self._open)
+        decided: Decided = call_as(CHECKER, CURRENT.get().cause, check)
+        return decided
 
     def _judge(self, found: Decided, steps: tuple[TraceEvent, ...]) -> None:
         for prop, why in found:

@@ -154,3 +154,81 @@ SAFE = """cell Safe {
 )
 def test_the_public_calls_of_tests_lead_to_starting_points(tests, status):
     assert first_finding(SAFE + tests, 100).status == status
+
+
+GROUPS = """cell type Member { group: Int, user: String, balance: Decimal }
+cell type Invite { group: Int, email: String [email] }
+cell Groups [user] {
+    memory {
+        groups: Map<Int, Int> [persistent]
+        members: Map<(Int, String), Member> [persistent]
+        invites: Map<UUID, Invite> [persistent]
+    }
+    rule "balances sum to zero" for g in groups {
+        (members.values |> filter(m => m.group == g) |> sum_by("balance")) == 0
+    }
+    on create(req: Request) [POST "/groups"] {
+        let id = next_id()
+        groups.set(id, id)
+        _join(id, req.user)
+    }
+    on invite(req: Request, id: Int, email: String [email]) [POST "/groups/{id}/invites"] {
+        require members.has((id, req.user)) else 404 "no group"
+        invites.set(uuid(), { group: id, email })
+    }
+    on accept(req: Request, token: UUID) [POST "/invites/{token}"] {
+        let i = invites[token] ?? fail(404, "expired")
+        require i.email == req.user else 403 "another address"
+        invites.delete(token)
+        if !members.has((i.group, req.user)) {
+            _join(i.group, req.user)
+        }
+    }
+    on add(req: Request, id: Int, amount: Decimal [gt(0)], among: List<String> [min_length(1)])
+        [POST "/groups/{id}/expenses"] {
+        require amount == decimal(amount, 2) else 422 "two places"
+        let people = distinct(among)
+        _book(id, req.user, amount)
+        for user in people { _book(id, user, -decimal(amount / len(people), 2)) }
+    }
+    on _join(group: Int, user: String) {
+        members.set((group, user), { group, user, balance: decimal(0) })
+    }
+    on _book(id: Int, user: String, amount: Decimal) {
+        let m = members[(id, user)] ?? fail(409, "no member")
+        members.set((id, user), { ...m, balance: m.balance + amount })
+    }
+}"""
+
+
+@pytest.mark.slow
+def test_a_rare_list_is_tried_with_amounts_that_round():
+    steps = first_finding(GROUPS, 400).trace
+    assert [step.handler for step in steps] == ["create", "invite", "accept", "add"]
+
+
+VAULT = """cell Vault {
+    memory { coins: Map<Int, Int> [persistent] }
+    rule "no debt" for n in coins { n >= 0 }
+    on login() [POST "/login"] { sign_in("ann") }
+    on add() [POST "/safes"] { let id = next_id()  coins.set(id, 0)  return { id } }
+    on take(req: Request, id: Int, word: String) [POST "/safes/{id}", user] {
+        require substring(sha256(word), 0, 8) == "2cf24dba" && coins.has(id) else 403 "wrong"
+        coins.set(id, -1)
+    }
+}
+test "t" {
+    %s
+    assert send_request("GET", "/missing").status == 404
+    let id = send_request("POST", "/safes").body.id
+    send_request("POST", "/safes/{id}", { json: { word: "hel" + "lo" } })
+}"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("login", "status"),
+    [('as_user("ann")', "fail"), ('send_request("POST", "/login")', "fail"), ("", "warning")],
+)
+def test_the_accepted_requests_of_tests_lead_to_starting_points(login, status):
+    assert first_finding(VAULT % login, 10).status == status
