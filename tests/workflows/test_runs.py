@@ -97,6 +97,19 @@ def test_a_wait_that_times_out_leaves_the_watches_of_other_runs():
         assert (report(app), leftovers(app)) == (["done"], [])
 
 
+def test_the_policy_of_an_adopted_state_causes_no_polling():
+    source = """cell Shop {
+        memory { rooms: Map<Int, String> [persistent]  go: Map<Int, Int> [persistent, public] }
+        policy "own" for room in rooms { room == caller.user }
+        workflow flow(id: Int) [bypass_policies, rows(rooms), adopts] { step a: until go.has(id) }
+        on announce() { publish("rooms", rooms[1]) }
+    }"""
+    with TestApp(spec_of(source, "2028"), None) as app:
+        app.Shop.flow(1)
+        running = app.portal.value
+        assert running.hints().count(*running.outboxes.values()) == 0
+
+
 def test_a_start_evaluates_the_waits_again(tmp_path, monkeypatch):
     program = "step a: until rooms.has(9)", "on change() { rooms.set(9, 0) }"
     with shop(*program, data=tmp_path) as app:

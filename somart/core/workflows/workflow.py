@@ -20,7 +20,7 @@ from ..policies.row_lifetime import is_written
 from ..policies.run_owners import RunOwners
 from ..storage.fetching import gather
 from ..storage.interface import TRANSIENT, TableHandle
-from ..storage.rows import Item
+from ..storage.rows import Item, Key
 from ..storage.value_codec import storable
 from ..txn.caught_failures import error_of
 from ..txn.cell import Cell
@@ -424,16 +424,20 @@ class Workflow:
         if holds:
             self.jobs.schedule(self.spec.handlers["wake"], run)
         elif holds is not None:  # else it is at another step, or belongs to another version
-            own_state = self.machine.table, self.machine.stored_key(uncounted(), text(run))
-            reads.rows = {x: None for x in reads.rows if x != own_state and self._is_data(x[0])}
+            reads.rows = {row: None for row in reads.rows if self._is_data(run, *row)}
             updated = self.watches.register(run, record, reads, self._app.engine.clock())
             if updated != record:
                 self.table.save(run, updated)
 
-    def _is_data(self, table: TableHandle) -> bool:
-        """Return whether a table holds rows or states of the program, and no bookkeeping."""
-        is_internal = table.name.startswith("#") or table.name.endswith(IDENTITY)
-        return table is not self.runs.table and not is_internal
+    def _is_data(self, run: Value, table: TableHandle, key: Key | None) -> bool:
+        """Return whether a row was read by a condition, and not just to find the run's step."""
+        if table is self.runs.table or table.name.startswith("#") or table.name.endswith(IDENTITY):
+            return False
+        if self.machine.policy and table is self.machine.policy.table:  # read with an adopted state
+            return self.watches.is_awaited(table)
+        return table is not self.machine.table or key != self.machine.stored_key(
+            uncounted(), text(run)
+        )
 
     def settle(self, run: Value) -> None:
         """Do what has to wait until the transaction's code has ended."""
