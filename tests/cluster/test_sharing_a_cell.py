@@ -49,7 +49,7 @@ cell Accounts {
     on known() [GET "/known", public] {
         return {
             emails: accounts.values |> map(account => account.email),
-            active: ["n1", "n2", "n3"] |> filter(name => get_status(name) == "active"),
+            active: ["n1", "n2", "n3"] |> filter(name => get_status(name, "life") == "active"),
             secrets: secrets.len,
             journal: sort(journal.list),
             greeted: sort(greeted.list)
@@ -64,18 +64,19 @@ def versions(tmp_path_factory):
     """Builds the versions before and after `Accounts` and `notes` are shared."""
     built = {}
 
-    def of(level, encrypted=True):
-        if (level, encrypted) not in built:
+    def of(level, encrypted=True, more=""):
+        if (level, encrypted, more) not in built:
             source = PROGRAM.replace("LEVEL", level)
             source = source if encrypted else source.replace(", encrypted", "")
+            source = source.replace("    state life", f"{more}    state life")
             source = source.replace(", UNIQUE", ", unique(email)" if level == "strong" else "")
             own = source.replace("TOP", "").replace("NOTES", "local")
             top = f"scale {{ replicas: 3, consistency: {level} }}"
             shared = source.replace("TOP", top).replace(", NOTES", "")
-            built[level, encrypted] = [
+            built[level, encrypted, more] = [
                 build(text, tmp_path_factory.mktemp(level)) for text in (own, shared)
             ]
-        return built[level, encrypted]
+        return built[level, encrypted, more]
 
     return of
 
@@ -280,8 +281,9 @@ def test_a_change_of_the_rows_needs_its_own_deploy(versions, tmp_path):
         assert node.get("/known") == of_nodes(["n1"], greeted=[])
 
 
-def test_encrypted_rows_are_in_no_log_and_survive_a_crash_of_all_nodes(versions, tmp_path):
-    with Cluster(versions("strong")[1], tmp_path) as cluster:
+def test_with_a_workflow_the_log_is_encrypted_and_survives_a_crash(versions, tmp_path):
+    workflow = "workflow pause(id: Int) { step resting: sleep 1d }\n"
+    with Cluster(versions("strong", more=workflow)[1], tmp_path) as cluster:
         nodes = cluster.of(3)
         cluster.all_vote()
         register(nodes[0])

@@ -1,18 +1,26 @@
-"""Encrypts the Raft log on disk if it may hold rows of encrypted tables. This is log format 2.
+"""Encrypts the Raft log on disk if it may hold the secrets of runs. This is log format 2.
 
-An entry's checksum stays that of its plain form, so an older version refuses the log as damaged.
+An entry's checksum stays that of its plain form, so version 0.4 refuses the log as damaged.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
 from ...core.backends.sqlite.encryption import Cipher
 from ...core.errors import SomaError
+from ...core.model.workflow_spec import RUNTIME
+from ...core.storage.readers import TableHandle
 from ..raft.log_storage import LOG, Changes, DamagedLog
 
 _SEALED = "sealed2/"
 """Precedes the type tag of an encrypted entry."""
+
+
+def needs_encryption(tables: Iterable[TableHandle]) -> bool:
+    """Other programs keep format 1, so that their nodes can go back to an earlier release."""
+    return any(table.rules.encrypted and table.name.endswith(RUNTIME) for table in tables)
 
 
 def seal_entries(changes: Changes, cipher: Cipher) -> None:

@@ -16,9 +16,9 @@ _HIDDEN_ERROR = "its message may hold encrypted data or a secret"
 
 
 def holds_secrets(app: App, outbox: TableHandle) -> bool:
-    """Return whether the jobs in an outbox may have secrets, even if they are not encrypted."""
+    """Return whether the jobs in an outbox may have the secrets of a run, encrypted or not."""
     owners = (cell for cell, table in app.outboxes.items() if table is outbox)
-    return outbox.rules.encrypted or any(x.secret for cell in owners for x in cell.soma_workflows)
+    return any(x.secret or outbox.rules.encrypted for cell in owners for x in cell.soma_workflows)
 
 
 def shown_error(app: App, outbox: TableHandle, message: str) -> str:
