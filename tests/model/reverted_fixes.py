@@ -109,7 +109,7 @@ def cancel_misses_a_job(patch):
     """`cancel` looks for jobs outside the transaction, so finding none is never validated."""
 
     def candidates(transaction, table, call):
-        prefix = job_outbox._key_prefix(*call)
+        prefix = job_outbox.key_prefix(*call)
         keys = transaction.app.engine.hints().keys(table, KeyRange(f"{prefix}.", f"{prefix}/"))
         own = transaction.writes[table].data if table in transaction.writes else ()
         keys += [key for key in own if key.startswith(prefix)]
