@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
+from somart.core.txn.transaction import CURRENT
+
 if TYPE_CHECKING:
     from .program_state import ModelWorld, State
 
 RESULTS_MAX = 20_000
 """Maximum number of results that are kept for one rule."""
-ROW_COST = 10
-"""The nominal microseconds that it takes to check a rule for one row."""
+ROW_COST, READ_COST = 10, 5
+"""The nominal microseconds that it takes to check a rule for one row, and to read a key or row."""
 
 
 class RuleMemo:
@@ -34,8 +36,12 @@ class RuleMemo:
             return self._results[key]
         if len(self._results) > RESULTS_MAX:
             self._results.clear()
-        world.meter.work += ROW_COST * len(key)
+        transaction = CURRENT.get()
+        reads_before = transaction.rows_read
         why = broken(())
+        # A rule over pairs reads each row many times.
+        reads = transaction.rows_read - reads_before
+        world.meter.work += max(ROW_COST * len(key), READ_COST * reads)
         if not world.stubs.draws:  # It may have read a setting.
             self._results[key] = why
         return why
