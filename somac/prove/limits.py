@@ -58,5 +58,5 @@ STEP_FACTS = 40
 """The facts that are guessed about each step of a workflow."""
 STATE_FACT_RESOURCES = 40_000
 """The resources of one step for each guess about a state, if that exceeds `STEP_RESOURCES`."""
-WITNESSES = 12
+WITNESS_CALLS = 12
 """The most calls that are tried to cover all the data with which an entity waits for a client."""

@@ -33,7 +33,7 @@ from .failures import FallibleExecution, FallibleInterpreter, fits
 from .functions import key_number
 from .induction import FAILURES, Induction
 from .interpreter import Interpreter
-from .limits import WITNESSES
+from .limits import WITNESS_CALLS
 from .properties import KEY, properties_of
 from .queries import GOAL, Fact, script_of
 from .row_facts import row_facts
@@ -166,7 +166,7 @@ class LivenessModel:
         aliases = {x: t.pure(f"alias {at}", x.sort) for at, x in enumerate(witnesses.terms)}
         observed = t.and_(success, *(t.eq(alias, term) for term, alias in aliases.items()))
         with suppress(*FAILURES):
-            for _ in range(WITNESSES):
+            for _ in range(WITNESS_CALLS):
                 if not self.is_possible(waits, given=given):
                     return True
                 script = self._script(t.and_(waits, observed), given)
