@@ -28,6 +28,8 @@ SCALE = "scale { replicas: 3, consistency: strong, tolerance: 1 }"
 FORMS = ("top_level", "forgotten", "each_cell")
 """Where `scale` is: at the top of the main file, in all cells but one, or in all cells."""
 TIMER_CELL = "Metronome"
+_TICK_MS = 400
+"""Long enough that the pauses of a busy machine do not make three timers as slow as one."""
 _IN_CALL_ORDER = ("/open_ticket",)
 """The routes that show the order of drawn ids, which is that of the calls only on one node."""
 
@@ -38,7 +40,7 @@ def _add_sessions(program):
 
 
 def _add_timer(program):
-    """Nine ticks take at least 700 ms, unless several nodes run the timer."""
+    """Nine ticks take at least seven periods, and only three if three nodes run the timer."""
     program.add_slot("beats", "Map<String, Int>", "public")
     program.add_section("""on is_beating() { (beats["left"] ?? 0) > 0 }
         on beat() {
@@ -47,10 +49,10 @@ def _add_timer(program):
         beats.set("end", now_ms())
         }
         }""")
-    program.add_section(f"every 100ms {{ {MAIN_CELL}.beat() }}", cell=TIMER_CELL)
+    program.add_section(f"every {_TICK_MS}ms {{ {MAIN_CELL}.beat() }}", cell=TIMER_CELL)
     body = 'beats.set("left", 9)\nbeats.set("start", now_ms())'
     program.add_route("POST start_beats", {}, body, weight=0)
-    body = 'return (beats["end"] ?? 0) - (beats["start"] ?? 0) >= 600'
+    body = f'return (beats["end"] ?? 0) - (beats["start"] ?? 0) >= {6 * _TICK_MS}'
     program.add_route("GET beats_were_apart", {}, body, weight=0)
     for method, target in (("POST", "/start_beats"), ("GET", "/beats_were_apart")):
         program.last_calls.append(Call(method, target, None, USERS[0]))
