@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from somart.core.model.workflow_spec import UNTIL, WorkflowSpec, generated_name
 
@@ -15,6 +15,7 @@ from ..resolve.bodies import Body
 from ..resolve.effects import Operation, effects_of
 from ..resolve.meaning import condition_digest
 from ..resolve.policies import policies_at, slots_at
+from ..resolve.secret_flow import secret_flow
 from ..resolve.stored_names import stored_names
 from .control_flow import steps_in
 from .errors import UNWATCHED, InvalidWorkflow
@@ -42,10 +43,24 @@ def with_conditions(program: Program, cell: n.Cell, spec: WorkflowSpec) -> Workf
     holds = effects.resolution.own_handler(cell, generated_name(spec.name, "holds"))
     assert holds is not None
     reads = effects.in_bodies(effects.graph.reachable([holds], successors), _WATCHED)
-    written = (read for read in reads if read.node.span not in program.generated_spans)
-    awaited = tuple(sorted({name for read in written for name in _tables(program, read)}))
-    conditions = digest(awaited, condition_digest(program, holds))
-    return spec._replace(awaited=awaited, conditions=conditions)
+    written = [read for read in reads if read.node.span not in program.generated_spans]
+    awaited = _tables_of(program, written)
+    timed = _tables_of(program, (read for read in written if _has_timed_policy(program, read)))
+    secret_keys = _may_pass_secret(program, written)
+    conditions = digest(awaited, secret_keys, condition_digest(program, holds))
+    return spec._replace(
+        awaited=awaited, timed=timed, secret_keys=secret_keys, conditions=conditions
+    )
+
+
+def _has_timed_policy(program: Program, read: Operation) -> bool:
+    effects = effects_of(program)
+    policies = [policy.body for policy in policies_at(program, read)]
+    return any(effects.in_bodies(effects.graph.reachable(policies), Effect.CLOCK))
+
+
+def _may_pass_secret(program: Program, reads: Iterable[Operation]) -> bool:
+    return any(secret_flow(program).in_value(arg) for read in reads for arg in read.args)
 
 
 def _check(step: n.Step, operations: list[Operation]) -> None:
@@ -62,6 +77,10 @@ def _check(step: n.Step, operations: list[Operation]) -> None:
 
 def _unwatched(problem: str, node: n.Node, fix: str) -> InvalidWorkflow:
     return InvalidWorkflow(UNWATCHED, f"nothing would wake this `until`: it {problem}", node, fix)
+
+
+def _tables_of(program: Program, reads: Iterable[Operation]) -> tuple[str, ...]:
+    return tuple(sorted({name for read in reads for name in _tables(program, read)}))
 
 
 def _tables(program: Program, read: Operation) -> Iterator[str]:

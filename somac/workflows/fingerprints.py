@@ -1,9 +1,9 @@
 """Digests of the code around a step, by which a deploy recognizes it in another version.
 
-    count += 1  step a: f(n)  log(n)  step b: …  close()
+    count += 1  step a: f(n)  log(n)  step b: g()  if n > 1 { close() }
 
-At `a`, the digest of `count += 1` is `behind`, those of `log(n)` and `close()` are `ahead`, and
-that of `log(n)` is also `trailing`.
+At `a`, the effect `count += 1` is `behind`, and `log(n)`, `g()` and `close()` are `ahead`. The
+digest of `close()` is followed by one of its condition. `f(n)` and `log(n)` are `trailing`.
 """
 
 from __future__ import annotations
@@ -12,13 +12,19 @@ from collections.abc import Callable, Iterable, Iterator
 from hashlib import sha256
 from itertools import takewhile
 
+from somart.core.model.workflow_spec import ALL, CALL, effect_of
+
 from ..frontend import nodes as n
-from ..frontend.ast_walk import rewrite, walk
+from ..frontend.ast_walk import children, rewrite, walk
 from ..frontend.builtins import BUILTINS, Effect
 from ..frontend.printer import ExpressionPrinter, expr_text
 from ..frontend.slot_operations import WRITES
-from .control_flow import Code, has_boundary, steps_in, stored_name, with_explicit_ends
+from ..frontend.source import Span
+from .control_flow import Code, free_names, has_boundary, steps_in, stored_name, with_explicit_ends
 from .outline import Point
+
+Branches = tuple[tuple[Span, str], ...]
+"""The branches and loop bodies around a statement, each with a digest of what leads into it."""
 
 
 def digest(*parts: object) -> str:
@@ -26,20 +32,36 @@ def digest(*parts: object) -> str:
 
 
 class Fingerprints:
-    """The digests for one workflow. `find_handler` returns None for the name of a builtin."""
+    """The digests for one workflow. `stored_callee` returns "" for the name of a builtin."""
 
-    def __init__(self, flow: n.Workflow, find_handler: Callable[[str], object]) -> None:
-        self._flow, self._find_handler = flow, find_handler
+    def __init__(self, flow: n.Workflow, stored_callee: Callable[[str], str]) -> None:
+        self._flow, self._stored_callee = flow, stored_callee
         self._body = with_explicit_ends(flow)
         self._undos = [node.body for node in walk(self._body) if isinstance(node, n.Undo)]
-        self._plain = {
-            statement.span: digest(ExpressionPrinter(None).stmt(statement))
-            for block in (self._body, *self._undos)
-            for statement in _plain_statements(block)
-            if self._may_have_effect(statement)
-        }
+        placed = [x for block in (self._body, *self._undos) for x in self._statements(block, ())]
+        self._branches = {statement.span: branches for statement, branches in placed}
+        self._effects = {x.span: self._effect(x) for x, _ in placed if self._may_have_effect(x)}
 
-    def _may_have_effect(self, statement: n.Stmt) -> bool:
+    def _statements(self, node: n.Node, around: Branches) -> Iterator[tuple[n.Node, Branches]]:
+        """Yield the statements outside `undo` blocks, and the conditions that act or may end a run.
+
+        Branches and loops are taken apart, so that a new step in one changes no other digest.
+        """
+        if isinstance(node, n.Undo):
+            return
+        if isinstance(node, n.Step) or not _is_compound(node):
+            yield node, around
+        elif isinstance(node, n.If) and any(isinstance(inner, n.End) for inner in walk(node)):
+            yield n.Ensure(node.condition, span=node.condition.span), around
+        elif (test := _test_of(node)) and any(map(self._acts, walk(test))):
+            yield test, around
+        for label, part in _parts(node) if _is_compound(node) else ():
+            branches = (*around, (part.span, digest(label))) if label else around
+            yield from self._statements(part, branches)
+
+    def _may_have_effect(self, statement: n.Node) -> bool:
+        if isinstance(statement, n.Step):
+            return statement.kind in (CALL, ALL)
         if not isinstance(statement, n.Let):
             return not isinstance(statement, n.Break | n.Continue)
         return any(map(self._acts, walk(statement)))
@@ -48,40 +70,68 @@ class Fingerprints:
         if isinstance(node, n.Call):
             builtin = BUILTINS.get(node.name)
             return bool(
-                self._find_handler(node.name) or (builtin and builtin.effects & Effect.CHANGES)
+                self._stored_callee(node.name) or (builtin and builtin.effects & Effect.CHANGES)
             )
         is_write = isinstance(node, n.Method) and node.name in WRITES
         return is_write or isinstance(node, n.Later | n.Emit | n.Require)
 
-    def _digests(self, code: Code, is_wanted: Callable[[int], bool]) -> tuple[str, ...]:
+    def _effect(self, statement: n.Node) -> str:
+        """Return the digest of a statement. A call has the same one as a step and as plain code."""
+        value = statement.value if isinstance(statement, n.Let | n.ExprStmt | n.Step) else statement
+        if isinstance(value, n.Call) and (callee := self._stored_callee(value.name)):
+            return digest(callee, [*map(expr_text, value.args)])
+        if isinstance(value, n.Expr):
+            return digest(expr_text(value))
+        assert isinstance(statement, n.Stmt)
+        return digest(ExpressionPrinter(None).stmt(statement))
+
+    def _digests(
+        self, code: Code, is_wanted: Callable[[int], bool], step: Point | None = None
+    ) -> tuple[str, ...]:
+        """Return the effects in some code, with the conditions that `step` does not share."""
         spans = {node.span for node in walk(n.Block(code), lambda x: not isinstance(x, n.Undo))}
         return tuple(
-            x for span, x in self._plain.items() if span in spans and is_wanted(span.start)
+            " ".join((effect, *self._own_conditions(span, step)))
+            for span, effect in self._effects.items()
+            if span in spans and is_wanted(span.start)
         )
 
+    def _own_conditions(self, span: Span, step: Point | None) -> list[str]:
+        shared = self._branches[step.node.span] if step else ()
+        return [branch[1] for branch in self._branches.get(span, ()) if branch not in shared]
+
     def behind(self, step: Point) -> tuple[str, ...]:
-        """Return the plain statements above a step, in its workflow or its `undo` block."""
+        """Return the effects above a step, in its workflow or its `undo` block."""
         at = step.span.start
         block = next((x for x in self._undos if x.span.start <= at < x.span.end), self._body)
-        return self._digests(block.statements, lambda start: start < at)
+        return self._digests(block.statements, lambda start: start < at, step)
 
     def ahead(self, step: Point) -> tuple[str, ...]:
-        """Return the plain statements below a step that a run can reach from it."""
-        return self._digests((*step.otherwise, *step.rest), lambda start: start > step.span.start)
+        """Return the effects below a step that a run can reach from it."""
+        code = (*step.otherwise, *step.rest)
+        return self._digests(code, lambda start: start > step.span.start, step)
 
     def trailing(self, step: Point) -> tuple[str, ...]:
-        """Return the plain statements that a `skip` bypasses together with a step."""
+        """Return the effects that a `skip` bypasses: a step's call and the plain code after it."""
         code = takewhile(lambda statement: not has_boundary(statement), step.rest)
-        return self._digests((*code,), lambda start: start > step.span.start)
+        plain = self._digests((*code,), lambda start: start > step.span.start)
+        call = self._effects.get(step.node.span)
+        return (*filter(None, [call]), *map(effect_of, plain))
 
     def contents(self, undo: Point) -> tuple[str, ...]:
-        """Return the steps of an `undo` block, or its plain statements if it has no step."""
-        return tuple(map(stored_name, steps_in(undo.node))) or self.inside(undo)
+        """Return the steps of an `undo` block, or its effects if it has no step."""
+        steps = tuple(map(stored_name, steps_in(undo.node)))
+        return steps or tuple(map(effect_of, self._inside(undo)))
 
-    def inside(self, undo: Point) -> tuple[str, ...]:
-        """Return the plain statements of an `undo` block."""
+    def _inside(self, undo: Point) -> tuple[str, ...]:
         assert isinstance(undo.node, n.Undo)
         return self._digests(undo.node.body.statements, lambda _: True)
+
+    def undo_code(self, undo: Point) -> tuple[str, ...]:
+        """Return the effects of an `undo` block, and a digest of the values that it computes."""
+        values = (node.value for node in walk(undo.node) if isinstance(node, n.Let))
+        items = (step.items for step in steps_in(undo.node) if step.items)
+        return *self._inside(undo), digest(*map(expr_text, (*values, *items)))
 
     def arguments(self, step: n.Step, params: Iterable[n.Param]) -> str:
         """Return a digest of what a call passes to each parameter, whatever their order."""
@@ -94,32 +144,55 @@ class Fingerprints:
         passed[""] = step.items or n.Unit()
         return digest(sorted((name, expr_text(rewrite(x, by_role))) for name, x in passed.items()))
 
+    def conditions(self, step: Point) -> tuple[str, ...]:
+        """Return what leads into the branches and loops around a step."""
+        return tuple(condition for _, condition in self._branches[step.node.span])
+
     def origin(self, variable: str, step: Point) -> str:
-        """Return a digest of the expressions above a step that give a variable its value."""
-        values = []
-        for node in takewhile(lambda node: node.span != step.node.span, walk(self._body)):
+        """Return a digest of the code above a step that a variable's value follows from."""
+        needed, values = {variable}, []
+        above = takewhile(lambda node: node.span != step.node.span, walk(self._body))
+        for node in reversed([*above]):
             match node:
                 case (
                     n.Let(name, value)
                     | n.Assign(name, _, value)
                     | n.For(name, value)
                     | n.Step(result=n.Binding(name), value=value)
-                ) if (name == variable):
-                    values.append(expr_text(value))
+                ) if (name in needed):
+                    values.append((expr_text(value), self._own_conditions(node.span, step)))
+                    needed |= free_names([value])
         return digest(values)
 
 
-def _plain_statements(block: n.Block) -> Iterator[n.Stmt]:
-    """Yield the statements outside `undo` blocks, and the conditions that may end a run.
+def _is_compound(node: n.Node) -> bool:
+    return isinstance(node, n.Block | n.If | n.For | n.While) or has_boundary(node)
 
-    Branches and loops are taken apart, so that a new step in one changes no other digest.
-    """
 
-    def is_compound(node: n.Node) -> bool:
-        return isinstance(node, n.Block | n.If | n.For | n.While) or has_boundary(node)
+def _test_of(node: n.Node) -> n.Expr | None:
+    """Return the expression that selects a branch, or the rounds of a loop."""
+    match node:
+        case n.If(test) | n.While(test) | n.For(_, test) | n.Match(test):
+            return test
+    return None
 
-    for node in walk(block, lambda x: is_compound(x) and not isinstance(x, n.Undo)):
-        if isinstance(node, n.Block):
-            yield from (statement for statement in node.statements if not is_compound(statement))
-        elif isinstance(node, n.If) and any(isinstance(inner, n.End) for inner in walk(node)):
-            yield n.Ensure(node.condition, span=node.condition.span)
+
+def _parts(node: n.Node) -> Iterator[tuple[str, n.Node]]:
+    """Yield the code inside a compound node, with what leads into it, or "" if it always runs."""
+    test = expr_text(_test_of(node) or n.Unit())
+    match node:
+        case n.If(_, then, otherwise):
+            yield f"if {test}", then
+            if otherwise:
+                yield f"unless {test}", otherwise
+        case n.While(_, body) | n.For(_, _, body):
+            yield f"loop {test}", body
+        case n.Match(_, arms):
+            for arm in arms:
+                patterns = ["".join(pattern.span.text.split()) for pattern in arm.patterns]
+                yield f"{test} is {patterns} if {expr_text(arm.guard or n.Unit())}", arm.body
+        case n.Step(otherwise=otherwise):
+            if otherwise:
+                yield f"else of {stored_name(node)}", otherwise
+        case n.Block() | n.ExprStmt():
+            yield from (("", child) for child in children(node))

@@ -14,7 +14,7 @@ from ..frontend.program import python_of, sections, slots_of
 from ..resolve.name_resolution import Resolution
 from ..resolve.policies import BYPASS, ROWS
 from . import syntax as s
-from .control_flow import Boundary, Code, free_names, head_of, is_cleanup, steps_in, stored_name
+from .control_flow import Boundary, Code, free_names, head_of, is_cleanup, stored_name
 from .errors import MISPLACED, UNSTORABLE, InvalidWorkflow
 from .fingerprints import Fingerprints, digest
 from .outline import Outline, Point, Variables
@@ -37,9 +37,11 @@ class StepLayout:
         self.is_cleanup = is_cleanup(node, point.rest, layout.flow)
         self.variables = outline.variables(point, (waiting, *point.rest))
         spec = self._with_fingerprints(layout, self._unplaced_spec(layout))
-        past = spec.before, spec.behind, spec.undo_contents, spec.undo_code, spec.in_undo
+        past = spec.before, spec.behind, spec.conditions
+        undos = spec.undo_contents, spec.undo_code, spec.in_undo
         call = spec.callee, spec.arguments, self.may_fail, self._form()
-        version = digest(w.RUN_FORMAT, past, call, spec.variables, spec.origins, spec.shapes)
+        stored = spec.variables, spec.origins, spec.shapes, spec.keeps_parts, spec.result
+        version = digest(w.RUN_FORMAT, past, undos, call, stored)
         roles = [*self._roles()]
         if any(move.target == node.name for move in layout.moves):
             roles.append("enter")
@@ -84,11 +86,18 @@ class StepLayout:
             ahead=code.ahead(point),
             trailing=code.trailing(point),
             undo_contents={name: code.contents(undo) for name, undo in undos.items()},
-            undo_code={name: _undo_digest(layout, undo) for name, undo in undos.items()},
+            undo_code={name: code.undo_code(undo) for name, undo in undos.items()},
             carried={name: tuple(x for x in undos if name in uses[x]) for name in carried},
-            origins={name: code.origin(name, point) for name in self.variables},
+            origins={name: code.origin(name, point) for name in spec.inputs},
             shapes={name: shape for name, shape in shapes.items() if shape},
+            keeps_parts=node.kind == w.ALL and node.error is not None,
+            result=self._stored_result(layout),
+            conditions=code.conditions(point),
         )
+
+    def _stored_result(self, layout: Layout) -> str:
+        is_stored = self.node.kind == w.ALL and self.node.result is not None
+        return type_text(layout.stored.result_type(self.node)) if is_stored else ""
 
     @property
     def is_position(self) -> n.Expr:
@@ -134,15 +143,6 @@ class StepLayout:
             yield n.Option("timeout", n.Duration(python.timeout, span=span), span=span)
 
 
-def _undo_digest(layout: Layout, undo: Point) -> str:
-    calls = [
-        (_queue(*callee), layout.fingerprints.arguments(step, callee[1].params))
-        for step in steps_in(undo.node)
-        if (callee := layout.handler(getattr(step.value, "name", "")))
-    ]
-    return digest(calls, layout.fingerprints.inside(undo))
-
-
 def _queue(cell: n.Cell, handler: n.Handler) -> str:
     has_moved = handler.was and "." in handler.was.name
     own = f"{stored_name(cell)}.{stored_name(handler)}"
@@ -181,7 +181,7 @@ class Layout:
         self.moves = [move for step in self.conversions for move in step.moves]
         self.skipped = {name for move in self.moves for name in move.skipped}
         self._check_placement(self.outline.code)
-        self.fingerprints = Fingerprints(flow, self.handler)
+        self.fingerprints = Fingerprints(flow, self._stored_callee)
         self.steps = self._steps()
         if mixed := _mixed_names(step.variables for step in self.steps.values()):
             stored.untyped |= mixed
@@ -208,6 +208,10 @@ class Layout:
     def handler(self, name: str) -> tuple[n.Cell, n.Handler] | None:
         body = self.resolution.handler(self.cell, name)
         return (body.cell, body.handler) if body and body.handler else None
+
+    def _stored_callee(self, name: str) -> str:
+        callee = self.handler(name)
+        return _queue(*callee) if callee else ""
 
     def name(self, role: str, step: str = "") -> str:
         return generated_name(self.flow.name, role, step)

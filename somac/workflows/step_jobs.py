@@ -50,9 +50,8 @@ class StepJobs:
             body = self._fail()
             if node.otherwise:  # a signal counts although its wake-up has not run yet
                 body = [s.when(node.value, self.succeed(), body)]
-            self._job(
-                "timeout", {}, [self._layout.read_row, *self.if_aborting(), self.if_there(body)]
-            )
+            resume: Lines = [s.do(self._layout.operation("resume")), self._layout.read_row]
+            self._job("timeout", {}, [*resume, *self.if_aborting(), self.if_there(body)])
         if "enter" in step.roles:
             code = (node, *self._point.rest)
             params = self._layout.outline.variables(self._point, code)

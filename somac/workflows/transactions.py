@@ -327,7 +327,7 @@ class Transactions:
         if node.item and node.items:
             part: Lines = [s.later(jobs["call"], run, w.PART_COUNT, *args, options=options)]
             item = w.PART_COUNT if node.item.name == "_" else node.item.name
-            part.append(s.do(layout.operation("add_item", item, n.Bool(node.error is not None))))
+            part.append(s.do(layout.operation("add_item", item, n.Bool(step.spec.keeps_parts))))
             count = n.Assign(w.PART_COUNT, "+=", n.Int(1))
             return [
                 s.let(w.PART_COUNT, n.Int(0)),

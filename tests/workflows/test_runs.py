@@ -1,6 +1,7 @@
 """What the runtime does for a run: its owner, outcomes, waits, identity and width."""
 
 import shutil
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -104,7 +105,7 @@ def test_the_policy_of_an_adopted_state_causes_no_polling():
         workflow flow(id: Int) [bypass_policies, rows(rooms), adopts] { step a: until go.has(id) }
         on announce() { publish("rooms", rooms[1]) }
     }"""
-    with TestApp(spec_of(source, "2028"), None) as app:
+    with TestApp(spec_of(source, "2028"), None, settings={"KEY": "0123456789abcdef"}) as app:
         app.Shop.flow(1)
         running = app.portal.value
         assert running.hints().count(*running.outboxes.values()) == 0
@@ -220,6 +221,27 @@ def test_keys_survive_a_restore_and_differ_between_rounds_parts_and_runs(tmp_pat
     assert keys[0] == keys[1]
 
 
+def test_keys_survive_a_restore_after_which_a_wait_times_out(tmp_path):
+    body = """step a: until rooms.has(1) [timeout 1h]
+        child(1)
+        later begin(2)
+        later sign()
+        later sign()"""
+    more = """workflow child(id: Int) { step c: sign() }
+        on begin(id: Int) { child(id) }
+        on sign() { note(call_key()) }
+        on change() { rooms.set(1, 0) }"""
+    with shop(body, more, data=tmp_path / "data") as app:
+        app.Shop.flow(1)
+    shutil.copytree(tmp_path / "data", tmp_path / "backup")
+    with shop(body, more, data=tmp_path / "data") as app:
+        app.Shop.change()
+        keys = {*report(app)[1:]}
+    with shop(body, more, data=tmp_path / "backup") as app:
+        assert {*report(app, 7200)[1:]} == keys
+    assert len(keys) == 4
+
+
 def test_a_part_keeps_the_key_of_its_item_in_a_restored_list(tmp_path):
     body = """step a: until rooms.has(9)
         step b: let keys = all key() for room in [...rooms.keys, 9]
@@ -306,3 +328,33 @@ def test_a_cancelled_fan_out_reports_each_item():
         assert report(app, 3) == ["a"]
         app.Shop.stop()
         assert report(app) == ["failed", "1 2", "2 404", "3 6", *(f"{n} -" for n in range(4, 30))]
+
+
+@pytest.mark.parametrize("call", ["key()", 'note("a")', "all key() for n in [1]"])
+@pytest.mark.parametrize("seconds", [3, 86_400], ids=["in backoff", "parked"])
+def test_a_run_whose_code_fails_is_cancelled_at_once(call, seconds):
+    body = f'undo {{ notes.append("undo") }}  step a: {call}  print(idiv(1, rooms.len))'
+    with shop(body, "on stop() { cancel flow(1) }") as app:
+        app.Shop.flow(1)
+        with suppress(SomaError):  # the test app reports a dead job
+            app.clock.move(seconds=seconds)
+        assert app.Shop.report()[0] == "a"
+        app.Shop.stop()
+        state, *notes = report(app, 0.1)
+        assert (state, notes[-1]) == ("failed", "undo")
+
+
+def test_a_secret_in_the_key_of_a_lookup_is_not_stored():
+    source = """setting KEY: String [secret]
+    cell Shop {
+        memory { grants: Map<String, Bool> [persistent] }
+        workflow flow(id: Int) { step a: until grants.has("{KEY}:{id}") }
+        on grant() { grants.set("{KEY}:1", true) }
+        on report() { [get_status(1)] }
+    }"""
+    with TestApp(spec_of(source, "2028"), None, settings={"KEY": "0123456789abcdef"}) as app:
+        app.Shop.flow(1)
+        assert len(keys := leftovers(app)) > 1
+        assert not any("0123456789abcdef" in key for key in keys)
+        app.Shop.grant()
+        assert report(app) == ["done"]

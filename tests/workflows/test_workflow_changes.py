@@ -400,3 +400,88 @@ def test_a_step_can_be_inserted_above_an_undo_in_a_branch(tmp_path, test, effect
     body = f"if {test} {{ {UNDO(MARK)} }}\n{W}"
     begin(spec(body), tmp_path)
     assert finish(spec(B + body), tmp_path)[0] == effects
+
+
+def when(test, code):
+    return f"if {test} {{ {code} }}\n"
+
+
+PLAIN, FIRST, SECOND = "report()\n", "step first: report()\n", "step second: report()\n"
+BOOK, OTHER = step("book"), "step second: seven()\n"
+PARTS, ELSE = "step w: let r = all seven() for n in [1] ", "else error { print(error) }\n"
+MOVED_FOR_SOME_RUNS = {
+    "step": (when("id > 1", FIRST) + W + when("id <= 1", SECOND), W + SECOND, "would repeat"),
+    "down": (when("id > 1", MARK) + W + when("id <= 1", MARK), W + MARK, "would repeat"),
+    "up": (when("id > 1", MARK) + W + when("id <= 1", MARK), MARK + W, "would skip"),
+    "arm": (
+        f"match id {{ 1 -> report()  _ -> {{ {B} }} }}\n{W}",
+        f"{B}{W}{PLAIN}",
+        "would repeat code",
+    ),
+    "plain call to step": (PLAIN + W, W + FIRST, "would repeat"),
+    "step to plain call": (W + FIRST, PLAIN + W, "would skip"),
+    "callee": (FIRST + W + OTHER, W + SECOND, "would repeat"),
+    "swapped callees": (FIRST + W + OTHER, "step first: seven()\n" + W + SECOND, "would skip"),
+    "condition": (W + when("go.has(2)", B), when("go.has(2)", W + B), "would skip a condition"),
+    "step into undo": (
+        when("id > 0", BOOK) + W + when("id > 0", FIRST),
+        when("id > 0", BOOK + UNDO(FIRST)) + W,
+        "moved into 'first'",
+    ),
+    "code into undo": (W + when("id > 0", MARK), when("id > 0", UNDO(MARK)) + W, "moved into"),
+}
+
+
+@pytest.mark.parametrize("change", MOVED_FOR_SOME_RUNS)
+def test_an_effect_cannot_cross_a_run_in_another_form(tmp_path, change):
+    old, new, reason = MOVED_FOR_SOME_RUNS[change]
+    begin(spec(old), tmp_path)
+    assert "w -> …" in draft(spec(new), tmp_path, reason)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "weight", "text"),
+    [
+        (PARTS + "\n", PARTS + ELSE, "breaks", "have not stored the items"),
+        (PARTS + ELSE, PARTS + "else { print(1) }\n", "adds", "continue"),
+        (UNDO(when("id > 0", B)) + W, UNDO(when("id < 0", B)) + W, "adds", "with the changed"),
+        (
+            UNDO("let n = 1\nprint(n)") + W,
+            UNDO("let n = 2\nprint(n)") + W,
+            "adds",
+            "with the changed",
+        ),
+        (when("id > 0", W), when("id > 5", W), "adds", "have not been tested"),
+        (
+            when("id > 1", MARK) + W + "let due = id <= 1\n" + when("due", MARK),
+            W + "let due = id > 0\n" + when("due", MARK),
+            "adds",
+            "may repeat code",
+        ),
+    ],
+)
+def test_what_a_run_has_not_stored_or_tested_is_reported(old, new, weight, text):
+    findings = [x for x in compare(spec(old), spec(new)) if "step 'w'" in x.text]
+    assert [(x.weight, text in x.text) for x in findings] == [(weight, True)]
+
+
+def test_an_argument_that_is_computed_differently_gets_a_warning():
+    def program(amount):
+        body = f"let price = {amount}\nlet total = price * 2\nstep w: pay(total)"
+        return spec(body, "on pay(amount: Int) {}")
+
+    assert any("keep 'total'" in x.text and x.hint for x in compare(program(500), program(5)))
+
+
+@pytest.mark.parametrize(
+    ("field", "result", "is_refused"),
+    [("n: Int", "{ n: 1 }", False), ("n: String", '{ n: "1" }', True)],
+)
+def test_the_results_of_ended_parts_must_fit(field, result, is_refused):
+    def program(field, result):
+        body = "step w: let lines = all line() for n in [1]\nprint(lines)"
+        handler = f"on line() -> Line {{ {result} }}"
+        return spec(body, handler, types=f"cell type Line {{ {field} }}")
+
+    findings = compare(program("n: Int", "{ n: 2 }"), program(field, result))
+    assert any("results of another type" in x.text for x in findings) == is_refused

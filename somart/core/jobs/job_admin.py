@@ -31,6 +31,7 @@ from ..txn.job_outbox import (
     failed_jobs,
     job_entry,
     job_id_of,
+    requeued_fields,
 )
 from ..txn.job_runs import JobRun
 from ..txn.job_status import record_end
@@ -109,7 +110,7 @@ async def retry_jobs(app: App, mark: str, by: str = OPERATOR) -> int:
 
 
 def _requeued(app: App, job: Job) -> Job:
-    return replace(job, stopped=False, tried=0, crashes=0, due=app.engine.clock())
+    return replace(job, **requeued_fields(app.engine.clock()))
 
 
 async def retry_run(app: App, workflow: WorkflowSpec, run: str, by: str) -> int:

@@ -43,15 +43,19 @@ class StepSpec(NamedTuple):
     * `handlers`: the generated handlers by role: "call", "done", "failed", "join", "timeout" and
       "enter". The first argument of each is the id of the run.
     * `callee`: the stored `Cell.handler` that it calls.
-    * `branch`: a path with a digest for each branch or loop around it.
+    * `branch`: a path with a digest for each branch or loop around it. `conditions` has digests
+      of what leads into them, as they occur in `ahead`.
     * `arguments`: a digest of what its call passes. It is empty only in run format 1.
-    * `behind`, `ahead` and `trailing`: digests of the plain statements above it, below it, and
-      from it to the next step.
+    * `behind`, `ahead` and `trailing`: digests of the effects, which are calls and plain
+      statements, above it, below it, and from it to the next step. In the first two, an effect is
+      followed by a space and a digest for each of its conditions that the step does not share.
     * `undo_contents`: the steps, or else the digests of the statements, of each of `undos`.
-    * `undo_code`: a digest of the calls and plain statements of each of `undos`.
+    * `undo_code`: the effects of each of `undos`, and a digest of the values that it computes.
     * `carried`: the variables that only `undos` in other branches use, each with those blocks.
-    * `origins`: a digest of the expressions that have computed each variable.
+    * `origins`: a digest of the expressions that have computed each of `inputs`.
     * `shapes`: the types of the parts of each variable by path, where its stored type says less.
+    * `keeps_parts`: whether it stores the items and results of its parts, for its `else`.
+    * `result`: the type of the results that an `all` stores, or "" if it stores none.
     """
 
     name: str
@@ -72,10 +76,13 @@ class StepSpec(NamedTuple):
     ahead: tuple[str, ...] = ()
     trailing: tuple[str, ...] = ()
     undo_contents: Mapping[str, tuple[str, ...]] = {}
-    undo_code: Mapping[str, str] = {}
+    undo_code: Mapping[str, tuple[str, ...]] = {}
     carried: Mapping[str, tuple[str, ...]] = {}
     origins: Mapping[str, str] = {}
     shapes: Mapping[str, Mapping[str, str]] = {}
+    keeps_parts: bool = False
+    result: str = ""
+    conditions: tuple[str, ...] = ()
 
     @property
     def stored(self) -> str:
@@ -91,7 +98,10 @@ class WorkflowSpec(NamedTuple):
     bypass the `skippable` steps. The entities that it `adopts` from a machine have no row.
 
     `conditions` is a digest of those of its waits, which may read the `awaited` tables. The
-    `retried` steps repeat a handler that rejects the call. It `bypasses` policies or not, and
+    policies of the `timed` ones among them read the clock. With `secret_keys`, a condition may look
+    up a key that contains a secret.
+
+    The `retried` steps repeat a handler that rejects the call. It `bypasses` policies or not, and
     keeps an ended run for `keep` ms. The `cleanups` are the steps that compensate in an `else`.
 
     `secret` names an encrypted slot or a secret setting whose values its runs may store. If the
@@ -115,6 +125,8 @@ class WorkflowSpec(NamedTuple):
     conditions: str = ""
     secret: str = ""
     encrypts: bool = False
+    timed: tuple[str, ...] = ()
+    secret_keys: bool = False
 
     @property
     def has_run_operations(self) -> bool:
@@ -130,6 +142,15 @@ class WorkflowSpec(NamedTuple):
 def step_at(position: str) -> str:
     """Return the stored name of the step at a position."""
     return position.partition(" ")[0]
+
+
+def effect_of(entry: str) -> str:
+    """Return an entry of `behind` or `ahead` without its conditions."""
+    return entry.partition(" ")[0]
+
+
+def conditions_of(entry: str) -> list[str]:
+    return entry.split()[1:]
 
 
 def job_stem(position: str) -> str:

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from ..context.call_context import CallerIdentity, JobAudience
 from ..model.policy_spec import CALLER, PUBLIC, ROW, UNPROTECTED, AudienceSpec
 from ..txn.job_outbox import Job
+from ..values import Value
 from .denials import REJECTED, DenialLog
 from .rights import current_caller, current_user, is_restricted
 from .slot_policy import SlotPolicy
@@ -48,6 +49,11 @@ class JobOwners:
         """Return the policies of the row that a job has named, if that row still exists."""
         policy = self._policies.get(owner.table) if owner.token else None
         return policy if policy and policy.lifetime.token(owner.key) == owner.token else None
+
+    def deciding_claims(self, caller: CallerIdentity) -> dict[str, Value]:
+        """Return the claims of a caller that policies read. They tell users of one name apart."""
+        names = {name for policy in self._policies.values() for name in policy.claims}
+        return {name: (caller.claims or {}).get(name) for name in sorted(names)}
 
     def may_see(self, caller: CallerIdentity, owner: JobAudience) -> bool:
         """Return whether a caller may see the result and the progress of a job."""

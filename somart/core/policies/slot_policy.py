@@ -70,6 +70,9 @@ class SlotPolicy:
                 self._predicates.setdefault(operation, []).extend(own)
         self._readers = self._predicates[READ]
         self.read_specs = [predicate.spec for predicate in self._readers]
+        paths = (path.partition("claims.") for spec in specs for path in spec.of_caller)
+        self.claims = {name for _, _, name in paths if name}
+        """The claims of the caller that the policies read."""
         self._has_events = specs[0].events
         self._read_only = {
             (one.soma_path, info.name)

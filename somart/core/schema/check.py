@@ -137,7 +137,9 @@ class SchemaCheck:
             flags = {x.was.position: x.renamed_flags(x.now) for x in changes if x.now}
             runs.admit(table, {old: new for old, new in targets if old not in unfit}, flags)
             self._app.changed_calls.update(
-                queue_at(table, change.was.position) for change in changes if change.has_other_call
+                queue_at(table, change.was.position)
+                for change in changes
+                if change.invalidates_jobs
             )
 
     @property

@@ -66,10 +66,13 @@ class StoredStep:
     ahead: tuple[str, ...] = ()
     trailing: tuple[str, ...] = ()
     undo_contents: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    undo_code: Mapping[str, str] = field(default_factory=dict)
+    undo_code: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     carried: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     origins: Mapping[str, str] = field(default_factory=dict)
     shapes: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    keeps_parts: bool = False
+    result: str = ""
+    conditions: tuple[str, ...] = ()
 
     @property
     def is_described(self) -> bool:

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
+from functools import cached_property
 
 from ..model import workflow_spec as w
+from ..model.stored_types import parse_type
 from .job_changes import callbacks
 from .model import Schema, StoredStep
+from .type_changes import WIDENS, TypeChange, TypeChanges
 
 
 def step_changes(old: Schema, new: Schema, table: str) -> list[StepChange]:
@@ -22,9 +25,14 @@ def _phrases(names_by_text: Mapping[str, Iterable[str]]) -> Iterator[str]:
             yield text.format(listed)
 
 
+def _surplus(effects: Iterable[str], others: Iterable[str]) -> Counter[str]:
+    """Return the effects that the `others` lack, or have under other conditions."""
+    return Counter(map(w.effect_of, (Counter(effects) - Counter(others)).elements()))
+
+
 def moved_ahead(was: StoredStep, now: StoredStep) -> Counter[str]:
-    """Return the plain statements that have moved from above a step to below it."""
-    return (Counter(was.behind) - Counter(now.behind)) & (Counter(now.ahead) - Counter(was.ahead))
+    """Return the effects that have moved from above a step to below it, at least for some runs."""
+    return _surplus(was.behind, now.behind) & _surplus(now.ahead, was.ahead)
 
 
 class StepChange:
@@ -57,12 +65,32 @@ class StepChange:
         old, new = ({*schema.handlers[job].params[1:]} for schema, job in self._jobs(now))
         return was.callee != now.callee or old != new
 
+    @property
+    def _lacks_parts(self) -> bool:
+        """Whether an `all` has gained an `else` that can read what its runs have not stored."""
+        was, now = self.was, self.now
+        return now is not None and now.keeps_parts and was.is_described and not was.keeps_parts
+
+    @cached_property
+    def _has_other_results(self) -> bool:
+        """Whether the parts that have ended may have results that the new step would misread."""
+        if self.now is None or not (self.was.result and self.now.result):
+            return False
+        types = TypeChanges(*(schema.types for schema in self._schemas))
+        old, new = (parse_type(step.result) for step in (self.was, self.now))
+        return any(change.harm != WIDENS for change in types.between(old, new, TypeChange("")))
+
+    @property
+    def invalidates_jobs(self) -> bool:
+        """Whether the new step cannot use the stored jobs, even if they have the same form."""
+        return self.has_other_call or self._lacks_parts or self._has_other_results
+
     def _jobs(self, now: StoredStep) -> Iterator[tuple[Schema, str]]:
         for schema, step in zip(self._schemas, (self.was, now), strict=True):
             yield schema, w.queue_at(self._table, step.position)
 
     def keeps_jobs(self, target: StoredStep) -> bool:
-        return w.has_same_jobs(self.was.position, target.position) and not self.has_other_call
+        return w.has_same_jobs(self.was.position, target.position) and not self.invalidates_jobs
 
     def problems(self) -> Iterator[str]:
         """Yield why the runs cannot continue, each as the predicate of a sentence about them."""
@@ -70,7 +98,7 @@ class StepChange:
         if now is None:
             effect = ", whose call may have taken effect" if was.is_call else ""
             yield f"have lost that step{effect}"
-        elif now.position != was.position:
+        elif now.position != was.position or self._has_other_results:
             yield from self._of_order(now)
             yield from self._of_compensation(now)
             yield from self._of_variables(now)
@@ -91,6 +119,32 @@ class StepChange:
             yield "would repeat code that has moved below it"
         if moved_ahead(now, self.was) and not skipped:
             yield "would skip code that has moved above it"
+        if self.skips_condition(now):
+            yield "would skip a condition that has moved around it"
+        yield from _phrases({"would skip code that has moved into {}": self.absorbing_undos(now)})
+
+    def _new_conditions(self, now: StoredStep) -> set[str]:
+        return {*now.conditions} - {*self.was.conditions} if self.was.is_described else set()
+
+    def skips_condition(self, now: StoredStep) -> bool:
+        """Return whether a condition that the runs had yet to test now lies behind them."""
+        lost = Counter(self.was.ahead) - Counter(now.ahead)
+        return any(self._new_conditions(now).intersection(w.conditions_of(x)) for x in lost)
+
+    def absorbing_undos(self, now: StoredStep) -> list[str]:
+        """Return the new blocks above a step with code that the runs had yet to reach.
+
+        Only blocks in branches count: the runs would continue, and never run them.
+        """
+        lost, kept = _surplus(self.was.ahead, now.ahead), self.kept_undos(now)
+        steps = {step.stored for step in self.old.steps if not step.in_undo}
+        return [
+            name
+            for name in now.undos
+            if name.endswith("?") and name not in kept and now.is_described
+            if steps.intersection(now.undo_contents[name])
+            or lost.keys() & map(w.effect_of, now.undo_code[name])
+        ]
 
     def kept_undos(self, now: StoredStep) -> dict[str, str]:
         """Return the former names of the `undo` blocks above a step, by their present ones.
@@ -160,6 +214,10 @@ class StepChange:
         if self.has_other_call:
             call = "with other arguments" if was.callee == now.callee else f"and not '{now.callee}'"
             yield f"are calling '{was.callee}' {call}"
+        if self._lacks_parts:
+            yield "have not stored the items and results for its `else`"
+        if self._has_other_results:
+            yield "may have stored results of another type"
         if not self.keeps_jobs(now):
             yield "must begin it again" + (", with a new call_key()" if was.is_call else "")
         elif was.is_call:
@@ -172,8 +230,12 @@ class StepChange:
         was = self.was
         if not was.is_described and was.is_call:
             yield "keep their arguments, whose expressions Soma 0.4 has not recorded"
+        if not was.is_described and now.keeps_parts:
+            yield "may lack items and results in `error.parts`, which Soma 0.4 has not recorded"
         if not was.is_described and was.before != now.before:
             yield "may repeat or skip moved code, which Soma 0.4 has not recorded"
+        if self._new_conditions(now):
+            yield "have not been tested against the changed condition around it"
         changed = [x for x, origin in now.origins.items() if was.origins.get(x, origin) != origin]
         yield from _phrases({"keep {} as the other version has computed it": changed})
         yield from _phrases({"will compensate with the changed {}": self._changed_undos(now)})
@@ -191,10 +253,16 @@ def _past(step: StoredStep, steps: Mapping[str, StoredStep]) -> object:
 def _may_have_moved(
     was: StoredStep, old: Mapping[str, StoredStep], now: StoredStep, new: Mapping[str, StoredStep]
 ) -> bool:
-    """Return whether something has gone from above a step while something is new below it."""
-    is_removed = Counter(was.behind) - Counter(now.behind) or {*was.before} - new.keys()
-    is_added = Counter(now.ahead) - Counter(was.ahead) or new.keys() - old.keys() - {*now.before}
-    return bool(is_removed and is_added)
+    """Return whether something has gone from above a step while something is new below it.
+
+    A conditional effect may be new to a run although its text is not, because the values that its
+    condition reads can be computed differently.
+    """
+    removed = _surplus(was.behind, now.behind)
+    is_removed = removed or {*was.before} - new.keys()
+    is_added = _surplus(now.ahead, was.ahead) or new.keys() - old.keys() - {*now.before}
+    conditional = {w.effect_of(entry) for entry in now.ahead if w.conditions_of(entry)}
+    return bool((is_removed and is_added) or conditional & removed.keys())
 
 
 def _moved_steps(

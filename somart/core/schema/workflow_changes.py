@@ -33,7 +33,7 @@ def workflow_differences(old: Schema, new: Schema, table: str) -> Iterator[Diffe
         if change.was.stored not in after.moved:
             yield from _of_step(table, runs, change)
             yield from _of_variables(table, runs, change, types)
-        elif change.has_other_call:
+        elif change.invalidates_jobs:
             text = f"{runs} lose their job, whose call may have taken effect"
             yield Difference(table, CONTINUES, text, "", _REVIEW, partial(_is_at, change.was))
     for name in (x for x in before.skippable if x not in after.skippable):

@@ -35,7 +35,8 @@ def _move(change: StepChange, retyped: Collection[str]) -> str:
         end = w.FAILED if was.in_undo else w.DONE
         has_work = was.ahead or not was.is_described or (was.in_undo and was.undos)
         return end if end in change.new.ends and not has_work else _UNDECIDED
-    if change.mismatched_undos(target) or not _is_exact(change, target):
+    loses_compensation = change.mismatched_undos(target) or change.absorbing_undos(target)
+    if loses_compensation or change.skips_condition(target) or not _is_exact(change, target):
         return _UNDECIDED
     kept, words = change.kept_undos(target), [target.name]
     unpassed = [name for name in target.undos if name[-1] != "?" and name not in kept]
@@ -61,13 +62,14 @@ def _is_exact(change: StepChange, target: StoredStep) -> bool:
     """Return whether a move, which skips the passed steps, runs all remaining code just once."""
     was, repeated = change.was, change.repeated(target)
     if target is not change.now:
-        is_in_place = was.is_described and sorted(was.behind) == sorted(target.behind)
+        old, new = (sorted(map(w.effect_of, step.behind)) for step in (was, target))
+        is_in_place = was.is_described and old == new
         return is_in_place and not repeated and was.branch.startswith(target.branch)
     if was.is_call and not change.keeps_jobs(target):  # its call may have taken effect
         return False
     bypassed = Counter(x for name in repeated for x in change.new_steps[name].trailing)
     is_unknown = repeated and not was.is_described
-    moved = Counter(target.ahead) if is_unknown else moved_ahead(was, target)
+    moved = Counter(map(w.effect_of, target.ahead)) if is_unknown else moved_ahead(was, target)
     return moved == bypassed and not (change.skipped(target) or moved_ahead(target, was))
 
 

@@ -486,9 +486,11 @@ class Cell:
             call = owned
         elif call.unique and is_key_taken(self.app, call):
             return
-        if self.app.workflows is not None and self.app.workflows.enqueue(self, handler, call):
+        workflows = self.app.workflows
+        if workflows is not None and workflows.enqueue(self, handler, call):
             return
-        key = enqueue_job(CURRENT.get(), outbox, self.app.new_key(), call)
+        job_id = self.app.new_key() if workflows is None else workflows.job_id(call)
+        key = enqueue_job(CURRENT.get(), outbox, job_id, call)
         if call.unique:
             take_key(self.app, call, outbox, key)
 

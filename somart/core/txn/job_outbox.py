@@ -364,6 +364,11 @@ def public_error(why: Mapping[str, Value]) -> str:
     return without_url_paths(masked(message))[: limits.STORED_ERROR]
 
 
+def requeued_fields(now: int) -> dict[str, Value]:
+    """Return the fields with which a failing job starts its attempts anew."""
+    return {"stopped": False, "tried": 0, "crashes": 0, "due": now}
+
+
 def decode_job(row: Mapping[str, Any]) -> Job:
     """Decode a row. Raises SomaError if a later version of Soma wrote it."""
     if row.get("format") != _FORMAT:

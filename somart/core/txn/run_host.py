@@ -17,6 +17,9 @@ class RunHost(Protocol):
     def enqueue(self, cell: Any, handler: str, job: Job) -> bool:
         """Enqueue a job for its run and return True, if its handler belongs to a workflow."""
 
+    def job_id(self, job: Job) -> str:
+        """Return the id of another job. If a run enqueues it, a restore does not change it."""
+
 
 class MachineRuns(Protocol):
     """The runs whose states a machine holds."""

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from functools import partial
 
 from ..base.key_digest import key_digest
 from ..context.job_context import ATTEMPT
-from ..model import workflow_spec as w
 from ..policies.rights import notes_of
 from ..storage.fetching import gather
 from ..storage.interface import TableHandle
@@ -14,7 +14,7 @@ from ..txn.cell import Cell
 from ..txn.job_outbox import Job
 from ..txn.loop_extension import LoopExtension, Stage
 from ..txn.transaction import CURRENT, Transaction, fetched, repeatable
-from ..values import Value
+from ..values import Value, text
 from .workflow import Workflow, WorkflowHost
 
 
@@ -38,15 +38,32 @@ class Workflows(LoopExtension):
             for handlers in (flow.spec.handlers, *(step.handlers for step in flow.spec.steps))
             for role, handler in handlers.items()
         }
+        self._continuations = {
+            handler for (_, handler), (_, role) in self._run_jobs.items() if role != "call"
+        }
 
     def new_generation(self, name: str) -> str:
-        """Return the generation of a new run. That of a child is the same after a restore."""
-        transaction, attempt = CURRENT.get(), ATTEMPT.get()
-        if transaction.trial:  # equal states must have equal rows
+        """Return the generation of a new run. If a job starts it, a restore does not change it."""
+        if CURRENT.get().trial:  # equal states must have equal rows
             return "trial"
-        if attempt and transaction.cause and w.is_generated(transaction.cause.handler):
-            return key_digest(f"{notes_of(transaction, self).get('round', attempt.key)} {name}")
-        return self._app.new_key()
+        origin = self._origin()
+        return key_digest(f"{origin} {name}") if origin else self._app.new_key()
+
+    def _origin(self) -> str:
+        """Return the key of the round that the transaction continues, or else that of its job."""
+        attempt = ATTEMPT.get()
+        return str(notes_of(CURRENT.get(), self).get("round", attempt.key)) if attempt else ""
+
+    def job_id(self, job: Job) -> str:
+        """See `RunHost`. The code between two steps commits once, so its ids cannot recur."""
+        transaction = CURRENT.get()
+        handler = transaction.cause.handler if transaction.cause else ""
+        if transaction.trial or handler not in self._continuations or not self._origin():
+            return self._app.new_key()
+        call = key_digest(f"{job.queue} {text(job.args)}")
+        counts = notes_of(transaction, self).setdefault("jobs", Counter())
+        counts[call] += 1
+        return key_digest(f"{self._origin()} {call} {counts[call]}")
 
     def admit_late_starts(self) -> None:
         """Raise SomaError if a run has started on a row that its user still may not update."""

@@ -84,7 +84,16 @@ class RunJobs:
             CURRENT.get().write(self._outbox, key, outbox.job_entry(key, job))
 
     def withdraw(self, rows: Iterable[Item]) -> None:
-        """Let the calls among some jobs start no further attempt. Only a call has callbacks."""
-        pending = (row for row in rows if row[1].value["stage"] == outbox.CALL)
-        calls = (row for row in pending if row[1].value.get("callbacks"))
-        self.update(calls, cancelled=outbox.WITHDRAWN, stopped=False)
+        """Let the calls among some jobs start no further attempt."""
+        self.update(filter(_is_call, rows), cancelled=outbox.WITHDRAWN, stopped=False)
+
+    def revive(self, rows: Iterable[Item]) -> None:
+        """Retry at once the code after a call that has failed, so that it sees an abort."""
+        jobs = ((row, outbox.decode_job(row[1].value)) for row in rows if not _is_call(row))
+        failing = (row for row, job in jobs if job.is_dead or job.tried)
+        self.update(failing, **outbox.requeued_fields(self._app.engine.clock()))
+
+
+def _is_call(row: Item) -> bool:
+    """Return whether a job has yet to call the handler of its step. Only those have callbacks."""
+    return row[1].value["stage"] == outbox.CALL and bool(row[1].value.get("callbacks"))

@@ -20,7 +20,8 @@ class RunRecord(NamedTuple):
     """The identity and the owner of a run. One that version 0.4 has started gets it later.
 
     * `generation`: tells it from the other runs that have had its id.
-    * `caller` and `audience`: who has started it, as in a `Job`.
+    * `caller` and `audience`: who has started it, as in a `Job`. `claims` are those of that user
+      which policies read, even if the run acts as the system.
     * `step`: the stored name of its step, or "" if version 0.4 has entered that.
     * `rounds`: how often it has entered each step.
     * `watches`: the rows whose change wakes it. `timer` is the key of a delayed wake-up.
@@ -30,6 +31,7 @@ class RunRecord(NamedTuple):
     generation: str
     caller: Mapping[str, Value] | None = None
     audience: Sequence[Value] = ()
+    claims: Mapping[str, Value] = {}
     step: str = ""
     rounds: Mapping[str, int] = {}
     has_parts: bool = False

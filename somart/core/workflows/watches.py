@@ -32,6 +32,7 @@ class Watches:
 
     def __init__(self, spec: WorkflowSpec, table: RunTable, jobs: RunJobs) -> None:
         self._table, self._jobs, self._awaited = table, jobs, spec.awaited
+        self._timed, self._has_secret_keys = spec.timed, spec.secret_keys
         self._wake, self._notify = spec.handlers["wake"], generated_name(spec.name, "notify")
 
     def is_awaited(self, table: TableHandle) -> bool:
@@ -40,14 +41,18 @@ class Watches:
 
     def _watch(self, table: TableHandle, key: Key | None) -> str:
         """Return the key of the marker for a row, or for a whole table."""
-        is_secret = table.rules.encrypted or self._table.handle.rules.encrypted  # keys never are
-        place = "" if key is None or is_secret else key
+        is_encrypted = table.rules.encrypted or self._table.handle.rules.encrypted  # keys never are
+        place = "" if key is None or is_encrypted or self._has_secret_keys else key
         return key_beside(place, key_digest(ascii((table.name, key)), 12))
 
     def _is_reliable(self, table: TableHandle) -> bool:
         """Return whether each change of a table is ordered with the registration of a run."""
         own = self._table.handle
         return self.is_awaited(table) and (table.strong, table.remote) == (own.strong, own.remote)
+
+    def _may_appear(self, table: TableHandle, key: Key | None) -> bool:
+        """Return whether a policy may show or hide a row merely because time passes."""
+        return table.name in self._timed and (key is None or bool(uncounted().get(table, key)))
 
     def register(self, run: Value, record: RunRecord, reads: ConditionReads, now: int) -> RunRecord:
         """Have a change of what a condition has read wake its run. Return the run's new record."""
@@ -56,7 +61,7 @@ class Watches:
             rows = {(table, None) for table, _ in rows}
         watches = sorted(self._watch(*row) for row in rows if self.is_awaited(row[0]))
         times = reads.expiries()
-        if not all(self._is_reliable(table) for table, _ in rows):
+        if any(not self._is_reliable(table) or self._may_appear(table, key) for table, key in rows):
             times.append(now + limits.WAIT_POLL_MS)
         wanted = dict.fromkeys(watches, True) | {_waiter(watch, run): run for watch in watches}
         stored = gather(partial(self._table.get, key) for key in wanted)

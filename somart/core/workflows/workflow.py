@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol, cast
 
 from ..base import limits
-from ..context.call_context import BY_HAND, SYSTEM, JobAudience, fields_of
+from ..context.call_context import BY_HAND, SYSTEM, fields_of
 from ..context.external_effects import OUTCOME_UNKNOWN
 from ..errors import REQUIRE_FAILED, SomaError, error_status
 from ..model import workflow_spec as w
@@ -17,7 +17,7 @@ from ..model.slot_properties import SlotRules
 from ..ops import refused
 from ..policies.rights import call_as, current_caller, is_restricted, notes_of
 from ..policies.row_lifetime import is_written
-from ..policies.run_owners import RunOwners
+from ..policies.run_owners import RunOwner, RunOwners
 from ..storage.fetching import gather
 from ..storage.interface import TRANSIENT, TableHandle
 from ..storage.rows import Item, Key
@@ -145,7 +145,10 @@ class Workflow:
         record, notes = RunRecord(self._generation(run)), self._notes(run)
         if self._owners:
             caller = current_caller()
-            record = record._replace(caller=fields_of(caller) if is_restricted(caller) else None)
+            record = record._replace(
+                caller=fields_of(caller) if is_restricted(caller) else None,
+                claims=self._owners.starter_claims(),
+            )
             if may_precede_row and self._owners.lacks_row(run):
                 notes.needs_admission = record
             else:
@@ -175,8 +178,9 @@ class Workflow:
     def check_cancel(self, run: Value) -> None:
         """Raise SomaError with status 403 unless the caller may cancel a run."""
         if self._owners:
-            record = self.table.record(run)
-            self._owners.check_cancel(run, record.owner if record else JobAudience())
+            record = self.table.record(run) or RunRecord("")
+            owner = RunOwner(record.owner, record.claims, bool(self._state(run)))
+            self._owners.check_cancel(run, owner if self.step_of(run) else None)
 
     # --- steps and their jobs ---------------------------------------------------------------------
 
@@ -248,7 +252,8 @@ class Workflow:
             return 0
         if parts := self._notes(run).parts:  # this transaction has also begun the step
             self._begin_parts(run, parts)
-        self.jobs.withdraw(self._jobs_at(run, step))
+        self.jobs.withdraw(jobs := self._jobs_at(run, step))
+        self.jobs.revive(jobs)
         return self._fan_out(run).withdraw(self._stored_call(step)) if step.kind == w.ALL else 0
 
     def terminate(self, run: Value, state: str, by: str) -> None:
