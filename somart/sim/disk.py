@@ -153,7 +153,8 @@ class SimulatedDisk:
 
     def begin(self, changes: Changes) -> None:
         """Start a commit. Its outcome is undecided until `write` or `crash`."""
-        self._writing = changes
+        if self._owner is not None:  # a task may outlive a crash, but its commit must not
+            self._writing = changes
 
     def crash(self) -> None:
         """Simulate a crash, which randomly keeps or loses the commit in progress."""
