@@ -13,6 +13,7 @@ from .builtins import BUILTINS
 from .diagnostics import Diagnostic, Severity
 from .pipes import pipe_as_call
 from .program import Program, sections
+from .regex_patterns import with_literal_pattern
 from .shorthands import list_with_spread
 
 _SCALARS = n.Int | n.Float | n.Bool | n.Duration | n.Percent
@@ -152,6 +153,8 @@ class ConstantScope:
     def expand(self, node: n.Node) -> n.Node:
         """Return a node of a constant or a default, or the value that it names."""
         node = list_with_spread(node)
+        if isinstance(node, n.Call):
+            return with_literal_pattern(node)
         if isinstance(node, n.Str) and not self.program.has.modern_syntax:
             # An unknown name must not refer to a variable at the use.
             parts = (f"{{{p.text}}}" if self._is_text(p) else p for p in node.parts)  # type: ignore[union-attr]

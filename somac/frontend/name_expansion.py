@@ -8,7 +8,6 @@ becomes a call of the handler "Users.find" with the value of `MAX` at the positi
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
@@ -27,6 +26,7 @@ from .diagnostics import Diagnostic
 from .editions import bind_tightly
 from .named_arguments import InvalidArguments, in_position, named_arguments
 from .program import Program, handlers_of, sections, slots_of
+from .regex_patterns import with_literal_pattern
 from .route_paths import with_full_paths
 from .slot_operations import LIST_SLOT, canonical_name, slot_kind
 from .source import Span
@@ -323,33 +323,3 @@ class _CellRewriter:
 
 def _is_text(node: n.Node, text: str) -> bool:
     return isinstance(node, n.Str) and node.parts == (text,)
-
-
-# --- Regular expressions --------------------------------------------------------------------------
-
-_COUNT = re.compile(r"[0-9]+(?:,[0-9]*)?")
-_TAKES_BRACES = ("\\p", "\\P", "\\x")
-
-
-def with_literal_pattern(call: n.Call) -> n.Call:
-    """Return a call of a `regex_…` builtin in whose pattern `{3}` and `\\p{Lu}` are plain text."""
-    builtin = BUILTINS.get(call.name)
-    if builtin is None or builtin.family != "regular expressions":
-        return call
-    at = 1 if len(call.args) >= builtin.min_args else 0  # after a pipe, the subject is missing
-    pattern = call.args[at] if call.args else None
-    if not isinstance(pattern, n.Str):
-        return call
-    parts: list[str | n.Hole] = []
-    for part in pattern.parts:
-        before = parts[-1] if parts and isinstance(parts[-1], str) else ""
-        is_syntax = isinstance(part, n.Hole) and (
-            _COUNT.fullmatch(part.text) or before.endswith(_TAKES_BRACES)
-        )
-        found = f"{{{part.text}}}" if isinstance(part, n.Hole) and is_syntax else part
-        if before and isinstance(found, str):
-            parts[-1] = before + found
-        else:
-            parts.append(found)
-    literal = replace(pattern, parts=tuple(parts))
-    return replace(call, args=(*call.args[:at], literal, *call.args[at + 1 :]))

@@ -41,6 +41,9 @@ CONSTANTS = [
     ("Shape", "Circle(SIZE)"),
     ("Shape", "Box { width: 2 * SIZE }"),
     ("Point", "Point { x: SIZE - 1 }"),
+    ("Bool", 'regex_test("aaa", "^a{3}$")'),
+    ("String", 'regex_replace("card 1234", DIGITS, "****")'),
+    ("String", '"Ab 12" |> regex_replace("\\\\p{Lu}|[0-9]{1,2}", "-")'),
     # These depend on static types.
     ("String", 'join(HOLD.m.values, ",")'),
     ("List<Int>", "HOLD.m.keys"),
@@ -77,6 +80,7 @@ CONSTANTS = [
 ]
 SHARED = """const WORD = "tea"
 const SIZE = 7
+const DIGITS = "[0-9]{4}"
 cell type Size { variants { Small, Large } }
 cell type Shape { variants { Circle(Float), Box { width: Int } } }
 cell type Point { x: Float, day: Date = "2028-01-01" }
@@ -105,7 +109,7 @@ def reported(source):
 
 
 @pytest.mark.slow
-def test_a_default_equals_its_constant_at_run_time():
+def test_a_default_equals_its_constant_and_its_expression_at_run_time():
     rng = random.Random(1)
     cases = CONSTANTS + [("Int", arithmetic(rng, 2)) for _ in range(10)]
     source = SHARED + "\n".join(f"""const C{at} = {value}
@@ -113,15 +117,15 @@ def test_a_default_equals_its_constant_at_run_time():
         cell type R{at} {{ x: {kind} = C{at} }}
         cell A{at} {{
             on given(x: {kind} = C{at}) {{
-                [x, from_json("{{}}", R{at}).x, R{at} {{}}.x, _inner(), S{at}, C{at}]
+                [x, from_json("{{}}", R{at}).x, R{at} {{}}.x, _inner(), S{at}, C{at}, {value}]
             }}
             on _inner(x: {kind} = C{at}) {{ x }}
         }}""" for at, (kind, value) in enumerate(cases))
     assert reported(source) == []
     app = Service(source).app
     for at, case in enumerate(cases):
-        *defaults, constant = app.call(f"A{at}", "given")
-        assert defaults == [constant] * 5, case
+        *named, inline = app.call(f"A{at}", "given")
+        assert named == [inline] * 6, case
 
 
 @pytest.mark.parametrize(
@@ -137,6 +141,9 @@ def test_a_default_equals_its_constant_at_run_time():
         ("Date", 'date("2000-02-30")', ["E187"]),
         ("Int [le(10)]", "SIZE * 2", ["E187"]),
         ("Int?", "()", []),
+        ("String", "DIGITS", ["A493"]),
+        ("List<String>", '["^{DIGITS}$"]', ["A493"]),
+        ("String", '"[0-9]{{4}}"', []),
     ],
 )
 def test_a_constant_that_gives_no_valid_default_is_reported(kind, value, codes):

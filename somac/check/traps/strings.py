@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
+from itertools import pairwise
 
 from ...frontend import nodes as n
-from ...frontend.ast_walk import bound_names, walk
+from ...frontend.ast_walk import bound_names, children, walk
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.lexer import scan
 from ...frontend.parser import braces
 from ...frontend.parser.ast_builder import interpolate
 from ...frontend.parser.literals import string_value
+from ...frontend.regex_patterns import pattern_of
 from ...frontend.source import Source, Span
 from ...frontend.text_edits import Edit
 from ..context import CheckContext
@@ -22,6 +24,7 @@ _ESCAPE = re.compile(r"\\(.)", re.DOTALL)
 _REGEX_ESCAPES = frozenset("dDwWsSbBpP.()[]+*?|^$-")
 _REPEATABLE = re.compile(r"(?:[\])]|\\[dDwWsS])\Z")
 _FIRST_NAME = re.compile(r"(\w*)(\(?)")
+_LOST_COUNT = "repetition count is interpolated, so the pattern loses its braces"
 _LITERAL = "write `{{` and `}}` for literal braces in edition 2028"
 
 
@@ -30,9 +33,11 @@ def check_strings(context: CheckContext) -> Iterator[Diagnostic]:
     program = context.program
     for body in (one for one in context.bodies if not one.native):
         for node in context.nodes(body.root):
-            if type(node) is n.Str and node.parts[1:]:
-                yield from _repetitions(node)
+            if _interpolates_count(node):
+                fix = f"write the pattern in the call, or {_LITERAL}"
+                yield trap("A425", f"this {_LOST_COUNT}", node, fix)
     items = [one for module in program.modules for one in walk(module, _has_items)]
+    yield from _counts_in_defaults(context, items)
     constants = {one.name for one in items if type(one) is n.Const}
     for item in items:
         nodes = () if _has_items(item) else context.nodes(item)
@@ -142,12 +147,40 @@ def _doubled_braces(value: str, offsets: Sequence[int], kept: list[tuple[int, in
     return edits
 
 
-def _repetitions(node: n.Str) -> Iterator[Diagnostic]:
-    for before, hole in zip(node.parts, node.parts[1:], strict=False):
-        is_count = isinstance(hole, n.Hole) and hole.text.isdigit()
-        if is_count and isinstance(before, str) and _REPEATABLE.search(before):
-            message = "this repetition count is interpolated, so the pattern loses its braces"
-            yield trap("A425", message, node, f"write the pattern in the call, or {_LITERAL}")
+def _interpolates_count(node: n.Node) -> bool:
+    """Return whether a node is a string in which the `{3}` of `[0-9]{3}` becomes `3`."""
+    parts = node.parts if type(node) is n.Str else ()
+    return any(
+        isinstance(hole, n.Hole) and hole.text.isdigit() and _REPEATABLE.search(before)
+        for before, hole in pairwise(parts)
+        if isinstance(before, str)
+    )
+
+
+def _counts_in_defaults(context: CheckContext, items: Sequence[n.Node]) -> Iterator[Diagnostic]:
+    """Report them from the source, because loading has already folded such a default."""
+    constants = {item.name: item for item in items if isinstance(item, n.Const)}
+    for owner in filter(_has_items, items):
+        own = {item.name: item for item in children(owner) if isinstance(item, n.Const)}
+        members = (item for item in children(owner) if not _has_items(item))
+        for param in (node for item in members for node in context.nodes(item)):
+            default = param.default if isinstance(param, n.Param) else None
+            if default and any(map(_interpolates_count, _values_in(default, constants | own))):
+                yield trap("A493", f"in this default, a {_LOST_COUNT}", default, _LITERAL)
+
+
+def _values_in(default: n.Expr, constants: Mapping[str, n.Const]) -> Iterator[n.Node]:
+    """Yield the nodes of a default and of its constants, except for the patterns of calls."""
+    pending: list[n.Node] = [default]
+    expanded: set[str] = set()
+    while pending:
+        yield (node := pending.pop())
+        name = node.name if isinstance(node, n.Name | n.Field) else ""
+        if name in constants and name not in expanded:
+            expanded.add(name)
+            pending.append(constants[name].value)
+        pattern = pattern_of(node) if isinstance(node, n.Call) else None
+        pending += (child for child in children(node) if child is not pattern)
 
 
 def _unknown_escapes(source: Source) -> Iterator[Diagnostic]:
