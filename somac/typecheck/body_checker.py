@@ -406,12 +406,8 @@ class BodyChecker:
         return t.shape({"value": value, "error": error})
 
     def _propagate(self, node: n.Propagate) -> Type:
-        context, found = self.context, self.infer(node.value)
-        errors = [
-            one
-            for one in found.options
-            if one.kind in ("Any", "Map") or "error" in (context.declarations.fields(one) or ())
-        ]
+        context, outcome = self.context, self.infer(node.value)
+        errors = context.declarations.errors_in(outcome)
         if errors and self._returned is not None:
             self._returned.append(node.value)
         elif errors and self._raises(errors):
@@ -420,12 +416,9 @@ class BodyChecker:
             self._results += errors
             if context.declarations.misfit(_ERROR, self._result):
                 context.error_result(node, self._result)
-        found = (
-            found.only(lambda one: not always_fails(one))
-            if self._has.sound_inference and found.members
-            else found
-        )
-        fields = context.declarations.fields(found)
+        if self._has.sound_inference and outcome.members:
+            outcome = outcome.only(lambda option: not always_fails(option))
+        fields = context.declarations.fields(outcome)
         if fields is not None and "value" in fields:
             value = fields["value"]
             return (
@@ -434,11 +427,11 @@ class BodyChecker:
                 else value.present
             )
         unknown = (
-            found.members
-            or found.kind == "Map"
-            or (found.kind == "Shape" and not self._has.sound_inference)
+            outcome.members
+            or outcome.kind == "Map"
+            or (outcome.kind == "Shape" and not self._has.sound_inference)
         )
-        return t.ANY if unknown else found
+        return t.ANY if unknown else outcome
 
     def _raises(self, errors: list[Type]) -> bool:
         """Return whether these errors come from `try`, and cannot be the handler's result."""

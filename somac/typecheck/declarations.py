@@ -208,6 +208,14 @@ class Declarations:
             return None
         return body.handler.returns or self._signals.get((id(body.cell), body.name))
 
+    def errors_in(self, kind: Type) -> list[Type]:
+        """Return the members of a type that `?` may pass on."""
+        return [
+            option
+            for option in kind.options
+            if option.kind in ("Any", "Map") or "error" in (self.fields(option) or ())
+        ]
+
     def fields(self, kind: Type) -> Mapping[str, Type] | None:
         """Return the fields of a Record or Shape, or None for any other type."""
         return self._fields[kind.name] if kind.kind == "Record" else kind.fields

@@ -193,6 +193,10 @@ class ProgramTypes:
         """Return whether a `match` without a matching arm fails. Before 2028, `()` never does."""
         return id(node) in self.facts.total
 
+    def may_be_error(self, node: n.Node) -> bool:
+        """Return whether `?` may pass on the value of an expression."""
+        return bool(self.declarations.errors_in(self.of(node)))
+
     def raises(self, node: n.Propagate) -> bool:
         """Return whether a `?` raises the error again, because the result type cannot hold it."""
         return id(node) in self.facts.raising

@@ -43,6 +43,7 @@ def codes(body, result="", edition="2028"):
         "let r = _attempt(n)?  return { r }",
         "let r = _pass(n)?  return { r }",
         "_pass(n)",
+        "let f = k => { let r = try { _reserve(k) }?  return { r } }  f(n)",
         'delegate("Shop", "_pass", n)',
         "let r = _pass(n)  sleep(1)  return r",
         "let r = _pass(n)  let same = r  same",
@@ -71,6 +72,13 @@ def test_the_response_is_that_of_the_uncaught_error(body, result):
         ("let { error } = _pass(n)  error", 1),
         ("match _pass(n) { { error: () } -> 1, _ -> 0 }", 1),
         ("[n] |> map(k => _pass(k)) |> filter(r => r.error != ()) |> len", 1),
+        (
+            "[n] |> map(k => { let v = try { _reserve(k) }?  return { v } }) "
+            "|> count(r => r.error != ())",
+            1,
+        ),
+        ("let f = k => { let v = try { _reserve(k) }?  return { v, error: () } }  f(n).error", 1),
+        ("[n] |> map(k => { let r = _attempt(k)  if r.error != () { return 0 }  r? })", 1),
         ("_is_ok(_pass(n)) } on _is_ok(r: Any) { r.error == ()", 1),
     ],
 )
@@ -88,6 +96,13 @@ def test_a_handled_failure_commits(body, rows):
         ("let r = _pass(n)  return { r }", "2028"),
         ("[n] |> map(k => _pass(k))", "2028"),
         ("[n] |> map(k => _pass(k)?)", "2028"),
+        ("[n] |> map(k => try { _reserve(k) }?) |> len", "2028"),
+        ("[n] |> map(k => try { _reserve(k) }?)", None),
+        ("[n] |> map(k => _attempt(k)?)", "2028"),
+        ("[n] |> map(k => _plain(k)?)", "2028"),
+        ("[_attempt(n)] |> map(r => r?)", "2028"),
+        ("let f = k => try { _reserve(k) }?  [f(n)]", "2028"),
+        ("_apply(k => try { _reserve(k) }?) } on _apply(f: Any) { [f(9)]", "2028"),
         ("response(201, _pass(n))", "2028"),
         ("[_pass(n)]", "2028"),
         ("_pass(n).reserved", "2028"),
@@ -115,6 +130,12 @@ def test_a_handler_with_another_result_type_raises_the_error_again(body):
     assert codes(body, "-> Int") == []
 
 
+def test_a_lambda_does_not_raise_the_error_again_and_gets_a_warning():
+    body = "let reserved = [n] |> map(k => try { _reserve(k) }?)  len(reserved)"
+    assert ordered(body, "-> Int")[0].status_code == 201
+    assert codes(body, "-> Int") == ["A456"]
+
+
 def test_an_error_that_try_did_not_catch_does_not_fit_another_result_type():
     assert codes("_plain(n)?", "-> Int") == ["A444"]
 
@@ -136,6 +157,7 @@ def test_an_emitter_commits_after_its_receiver_has_left_early():
         ("_pass(9)  next_id()", "2028", True),
         ("_pass_plain(9)", "2028", True),
         ("_pass(9)", "2027", True),
+        ("print([9] |> map(k => try { _reserve(k) }?))", "2028", True),
     ],
 )
 @pytest.mark.parametrize(

@@ -16,10 +16,14 @@ from .findings import insert, trap
 from .result_uses import ResultUses, called_handler
 from .statements import discarded, tails
 
+_IN_LAMBDA = "`?` only leaves the lambda: use it in a `for` loop, or test `.error` of each result"
+
 
 def check_propagation(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield the calls that lose a helper's failure, and the routes that send one as a success."""
     bodies = [body for body in context.bodies if not (body.is_test or body.native)]
+    for body in bodies:
+        yield from _failing_lambdas(context, body)
     passing = [body for body in bodies if _propagations(context, body)]
     for body in context.effects.graph.reaching(passing) if passing else ():
         if not (body.is_test or is_step_job(context.program, body)):
@@ -94,8 +98,7 @@ def _ignored_failures(context: CheckContext, body: Body) -> Iterator[Diagnostic]
             continue
         message = f"'{callee.name}' may return an error through `?`, which is ignored here"
         if uses.enclosing_lambda(node):
-            fix = "`?` only leaves the lambda: call it in a `for` loop with `?`, or test `.error`"
-            yield trap("A456", message, node, fix)
+            yield trap("A456", message, node, _IN_LAMBDA)
             continue
         fix = "add `?` to pass it on, or test `.error`; `let _ = …` discards it"
         # `?` also unwraps a `value`, so only a result that is unused is sure to stay the same.
@@ -103,7 +106,24 @@ def _ignored_failures(context: CheckContext, body: Body) -> Iterator[Diagnostic]
         yield trap("A456", message, node, fix, *edits)
 
 
-def _is_examined_after_step(context: CheckContext, call: n.Node) -> bool:
+def _failing_lambdas(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
+    """Report each `?` whose error becomes the result of a lambda, where nothing examines it."""
+    marks = [node for node in context.resolution.nodes(body) if type(node) is n.Propagate]
+    if not marks:
+        return
+    uses = ResultUses(context, body)
+    for mark in marks:
+        value = mark.value
+        if not (uses.enclosing_lambda(mark) and context.types.may_be_error(value)):
+            continue
+        if called_handler(context, body, value) and _passed_errors(context, body, value):
+            continue  # `_ignored_failures` judges that call
+        if not (uses.is_handled(mark) or _is_examined_after_step(context, value)):
+            message = "this `?` makes an error the result of the lambda, where it is ignored"
+            yield trap("A456", message, mark, _IN_LAMBDA)
+
+
+def _is_examined_after_step(context: CheckContext, value: n.Node) -> bool:
     """Return whether a workflow tests a result, which its lowered code may only store."""
     if context.program.sequential is None:
         return False
@@ -112,8 +132,8 @@ def _is_examined_after_step(context: CheckContext, call: n.Node) -> bool:
         ResultUses(sequential, body).is_examined(node)
         for body in sequential.bodies
         if isinstance(body.handler, n.Workflow)
-        for node in calls(sequential.resolution.nodes(body))
-        if node.span == call.span
+        for node in sequential.resolution.nodes(body)
+        if type(node) is type(value) and node.span == value.span
     )
 
 

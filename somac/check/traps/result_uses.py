@@ -6,17 +6,27 @@ Only the uses that are listed here keep an error. Any other use counts as losing
 from __future__ import annotations
 
 from collections.abc import Iterator
+from enum import Enum, auto
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
 from ...frontend.builtins import Effect
 from ...resolve.bodies import Body
-from ...resolve.call_syntax import literal_string
+from ...resolve.call_syntax import calls, literal_string
 from ...resolve.effects import combined
+from ...resolve.name_resolution import LocalCall
 from ...resolve.scopes import Var
 from ..context import CheckContext
 
 _ERROR_FIELDS = ("error", "status", "reason")
+
+
+class _Carrier(Enum):
+    """An expression is a result, a List of results, or a lambda that returns one."""
+
+    VALUE = auto()
+    LIST = auto()
+    LAMBDA = auto()
 
 
 def called_handler(context: CheckContext, body: Body, node: n.Node) -> Body | None:
@@ -114,26 +124,41 @@ class ResultUses:
 
     def is_examined(self, value: n.Node) -> bool:
         """Return whether some code tests `value` for an error, or discards it on purpose."""
-        pending, seen = [(self, value, False)], set()
-        while pending:
-            uses, node, is_list = pending.pop()
-            if (id(node), is_list) in seen:
-                continue
-            seen.add((id(node), is_list))
+        for uses, node, carrier in self._flows(value):
             node, user = uses._use(node)
             if isinstance(user, n.Let) and user.name.startswith("_"):
                 return True
-            if not is_list and _tests_for_error(user, node):
+            if carrier is _Carrier.VALUE and _tests_for_error(user, node):
                 return True
-            pending += uses._copies(user, node, is_list)
         return False
 
-    def _copies(self, user: n.Node | None, value: n.Node, is_list: bool) -> Iterator[_Flow]:
+    def is_handled(self, mark: n.Propagate) -> bool:
+        """Return whether the error with which a `?` leaves a lambda is examined or returned."""
+        var = self._scopes.var(mark.value) if isinstance(mark.value, n.Name) else None
+        if any(self.is_examined(read) for read in (mark.value, *self._names(var))):
+            return True
+        return any(
+            carrier is _Carrier.VALUE and uses is self and self.is_returned(node)
+            for uses, node, carrier in self._flows(mark.value)
+        )
+
+    def _flows(self, value: n.Node) -> Iterator[_Flow]:
+        """Yield `value`, and each expression that it is handed on to."""
+        pending, seen = [(self, value, _Carrier.VALUE)], set()
+        while pending:
+            uses, node, carrier = pending.pop()
+            if (id(node), carrier) not in seen:
+                seen.add((id(node), carrier))
+                yield uses, node, carrier
+                node, user = uses._use(node)
+                pending += uses._copies(user, node, carrier)
+
+    def _copies(self, user: n.Node | None, value: n.Node, carrier: _Carrier) -> Iterator[_Flow]:
         """Yield the expressions that `user` hands `value` on to."""
-        resolution = self._context.resolution
+        resolution, is_list = self._context.resolution, carrier is _Carrier.LIST
         match user:
             case n.Let() | n.Assign():
-                yield from self._reads(self._scopes.var(user), is_list)
+                yield from self._reads(self._scopes.var(user), carrier)
             case n.Call(args=args) if callee := called_handler(self._context, self._body, user):
                 args = args if resolution.callee(self._body, user) else args[2:]
                 uses = ResultUses(self._context, callee)
@@ -142,30 +167,41 @@ class ResultUses:
                 ]
                 for var in uses._scopes.function.variables:
                     if var.origin == "param" and var.name in names:
-                        yield from uses._reads(var, is_list)
+                        yield from uses._reads(var, carrier)
             case n.For(iterable=items) if is_list and items is value:
-                yield from self._reads(self._scopes.var(user), False)
+                yield from self._reads(self._scopes.var(user), _Carrier.VALUE)
             case n.Method(items, n.INDEX) if is_list and items is value:
-                yield self, user, False
+                yield self, user, _Carrier.VALUE
             case n.Call(name, (items, *others)) if is_list and items is value:
                 for function in (other for other in others if isinstance(other, n.Lambda)):
                     for var in self._scopes.functions[id(function)].variables[:1]:
-                        yield from self._reads(var, False)
-                if name != "map":
-                    yield self, user, self._context.types.of(user).kind == "List"
-            case n.ListLit() | n.Call("push") if not is_list:
-                yield self, user, True
-            case n.Lambda() if isinstance(call := self._parents.get(id(user)), n.Call):
-                if call.name == "map" and not is_list:
-                    yield self, call, True
+                        yield from self._reads(var, _Carrier.VALUE)
+                types = self._context.types
+                if name != "map" and types.of(user).kind == "List":
+                    yield self, user, _Carrier.LIST
+                elif name != "map" and types.may_be_error(user):
+                    yield self, user, _Carrier.VALUE
+            case n.ListLit() | n.Call("push") if carrier is _Carrier.VALUE:
+                yield self, user, _Carrier.LIST
+            case n.Lambda() if carrier is _Carrier.VALUE:
+                yield self, user, _Carrier.LAMBDA
+            case n.Call("map") if carrier is _Carrier.LAMBDA:
+                yield self, user, _Carrier.LIST
 
-    def _reads(self, var: Var | None, is_list: bool) -> Iterator[_Flow]:
+    def _names(self, var: Var | None) -> list[n.Node]:
         names = (node for node in self._nodes if isinstance(node, n.Name))
-        return ((self, name, is_list) for name in names if var and self._scopes.var(name) is var)
+        return [name for name in names if var and self._scopes.var(name) is var]
+
+    def _reads(self, var: Var | None, carrier: _Carrier) -> Iterator[_Flow]:
+        yield from ((self, name, carrier) for name in self._names(var))
+        for call in calls(self._nodes) if carrier is _Carrier.LAMBDA else ():
+            target = self._context.resolution.call(self._body, call)
+            if isinstance(target, LocalCall) and target.var is var:
+                yield self, call, _Carrier.VALUE
 
 
-_Flow = tuple[ResultUses, n.Node, bool]
-"""An expression of a body, and whether it is a List of the results instead of one of them."""
+_Flow = tuple[ResultUses, n.Node, _Carrier]
+"""An expression of a body, and how it carries the result."""
 
 
 def _tests_for_error(user: n.Node | None, value: n.Node) -> bool:
