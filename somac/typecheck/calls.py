@@ -63,6 +63,8 @@ def call(context: BodyContext, node: n.Call) -> Type:
             one.kind not in ("Lambda", "Any") for one in function.options
         ):
             return context.reject(node, f"cannot call a value of type {function}", "use a lambda")
+        if any(option.stored for option in function.options):
+            context.facts.stored_calls.add(id(node))
         return context.call_lambda(function, given, False)
     if isinstance(target, VariantCall):
         for argument, ref in zip(args, target.info.decl.types, strict=False):

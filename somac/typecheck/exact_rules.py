@@ -53,6 +53,17 @@ def exact_type(context: BodyContext, node: n.Node) -> Type | None:
     return None
 
 
+def tuple_with_items(kind: Type) -> Type | None:
+    """Return a mixed tuple with the union of its parts as its item type, or None for another type.
+
+    Only an index or a pattern reads the parts. `first`, `reverse` and loops read that item type.
+    """
+    if not (kind.kind == "List" and kind.parts and kind.element.kind == "Any"):
+        return None
+    item = _union(kind.parts) if any(map(t.affects_results, kind.parts)) else None
+    return item and kind._replace(item=item)
+
+
 def _union(types: Iterable[Type]) -> Type | None:
     """Return a union without a limit on its members, or None if one is untyped or all are huge."""
     kinds = list(types)

@@ -16,6 +16,7 @@ FIELD, MISMATCH, ABSENT, INFERRED = "A341", "A370", "A371", "A448"
 CONDITION, SHADOWED, UNRELATED, UNORDERED = "A440", "A441", "A442", "A443"
 ERROR_RESULT, INEXHAUSTIVE, ERASING_SPREAD, RECORD_TEST = "A444", "A445", "A446", "A447"
 UNTYPED_WIRE, RESETTING_PATCH, ENUM_IN_URL = "A463", "A465", "A466"
+NOT_STORED = "A492"
 
 
 class Mismatch(NamedTuple):
@@ -64,6 +65,7 @@ class NodeFacts:
     total: set[int] = field(default_factory=set)
     raising: set[int] = field(default_factory=set)  # see `ProgramTypes.raises`
     properties: dict[int, str] = field(default_factory=dict)  # see `ProgramTypes.field_access`
+    stored_calls: set[int] = field(default_factory=set)  # of lambdas that a step has stored
     too_deep: set[int] = field(default_factory=set)  # nested too deeply to be typed
 
     def reset(self, node: n.Node) -> None:

@@ -33,15 +33,17 @@ from .context import BodyContext, quoted
 from .conversions import Action
 from .cut_offs import CutOffs, depends_on_untyped_values, inherited, marked
 from .declarations import Declarations
-from .exact_rules import exact_type, nodes_with_rules
+from .exact_rules import exact_type, nodes_with_rules, tuple_with_items
 from .findings import FIELD, RESETTING_PATCH, UNTYPED_WIRE, NodeFacts, Trap
 from .generics import bound_types, exact_result, has_int_key_variable
+from .lost_conversions import TO_TYPE, CompiledUses, unconverted_record
 from .members import POSITIONAL_INDEX
 from .mixed_types import mixes_types, typed_part
 from .model import Type
 from .operators import compared_enums, time_function
 from .orders import KEYED, has_typed_items, named_fields
 from .program_types import ProgramTypes, infer
+from .stored_reads import stored_reads
 from .written_types import Written, WrittenTypes, slot_lookup
 
 LOST_TYPE = "A467"
@@ -60,7 +62,7 @@ _WITHOUT_CONVERSION = {
     Action.LOWERCASE: "is a case-sensitive header name",
     **dict.fromkeys((Action.RENAME, Action.SIGNAL, Action.RESPOND), _UNNAMED),
 }
-"""What happens to a value that lacks a conversion. The other conversions change no result."""
+"""What happens to a value that lacks a conversion, if there is more to say than that."""
 
 
 def lost_types(program: Program) -> list[Trap]:
@@ -70,6 +72,11 @@ def lost_types(program: Program) -> list[Trap]:
         return []
     warnings: dict[int, Trap] = {}
     inconclusive: dict[int, Trap] = {}
+    for body in types.signatures.graph.bodies:
+        if isinstance(body.handler, n.Workflow):
+            warnings |= stored_reads(
+                BodyContext(types.signatures, body, types.facts), [types.facts]
+            )
     for search in _searches(types):
         warnings, inconclusive = search.warnings | warnings, search.inconclusive | inconclusive
     return list((inconclusive | warnings).values())
@@ -179,7 +186,7 @@ class _ExactChecker(BodyChecker):
         if _is_inexact(kind):
             kind = exact or inherited(context, node, exact_type(context, node) or kind)
             self.flow.reachable &= exact is not t.NEVER
-        context.facts.types[id(node)] = kind
+        kind = context.facts.types[id(node)] = tuple_with_items(kind) or kind
         return kind
 
     def facts_by_node(self) -> dict[int, list[NodeFacts]]:
@@ -356,6 +363,8 @@ class Search:
         if (cut_off := self._types.cut_off) and not cut_off.isdisjoint(map(id, nodes)):
             return True
         for node in nodes:
+            if tuple_with_items(context.type(node)):
+                return True
             if type(node) in _DEFERRED and self.callees(context, node):
                 return True
             if type(node) is n.Lambda and context.type(node).name:  # it is not applied on the spot
@@ -453,10 +462,22 @@ class Search:
             self.differences.add((id(node), checker.instance.key))
             if any(_WITHOUT_CONVERSION[x] in effect for x in (Action.COMPARE, Action.COMPLETE)):
                 self.comparing.add(checker.instance.key)
+        self._report_arguments(checker)
+        self.warnings |= stored_reads(checker.context, checker.all_facts)
         for facts in checker.all_facts:
             for key, traps in facts.traps.items():
                 if POSITIONAL_INDEX in traps.keys() - self._types.facts.traps.get(key, {}).keys():
                     self.warnings[key] = traps[POSITIONAL_INDEX]._replace(edits=())
+
+    def _report_arguments(self, checker: _ExactChecker) -> None:
+        """Report the calls that give one type parameter a record, and a Map that stands for one."""
+        for node, instance in checker.generic_calls.values():
+            for name, kind in instance.bound.items():
+                if record := unconverted_record(self._types.declarations, kind):
+                    cause, _ = self._explanation(instance._replace(bound={name: record}))
+                    message = f"an argument is not converted to {record}, because {cause}"
+                    fix = f"write `{record} {{ … }}`, or declare it as in `let value: {record} = …`"
+                    self.warnings.setdefault(id(node), Trap(LOST_TYPE, node, t.ANY, message, fix))
 
     def _missing_fields(self, context: BodyContext) -> dict[Span, str]:
         return {x.span: x.message for x in context.mismatches if x.kind == FIELD}
@@ -467,7 +488,7 @@ class Search:
         compiled = BodyContext(self._types.signatures, context.body, self._types.facts)
         body, misspelt = context.body, self._missing_fields(context)
         reports_names = self._reports_wire_names(body)
-        facts_by_node = checker.facts_by_node()
+        facts_by_node, uses = checker.facts_by_node(), CompiledUses(compiled)
         for node in walk(body.root):
             if node.site in misspelt:
                 yield node, f"{misspelt.pop(node.site)}, and reading it gives `()`"
@@ -477,6 +498,9 @@ class Search:
                 for effect in sorted({effect for effect, _ in missing}):
                     if reports_names or not effect.endswith(_UNNAMED):
                         yield node, effect
+                how = facts.conversions.get(id(node))
+                if how and how.action in TO_TYPE and uses.need(node, facts.types[id(node)], how):
+                    yield node, f"`{quoted(node)}` is not converted to {how.wanted.present}"
         exact, sent = (
             context.declarations.layouts.renamings(signatures.layouts.get(id(body.root), ""))
             for signatures in (context.signatures, self._types.signatures)
@@ -643,8 +667,9 @@ def _decisions(context: BodyContext, facts: NodeFacts, node: n.Node) -> set[tupl
     decided = {(effect, "") for effect in _typed_operations(context, facts, node)}
     for conversions in (facts.first_conversions, facts.conversions, facts.last_conversions):
         how = conversions.get(id(node))
-        if how is not None and how.action in _WITHOUT_CONVERSION:
-            effect, details = _WITHOUT_CONVERSION[how.action], [str(how.layout)]
+        if how is not None and how.action not in TO_TYPE:  # `CompiledUses` judges those
+            effect = _WITHOUT_CONVERSION.get(how.action, "is not converted")
+            details = [str(how.layout)]
             if effect == _UNNAMED:  # two layouts may say the same in different forms
                 details = list(map(str, context.declarations.layouts.renamings(how.layout)))
             decided |= {(f"`{quoted(node)}` {effect}", detail) for detail in details}
@@ -664,6 +689,8 @@ def _typed_operations(context: BodyContext, facts: NodeFacts, node: n.Node) -> I
             yield f"`{node.op}` takes a time for a String"
         if compared_enums(node.op, *sides):
             yield f"`{node.op}` cannot order these variants"
+    elif facts.properties.get(id(node)) == "failure":
+        yield f"`{quoted(node)}` gives `()` for the result of a `try`"
     elif isinstance(node, n.Call) and node.args and context.resolution.builtin(context.body, node):
         rows, *keys = node.args
         if node.name == "sort" and has_typed_items(type_of(rows)):

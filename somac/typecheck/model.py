@@ -82,6 +82,7 @@ class Type(NamedTuple):
     ref: TypeRef | None = None
     owner: str = ""
     caught: bool = False  # whether this is the `error` of a `try`
+    stored: bool = False  # whether a workflow has stored this lambda, or this `error`
 
     @property
     def format(self) -> str:
@@ -407,9 +408,10 @@ def _merge(a: Type, b: Type) -> Type | None:
         fields = {name: _join_field(field, b.fields[name]) for name, field in a.fields.items()}
         return shape(fields, a.origin, a.name if a.name == b.name else "")
     key_of = a.key_of if a.key_of == b.key_of else None
+    stored = a.stored or b.stored
     if a.kind == "String":
         name = (a.name or b.name) if a.format == b.format else ""
-        return a._replace(declared=declared, name=name, key_of=key_of)
+        return a._replace(declared=declared, name=name, key_of=key_of, stored=stored)
     if a.name != b.name or a.key != b.key:
         return None
     if a.item is not None:
@@ -430,6 +432,7 @@ def _merge(a: Type, b: Type) -> Type | None:
         inexact=a.inexact or b.inexact,
         quotient=a.quotient or b.quotient,
         key_of=key_of,
+        stored=stored,
     )
 
 

@@ -62,6 +62,8 @@ class Suspensions:
         self._suspend(node)
         self.note_abort()
         result = self._result(node.call) if node.call else t.ANY
+        if not result.is_outcome:  # a failure would have failed the step
+            result = self._as_stored(result)
         result = t.list_of(result) if node.is_fan_out else result
         return result.optional() if node.may_lack_result and not result.dynamic else result
 
@@ -104,7 +106,7 @@ class Suspensions:
             if known is None:
                 continue
             if isinstance(key, Var):
-                variables[key] = self._without_slot_keys(known)
+                variables[key] = self._as_stored(known)
                 self._flow.set(key, variables[key])
             elif self._may_change(key):
                 self._flow.set(key, None)
@@ -112,7 +114,7 @@ class Suspensions:
     def loop_item(self, loop: n.For, item: Type) -> Type:
         """Return the type of a loop's variable, which may come from storage after a step."""
         has_step = any(isinstance(node, Suspension) for node in walk(loop.body))
-        return self._without_slot_keys(item) if has_step else item
+        return self._as_stored(item) if has_step else item
 
     def _may_change(self, path: Hashable) -> bool:
         """Return whether the `Narrowing.path` of a fact depends on more than variables."""
@@ -129,15 +131,16 @@ class Suspensions:
         is_handler = name in self._context.resolution.program.handlers
         return name in BUILTINS and not BUILTINS[name].effects and not is_handler
 
-    def _without_slot_keys(self, kind: Type) -> Type:
-        """Return a type whose values are no longer known to be keys of a slot."""
-        inner = self._without_slot_keys
+    def _as_stored(self, kind: Type) -> Type:
+        """Return the type of a loaded value, which is no longer known to be a key of a slot."""
+        inner = self._as_stored
         return kind._replace(
             item=kind.item and inner(kind.item),
             fields=kind.fields and {name: inner(field) for name, field in kind.fields.items()},
             members=tuple(map(inner, kind.members)),
             parts=tuple(map(inner, kind.parts)),
             key_of=None if self._may_change(kind.key_of) else kind.key_of,
+            stored=kind.caught or kind.kind == "Lambda",
         )
 
 

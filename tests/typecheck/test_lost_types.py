@@ -229,8 +229,8 @@ def test_a_type_that_an_accumulator_loses_is_reported_in_the_caller(index):
 def test_duplicates_that_a_generic_helper_keeps_are_reported():
     helper = "on _unique<T>(rows: List<T>) -> List<T> { distinct(rows) }"
     item = "let item: Item = { sku: name }\n"
-    [warning] = reported(item + "_unique([item, { sku: name }])", helper)
-    assert "keeps the duplicates" in warning.message
+    warnings = reported(item + "_unique([item, { sku: name }])", helper)
+    assert any("keeps the duplicates" in warning.message for warning in warnings)
     assert reported(item + "_unique([item, item])", helper) == []
 
 
@@ -538,3 +538,16 @@ def test_a_record_from_an_untyped_slot_is_followed_into_untyped_data():
     }"""
     program = load_text(source, edition="2028").program
     assert "A467" in {diagnostic.code for diagnostic in check(program, Manifest())}
+
+
+@pytest.mark.parametrize("use", ["first(pair)", "reverse(pair)", "take(pair, 1)", "[...pair]"])
+@pytest.mark.parametrize("pair", ["(shops, 1)", "_pair(shops)"])
+def test_the_items_of_a_tuple_do_not_lose_wire_names_silently(pair, use):
+    helper = "on _pair(shops: List<Shop>) { (shops, 1) }"
+    assert reported(f"let pair = {pair}\nto_json({use})", helper)
+    assert reported(f"let pair = {pair}\nto_json([pair[0], len({use})])", helper) == []
+
+
+def test_the_status_of_a_try_is_not_lost_silently():
+    [warning] = reported("_code(try { 1 })", "on _code(outcome: Any) { outcome.status }")
+    assert "`outcome.status` gives `()`" in warning.message

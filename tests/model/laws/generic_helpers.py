@@ -37,6 +37,7 @@ _OF_ROWS = (
     'xs[0]["key"] < xs[1]["key"]',
     'select(xs, "key")',
     'sum_by(xs, "key")',
+    'sum_by(take(xs, 0), "key")',
 )
 _OF_VALUES = (
     "reverse(xs)",
