@@ -19,7 +19,7 @@ from ..typecheck import infer
 from ..typecheck.conversions import action_for
 from ..typecheck.declarations import Declarations
 from ..typecheck.lossy_calls import LossyCall, lossy_calls
-from ..typecheck.model import Type
+from ..typecheck.model import Type, affects_results
 from .fixes import Fix
 
 _HEAD = re.compile(r"on\s+(\w+)\s*<[^>]*>")
@@ -66,7 +66,8 @@ def _edits(
     if is_only and handler.name.startswith("_"):
         edits[file] = [Edit(span.start, span.end, _specialized(handler, handler.name, bound))]
     else:
-        name = _copy_name(handler, bound, all(x.cell is instance.body.cell for x, _ in uses))
+        is_private = all(body.cell is instance.body.cell for body, _ in uses)
+        name = _copy_name(declarations.program, handler, bound, is_private)
         for _, node in uses:
             called = _CALLED.match(node.site.source.text, node.site.start)
             if not (isinstance(node, n.Call) and called and called[1] == handler.name):
@@ -81,10 +82,18 @@ def _edits(
     return edits
 
 
-def _copy_name(handler: n.Handler, bound: Mapping[str, str], is_private: bool) -> str:
+def _copy_name(
+    program: Program, handler: n.Handler, bound: Mapping[str, str], is_private: bool
+) -> str:
+    """Return the name of an earlier copy, or one that no handler has."""
     words = re.findall(r"[A-Z]+[a-z\d]*", " ".join(bound.values()).replace("?", " Optional"))
-    name = "_".join([handler.name, *map(str.lower, words)])
-    return f"_{name.removeprefix('_')}" if is_private else name
+    stem = "_".join([handler.name, *map(str.lower, words)])
+    name = stem = f"_{stem.removeprefix('_')}" if is_private else stem
+    text, number = handler.span.source.text, 1
+    while name in program.handlers and _specialized(handler, name, bound) not in text:
+        number += 1
+        name = f"{stem}{number}"
+    return name
 
 
 def _specialized(handler: n.Handler, name: str, bound: Mapping[str, str]) -> str:
@@ -133,7 +142,8 @@ class _TypeNames:
             self.files |= {cell.span.source for cell in cells if cell.name in words}
             return str(kind)
         if kind.parts:
-            return f"({', '.join(map(self.of, kind.parts))})"
+            self.are_exact &= not any(map(affects_results, kind.parts))
+            return "List"  # no declaration has the types of a tuple's parts
         key = f"{kind.key or 'String'}, " if kind.kind == "Map" else ""
         return f"{kind.kind}<{key}{self.of(kind.item)}>"
 

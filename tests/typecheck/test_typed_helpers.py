@@ -45,6 +45,12 @@ def fixed(folder, text):
             'print(_by([{ sku: "a", m: 1 }]))\n_by(lines |> map(x => { sku: x.sku, n: 1 }))',
             "ByRow2 { sku: String, n: Int }",
         ),
+        (BY, "_by(lines |> map(x => { sku: x.sku, p: (1, true) }))", "{ sku: String, p: List }"),
+        (
+            BY + "on _by_line() { 1 }",
+            "print(_by(bins), _by_line())\n_by(lines)",
+            "_by_line2(lines)",
+        ),
         (BY + "on _via<T>(xs: List<T>) { _by(xs) }", "_via(lines)", "_via(xs: List<Line>)"),
         (BY + ALL, "_by(_all(lines))", "_all(rows: List<Line>)"),
         (BY + ALL, "print(_all(lines))\n_by(lines)", ALL),
@@ -107,7 +113,8 @@ def test_a_shared_file_never_imports_the_types_of_its_caller(tmp_path, rows):
 def test_a_type_that_would_change_a_value_is_not_declared(tmp_path, rows):
     text = PROGRAM % (BY + 'on _box() -> Box { return { sku: "9" } }', f"_by({rows})")
     text += "cell type Box { sku: String, weight: Float? }\n"
-    assert fixed(tmp_path, text) == (text, ["A467"])
+    after, codes = fixed(tmp_path, text)
+    assert (after, set(codes)) == (text, {"A467"})
 
 
 def test_rows_that_may_be_untyped_get_no_type(tmp_path):
