@@ -127,6 +127,8 @@ def test_a_built_package_names_the_same_stages(tmp_path):
     [
         "^idiv([1] |> sum(), 0)",
         "[7] |> map(x => 6 |> idiv(x)) |> map(x => 6 |> ^idiv(x))",
+        '[from_json("[]") |> _same() |> ^_int() |> abs()] } on _same(x: Any) { x } '
+        "on _int(x: Int) { x",
         '[from_json("1") |> ^filter(x => true) |> count(x => true)]',
     ],
 )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import cached_property
 from typing import assert_never
 
@@ -52,24 +52,31 @@ class RoutineLowering(Lowering):
         return inner
 
     def expr(self, node: n.Node) -> PyExpr:
-        if id(node) not in self._pipeline_parts or id(node) in self.substitutes:
-            return self._unlocated(node)
-        outer, self.out.span = self.out.span, node.site
-        ex = self._unlocated(node)
-        if not ex.error:  # which becomes a `raise` on the next line
-            self.out.span = outer
-        return self.located(ex, node.site)
+        receiver = self._receivers.get(id(node))
+        if receiver is None or id(node) in self.substitutes:
+            return self._lowered(lambda: self._converted(node, self._unconverted(node)))
+        return self._lowered(lambda: self._pipeline_part(node, receiver))
 
     @cached_property
-    def _pipeline_parts(self) -> set[int]:
-        """The ids of the stages of pipelines, and of the values that they start with."""
-        stages = (node for node in self.routine.nodes if isinstance(node, n.Call) and node.piped)
-        return {id(part) for stage in stages for part in (stage, stage.args[0])}
+    def _receivers(self) -> dict[int, n.Node]:
+        """The next stage for each part of a pipeline, by its id. The last is its own receiver."""
+        stages = [node for node in self.routine.nodes if isinstance(node, n.Call) and node.piped]
+        return {id(stage): stage for stage in stages} | {id(x.args[0]): x for x in stages}
 
-    def _unlocated(self, node: n.Node) -> PyExpr:
+    def _pipeline_part(self, node: n.Node, receiver: n.Node) -> PyExpr:
+        """Lower a part of a pipeline. A value of the wrong type is the error of its `receiver`."""
+        outer, self.out.span = self.out.span, node.site
+        ex = self.located(self._unconverted(node), node.site)
+        if not ex.error:  # which becomes a `raise` on the next line
+            self.out.span = outer
+        typed = self._converted(node, ex)
+        return typed if typed.text == ex.text else self.located(typed, receiver.site)
+
+    def _lowered(self, lower: Callable[[], PyExpr]) -> PyExpr:
+        """Return an expression that is marked with the effects of all its parts."""
         out = self.out
         before = awaits, assignments, lookups = out.awaits, out.assignments, out.lookups
-        ex = self._converted(node, self._unconverted(node))
+        ex = lower()
         out.awaits += ex.awaits  # a substitute was lowered earlier
         out.assignments += ex.assigns
         out.lookups += ex.looks_up
