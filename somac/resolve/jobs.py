@@ -60,6 +60,7 @@ def is_unique(node: n.Node) -> bool:
     return isinstance(node, n.Later) and any(option.word == "unique" for option in node.options)
 
 
+@per_program
 def job_calls(program: Program) -> tuple[JobCall, ...]:
     """Return every `later` and `cancel` in the program, body by body."""
     resolution = resolve(program)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from ..frontend import nodes as n
-from ..frontend.program import LIVE_KINDS, Program, sections
+from ..frontend.program import LIVE_KINDS, Program, per_program, sections
 from ..frontend.program_scale import is_local, top_level_scales
 
 REFERENCE = "reference"
@@ -74,9 +74,17 @@ def is_shared(program: Program, cell: n.Cell) -> bool:
 
     Since edition 2028 that needs no `scale`, unless the cell opts out.
     """
-    if scale_of(cell) is not None:
-        return True
-    return program.has.shared_cells and cell.kind in LIVE_KINDS and not opts_out(cell)
+    decided = _shared_cells(program)
+    if id(cell) not in decided:
+        is_default = program.has.shared_cells and cell.kind in LIVE_KINDS and not opts_out(cell)
+        decided[id(cell)] = cell, scale_of(cell) is not None or is_default
+    return decided[id(cell)][1]
+
+
+@per_program
+def _shared_cells(program: Program) -> dict[int, tuple[n.Cell, bool]]:
+    """Remembers each answer, which takes a scan of the cell, and keeps the cell's id in use."""
+    return {}
 
 
 def opts_out(cell: n.Cell) -> bool:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from hashlib import sha256
+from typing import NamedTuple
 
 from ..frontend import nodes as n
-from ..frontend.program import Program, sections
+from ..frontend.program import Program, per_program, sections
 from .bodies import Body
 from .call_syntax import literal_string
 from .callgraph import call_graph
@@ -24,10 +25,37 @@ def _targets(program: Program, bodies: Iterable[Body]) -> set[str | None]:
     }
 
 
+_job_targets = per_program(job_targets)
+
+
 def _with_jobs(program: Program, bodies: Iterable[Body]) -> list[Body]:
     """Return the bodies, and all that they run now or later."""
-    graph, jobs = call_graph(program), job_targets(program)
+    graph, jobs = call_graph(program), _job_targets(program)
     return graph.reachable(bodies, lambda body: [*graph.callees(body), *jobs[id(body.root)]])
+
+
+class _JobStates(NamedTuple):
+    """The states that are entered around a `later`, and those to which its job may lead."""
+
+    name: str
+    entered: set[str | None]
+    reached: set[str | None]
+
+
+@per_program
+def _job_states(program: Program) -> list[_JobStates]:
+    graph = call_graph(program)
+    return [
+        _JobStates(
+            call.node.name.rpartition(".")[2],
+            _targets(program, graph.reachable(graph.reaching([call.caller]))),
+            _targets(
+                program, _with_jobs(program, filter(None, (call.callee, call.done, call.failed)))
+            ),
+        )
+        for call in job_calls(program)
+        if not call.cancels
+    ]
 
 
 def _bodies_of(program: Program, block: n.Block) -> list[Body]:
@@ -46,31 +74,22 @@ def awaited_jobs(program: Program, cell: n.Cell, machine: n.Machine, state: str)
 
     There are none if a timeout also leads out of the state.
     """
-    graph = call_graph(program)
     exits = {edge.target for edge in machine.transitions if edge.source in (state, "*")} - {state}
 
-    def leaves(bodies: Iterable[Body]) -> bool:
-        return bool(exits and _targets(program, _with_jobs(program, bodies)) & {*exits, None})
-
-    def enters(body: Body) -> bool:
-        return state in _targets(program, graph.reachable(graph.reaching([body])))
+    def leaves(targets: set[str | None]) -> bool:
+        return bool(exits and targets & {*exits, None})
 
     timeouts = (timer for timer in sections(cell, n.After) if timer.state == state)
-    if leaves(body for timer in timeouts for body in _bodies_of(program, timer.body)):
+    bodies = (body for timer in timeouts for body in _bodies_of(program, timer.body))
+    if leaves(_targets(program, _with_jobs(program, bodies))):
         return []
-    names = (
-        call.node.name.rpartition(".")[2]
-        for call in job_calls(program)
-        if not call.cancels
-        and enters(call.caller)
-        and leaves(filter(None, (call.callee, call.done, call.failed)))
-    )
-    return sorted({*names})
+    jobs = _job_states(program)
+    return sorted({job.name for job in jobs if state in job.entered and leaves(job.reached)})
 
 
 def jobs_by_state(program: Program, cell: n.Cell, machine: n.Machine) -> dict[str, list[str]]:
     """Return the `awaited_jobs` of each state that has any."""
-    if not any(True for _ in job_calls(program)):
+    if not job_calls(program):
         return {}
     states = dict.fromkeys(edge.target for edge in machine.transitions)
     return {x: jobs for x in states if (jobs := awaited_jobs(program, cell, machine, x))}
