@@ -105,7 +105,7 @@ def test_the_policy_of_an_adopted_state_causes_no_polling():
         workflow flow(id: Int) [bypass_policies, rows(rooms), adopts] { step a: until go.has(id) }
         on announce() { publish("rooms", rooms[1]) }
     }"""
-    with TestApp(spec_of(source, "2028"), None, settings={"KEY": "0123456789abcdef"}) as app:
+    with TestApp(spec_of(source, "2028"), None) as app:
         app.Shop.flow(1)
         running = app.portal.value
         assert running.hints().count(*running.outboxes.values()) == 0
