@@ -37,6 +37,7 @@ from ..resolve.unique_fields import can_enforce_unique, unique_fields
 from ..resolve.wire_options import parameter_sources
 from ..typecheck import infer
 from ..workflows.conditions import with_conditions
+from ..workflows.encryption import job_protection
 from .code_writer import CodeLine, CodeWriter, Method
 from .literals import value_of
 from .lowering import ModuleContext, RoutineLowering, specialized_method
@@ -177,6 +178,7 @@ class CellClass(NamedTuple):
     enqueues_jobs: bool
     counters: list[str]  # of the cells from which its handlers have moved
     has_unique_jobs: bool  # or jobs with `each`, which need the status table too
+    secret_jobs: str
     has_streams: bool
     loops: list[str]  # the methods of the handlers and timers that may compute for long
     scale: dict[str, object] | None
@@ -267,6 +269,7 @@ class CellLowering:
             counters=self._former_cells(),
             has_unique_jobs=any(map(is_unique, enqueuing))
             or any(owner is cell for owner, _ in batched_jobs(self._routines.program)),
+            secret_jobs=job_protection(self._routines.program, cell),
             has_streams=any(stream_calls(self._routines.resolution, cell)),
             loops=self._loops,
             scale=self._scale(),

@@ -17,7 +17,7 @@ from ..frontend.settings import setting_read
 from .bodies import Body
 from .call_syntax import literal_string
 from .effects import Operation, effects_of
-from .jobs import JobCall, job_calls
+from .jobs import JobCall, is_unique, job_calls
 from .name_resolution import BuiltinCall, HandlerCall, LocalCall
 
 _ONE_WAY = frozenset({"len", "sha256", "sha512", "hmac", "hash_password", "check_password"})
@@ -67,6 +67,13 @@ class SecretFlow:
 
     def in_error(self, body: Body) -> str:
         return self._sources.get(_error(body), "")
+
+    def in_job(self, job: JobCall) -> str:
+        """Return a source that a job's stored arguments, options or result may contain, or ""."""
+        stored: list[Hashable] = [*map(id, children(job.node))]
+        if job.callee and (job.done or is_unique(job.node)):
+            stored.append(_result(job.callee))
+        return next(filter(None, map(self._sources.get, stored)), "")
 
     def _link(self, origins: Iterable[Hashable], *targets: Hashable) -> None:
         for origin in origins:

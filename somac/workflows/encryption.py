@@ -6,9 +6,11 @@ from collections.abc import Iterable, Iterator
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
-from ..frontend.program import Program, sections, slots_of
+from ..frontend.program import Program, per_program, sections, slots_of
 from ..resolve.bodies import Body
 from ..resolve.callgraph import call_graph
+from ..resolve.jobs import JobCall, job_calls, job_targets
+from ..resolve.protected_flow import job_bodies
 from ..resolve.scale_settings import consistency_of, is_shared
 from ..resolve.secret_flow import has_property, secret_flow
 from ..typecheck.suspensions import Suspension
@@ -36,6 +38,36 @@ def _stored_parts(node: n.Node) -> Iterator[n.Node]:
                 if isinstance(statement, n.For):
                     yield from statement.body.statements
             yield from node.call.args if node.call else ()
+
+
+@per_program
+def secret_jobs(sequential: Program) -> list[tuple[JobCall, str]]:
+    """Return the jobs that lead to a run or that a run leads to, with the secret of each."""
+    graph, targets, flow = call_graph(sequential), job_targets(sequential), secret_flow(sequential)
+
+    def followers(bodies: Iterable[Body]) -> list[Body]:
+        return [*graph.reachable(bodies, lambda x: graph.callees(x) + targets[id(x.root)])]
+
+    after_runs = {id(body.root) for body in followers(filter(_is_workflow, graph.bodies))}
+    return [
+        (job, source)
+        for job in job_calls(sequential)
+        if not job.cancels and (source := flow.in_job(job))
+        if id(job.caller.root) in after_runs or any(map(_is_workflow, followers(job_bodies(job))))
+    ]
+
+
+def _is_workflow(body: Body) -> bool:
+    return isinstance(body.handler, n.Workflow)
+
+
+def job_protection(program: Program, cell: n.Cell) -> str:
+    """Return "encrypted" or "hidden" if a cell enqueues any of the `secret_jobs`, or else ""."""
+    if sequential := program.sequential:
+        for job, _ in secret_jobs(sequential):
+            if job.caller.cell.name == cell.name:
+                return "encrypted" if can_encrypt(sequential, job.caller.cell) else "hidden"
+    return ""
 
 
 def encrypted_parts(cell: n.Cell) -> list[n.Slot | n.Workflow]:

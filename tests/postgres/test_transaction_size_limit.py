@@ -12,6 +12,9 @@ PROGRAM = """cell Mail {
     on fill(n: Int, s: String) [POST "/fill"] { for i in range(0, n) { sent.set(i, s) } }
     on put(n: Int, s: String) [POST "/put"] { sent.set(n, s) }
     on flood() [POST "/flood"] { while true { later put(0, "") } }
+    on wide(s: String) [POST "/wide"] { mailing(1, s) }
+    on body(n: Int, s: String) { require n < 1000 else 409 "the loop has gone on"  "{n}{s}" }
+    workflow mailing(id: Int, s: String) { step a: all put(n, body(n, s)) for n in range(0, 2000) }
     on skew(s: String) [POST "/skew"] { fill(15, "")  put(15, s) }
     on total() [POST "/total"] { sent.len }
     // migration
@@ -28,7 +31,7 @@ def test_a_large_transaction_is_rejected(tmp_path, request, monkeypatch, fixture
     with NodeProcess(tmp_path, "a", url, program=program) as node:
         node.ready()
         floods = ("/fill", {"n": 600, "s": ""}), ("/fill", {"n": 3, "s": large}), ("/flood", {})
-        for path, arguments in floods:
+        for path, arguments in (*floods, ("/wide", {"s": large})):
             status, body, _ = node.request("POST", path, arguments)
             assert status == 413
             assert "0.25 MiB (SOMA_TRANSACTION_SIZE)" in body["error"]

@@ -1,6 +1,7 @@
 """What the runtime does for a run: its owner, outcomes, waits, identity and width."""
 
 import shutil
+import tracemalloc
 from contextlib import suppress
 from pathlib import Path
 
@@ -315,6 +316,42 @@ def test_only_a_window_of_parts_are_jobs_and_the_earliest_come_first():
             assert report(app)[-1] == str(30 - second)
             assert running.hints().count(*running.outboxes.values()) <= 6
         assert (report(app)[-1], leftovers(app)) == ("true", [])
+
+
+@pytest.mark.usefixtures("narrow")
+def test_pages_keep_each_value_and_give_equal_items_their_own_keys():
+    body = """let items = flatten(map(range(0, 5), n => ["a\\nb", 1.50d, [n], { n }, (), 0.5]))
+        step a: let xs = all echo(item) for item in items
+        note(to_string(map(xs, x => [x.item, type_of(x.item)]) == map(items, x => [x, type_of(x)])))
+        note(to_string(len(distinct(map(xs, x => x.key)))))"""
+    with shop(body, "on echo(item: Any) [outside] { { item, key: call_key() } }") as app:
+        app.Shop.flow(1)
+        assert (report(app)[1:], leftovers(app)) == (["true", "30"], [])
+
+
+@pytest.mark.usefixtures("narrow")
+def test_a_fan_out_that_is_rejected_half_way_leaves_no_pages():
+    body = """step a: sleep 1s
+        step b: all note(checked(n)) for n in range(0, 30)"""
+    with shop(body, 'on checked(n: Int) { require n < 20 else 409 "no"  "{n}" }') as app:
+        app.Shop.flow(1)
+        assert report(app, 2) == ["failed"]
+        assert len(leftovers(app)) == 1  # the record, with the reason
+
+
+def test_a_waiting_part_takes_little_more_memory_than_its_item():
+    def peak(count):
+        tracemalloc.start()
+        try:
+            app.Shop.flow(count)
+            return tracemalloc.get_traced_memory()[1]
+        finally:
+            tracemalloc.stop()
+
+    body = "step a: all twice(n) for n in range(0, id) [in 1h]"
+    with shop(body, "on twice(n: Int) -> Int { 2 * n }") as app:
+        app.Shop.flow(1)
+        assert (peak(9_000) - peak(3_000)) / 6_000 < 200
 
 
 @pytest.mark.usefixtures("narrow")

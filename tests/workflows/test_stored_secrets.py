@@ -1,5 +1,6 @@
 """Secrets in runs: where the compiler finds them, and what the disk and operators then see."""
 
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -10,7 +11,10 @@ from postgres_server import wait_until
 
 from somac.cli import run_command
 from somac.load import load
+from somac.workflows.encryption import job_protection
+from somart.cluster.strong.log_encryption import needs_encryption
 from somart.core.bus.program_fingerprint import difference, digests_of
+from somart.testing import TestApp
 
 CARDS = "memory { cards: Map<String, String> [persistent, encrypted] }"
 STRONG = "scale { replicas: 1, consistency: strong }"
@@ -120,11 +124,51 @@ def test_soma_fix_encrypts_the_workflow(app, head, capsys):
     assert "encrypted" in [prop.name for prop in load(app).program.workflows[0].node.properties]
 
 
-def test_a_job_of_another_cell_is_reported(app, capsys):
+def test_a_job_of_another_cell_is_reported_unless_a_key_exists(app, capsys):
     relay = 'cell Relay { on f() { later g(KEY) } on g(x: String) { Shop.pay("a", x) } }'
-    app.write_text(shop(SLEEP, head="[encrypted]", others=relay))
+    app.write_text(shop(SLEEP, others=relay))
     run_command(["check", str(app)])
     assert "this job may store a value from the secret setting" in "".join(capsys.readouterr())
+    app.write_text(shop(SLEEP, head="[encrypted]", others=relay))
+    program = load(app).program
+    assert job_protection(program, program.live[1]) == "encrypted"
+
+
+RELAY = """cell Relay {
+    on queue(text: String) { later pass_on(text) }
+    on pass_on(text: String) { Mail.queue(text) }
+    on look_up() { later secret() }
+    on secret() [outside] { uppercase(KEY) }
+    on secret_done(text: String) { Mail.queue(text) }
+} cell Mail {
+    on queue(text: String) { later deliver(text) [tries forever, pause 1h] }
+    on deliver(text: String) [outside] { { error: "bad {text}" } }
+} cell Unrelated { on f() { later g(KEY) } on g(text: String) { len(text) } }"""
+
+
+@pytest.mark.parametrize("call", ["queue(KEY)", "look_up()"])
+@pytest.mark.parametrize(("memory", "protection"), [("", "hidden"), (CARDS, "encrypted")])
+def test_the_jobs_that_a_secret_passes_through_are_protected(app, call, memory, protection, capsys):
+    app.write_text(shop(f"step a: Relay.{call}", memory, others=RELAY))
+    program = load(app).program
+    protections = {cell.name: job_protection(program, cell) for cell in program.live}
+    assert protections == {"Shop": "", "Relay": protection, "Mail": protection, "Unrelated": ""}
+    run_command(["check", str(app)])
+    assert ("this job may store" in "".join(capsys.readouterr())) == (protection == "hidden")
+
+
+@pytest.mark.slow
+def test_the_job_of_another_cell_leaves_no_secret_on_disk(tmp_path):
+    body = 'cards.set(id, note)  step a: Relay.queue(uppercase(cards[id] ?? ""))'
+    text = shop(body, CARDS, others=RELAY)
+    with TestApp(spec_of(text, "2028"), tmp_path / "data") as running:
+        running.Shop.pay("run", "swordfish")
+        running.clock.move(seconds=1)
+        node = running.portal.value
+        outbox = node.outboxes[node.cells["Mail"]]
+        assert [job.value["args"] for _, job in node.hints().stream(outbox)] == [["SWORDFISH"]]
+        assert needs_encryption([outbox])
+        assert b"SWORDFISH" not in b"".join(map(Path.read_bytes, tmp_path.glob("data/soma.db*")))
 
 
 @pytest.mark.slow
@@ -132,11 +176,13 @@ def test_a_job_of_another_cell_is_reported(app, capsys):
 def test_operators_see_no_secret(memory, monkeypatch, capsys):
     monkeypatch.setenv("KEY", "swordfish")
     body = """later send(note) [in 1d]
+        Relay.queue(note)
         step a: bad(note) [tries 1] else { }
         step b: bad(note) [tries forever, pause 1h]"""
     more = """on go() [POST "/go", public] { pay("run", uppercase(KEY)) }
         on bad(text: String) [outside] { { error: "bad {text}" } }"""
-    with Deployment(SimpleNamespace(files=lambda: {"app.cell": shop(body, memory + more)})) as node:
+    text = shop(body, memory + more, others=RELAY)
+    with Deployment(SimpleNamespace(files=lambda: {"app.cell": text})) as node:
 
         def calls():
             run_command(["calls", "list", *node.endpoint])
@@ -152,4 +198,5 @@ def test_operators_see_no_secret(memory, monkeypatch, capsys):
         node.launch()
         node.send(Call("POST", "/go", "{}"))
         wait_until(lambda: "pay.b" in calls() and "may hold" in calls(), "the second step fails")
+        wait_until(lambda: calls().count("may hold") == 2, "the job of Mail fails")
         assert "SWORDFISH" not in calls() + page("entity/run") + page("state")

@@ -6,16 +6,13 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from ...frontend import nodes as n
-from ...frontend.ast_walk import children
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import LoweredWorkflow, Program
 from ...frontend.text_edits import Edit
 from ...resolve.callgraph import call_graph
-from ...resolve.jobs import job_calls, job_targets
-from ...resolve.protected_flow import job_bodies
 from ...resolve.scale_settings import consistency_of
 from ...resolve.secret_flow import has_property, secret_flow
-from ...workflows.encryption import encrypted_parts
+from ...workflows.encryption import can_encrypt, secret_jobs
 from ..context import CheckContext, advice
 
 _PASS_A_KEY = "pass the row's key instead, and read the secret in the handler that uses it"
@@ -29,8 +26,7 @@ def check_workflow_secrets(context: CheckContext) -> Iterator[Diagnostic]:
         if flow.spec.secret and not (flow.spec.encrypts or has_property(flow.node, "encrypted")):
             yield _plain_runs(flow, bool(context.manifest.cluster.etcd) and flow.cell in strong)
     if program.sequential:
-        covered = {cell.name for cell in program.all_cells if encrypted_parts(cell)}
-        covered |= {flow.cell for flow in program.workflows if flow.spec.secret}
+        covered = {flow.cell for flow in program.workflows if flow.spec.secret}
         yield from _plain_ids(program.sequential)
         yield from _plain_jobs(program.sequential, covered)
 
@@ -59,15 +55,8 @@ def _plain_ids(sequential: Program) -> Iterator[Diagnostic]:
 
 
 def _plain_jobs(sequential: Program, covered: set[str]) -> Iterator[Diagnostic]:
-    """Report the jobs of other cells that lead to a run, or that a run leads to."""
-    graph, targets, flow = call_graph(sequential), job_targets(sequential), secret_flow(sequential)
-    runs = [body for body in graph.bodies if isinstance(body.handler, n.Workflow)]
-    in_runs = {id(body.root) for body in graph.reachable(runs)}
-    for job in job_calls(sequential):
-        source = next(filter(None, map(flow.in_value, children(job.node))), "")
-        if not source or job.cancels or job.caller.cell.name in covered:
-            continue
-        after = graph.reachable(job_bodies(job), lambda b: graph.callees(b) + targets[id(b.root)])
-        if id(job.caller.root) in in_runs or any(isinstance(b.handler, n.Workflow) for b in after):
+    """Report the secret jobs that are not encrypted, unless A490 has `covered` their cell."""
+    for job, source in secret_jobs(sequential):
+        if job.caller.cell.name not in covered and not can_encrypt(sequential, job.caller.cell):
             message = f"this job may store a value from {source} unencrypted"
             yield advice("A491", message, job.node, _PASS_A_KEY)

@@ -10,7 +10,6 @@ from typing import Any
 
 from ...core.backends.sqlite.encryption import Cipher
 from ...core.errors import SomaError
-from ...core.model.workflow_spec import RUNTIME
 from ...core.storage.readers import TableHandle
 from ..raft.log_storage import LOG, Changes, DamagedLog
 
@@ -20,7 +19,7 @@ _SEALED = "sealed2/"
 
 def needs_encryption(tables: Iterable[TableHandle]) -> bool:
     """Other programs keep format 1, so that their nodes can go back to an earlier release."""
-    return any(table.rules.encrypted and table.name.endswith(RUNTIME) for table in tables)
+    return any(table.rules.encrypted and table.rules.has_run_secrets for table in tables)
 
 
 def seal_entries(changes: Changes, cipher: Cipher) -> None:

@@ -50,6 +50,7 @@ from ..txn.sessions import SessionRegistry
 from ..txn.transaction import CURRENT, Transaction
 from ..values import Value
 from ..values.each_steps import Steps
+from .concealment import outbox_rules
 from .continued_runs import ContinuedRuns
 from .deploy_link import DeployLink
 from .each_runner import run_batches
@@ -212,9 +213,7 @@ class App:
             if cell.soma_stores or cell.soma_timers:
                 self.operator_actions.add(cell)
             if cell.soma_stores:
-                slots = [rules_of(slot.props) for slot in cell.soma_slots.values()]
-                sealed = any(rules.encrypted for rules in slots)
-                rules = SlotRules(persistent=self.persistent, encrypted=sealed, transient=True)
+                rules = outbox_rules(cell, self.persistent)
                 outbox = self.engine.table(f"{cell.soma_path}.{OUTBOX}", rules)
                 self.outboxes[cell] = outbox
                 self.engine.index(outbox, outbox_indexes())

@@ -1,4 +1,4 @@
-"""What operators see of the jobs and runs of a cell that may store secrets."""
+"""How the jobs of a cell that may store secrets are kept from the disk and from operators."""
 
 from __future__ import annotations
 
@@ -6,23 +6,31 @@ import re
 from typing import TYPE_CHECKING
 
 from ..errors import CONCEALED
+from ..model.slot_properties import SlotRules, rules_of
 
 if TYPE_CHECKING:
     from ..storage.readers import TableHandle
-    from .app import App
+    from ..txn.cell import Cell
 
 _WITHOUT_VALUES = re.compile(r"status(?: code)? \d{3}\b|no answer within [\d.]+ s|^cancelled$")
 _HIDDEN_ERROR = "its message may hold encrypted data or a secret"
 
 
-def holds_secrets(app: App, outbox: TableHandle) -> bool:
-    """Return whether the jobs in an outbox may have the secrets of a run, encrypted or not."""
-    owners = (cell for cell, table in app.outboxes.items() if table is outbox)
-    return any(x.secret or outbox.rules.encrypted for cell in owners for x in cell.soma_workflows)
+def outbox_rules(cell: Cell, is_persistent: bool) -> SlotRules:
+    """Return the rules of the table with a cell's jobs."""
+    encrypted = cell.soma_secret_jobs == "encrypted" or any(
+        rules_of(slot.props).encrypted for slot in cell.soma_slots.values()
+    )
+    has_secrets = bool(cell.soma_secret_jobs) or any(
+        flow.secret or encrypted for flow in cell.soma_workflows
+    )
+    return SlotRules(
+        is_persistent, encrypted=encrypted, transient=True, has_run_secrets=has_secrets
+    )
 
 
-def shown_error(app: App, outbox: TableHandle, message: str) -> str:
+def shown_error(outbox: TableHandle, message: str) -> str:
     """Return the error of a job or a step, or only its status if it may quote a secret."""
-    if not message or message == CONCEALED or not holds_secrets(app, outbox):
+    if not message or message == CONCEALED or not outbox.rules.has_run_secrets:
         return message
     return "; ".join([*_WITHOUT_VALUES.findall(message)[-1:], _HIDDEN_ERROR])

@@ -13,7 +13,7 @@ from ..base import limits
 from ..base.log_escaping import HIDDEN, SECRET_NAME, masked, printable
 from ..context.call_context import BY_HAND, OPERATOR, SYSTEM, call_scope
 from ..errors import REQUIRE_FAILED, SomaError
-from ..executor.concealment import holds_secrets, shown_error
+from ..executor.concealment import shown_error
 from ..executor.job_binding import find_handler, missing_for
 from ..executor.operator_actions import AGAIN, DROPPED, QUEUE, RUN
 from ..executor.workflow_jobs import failing_jobs, is_retryable, run_of
@@ -247,7 +247,7 @@ def _describe_job(app: App, ref: JobRef, job: Job) -> dict[str, Any]:
     running, owner = ref in app.calls_running, run_of(app, job)
     # The other arguments of a step have generated names, so secrets among them cannot be masked.
     arguments = masked(owner.run) if owner else ", ".join(_arguments(app, job))
-    if not owner and holds_secrets(app, ref[0]):
+    if not owner and ref[0].rules.has_run_secrets:
         arguments = ", ".join(HIDDEN for _ in job.args)
     name = handler_label(job.runs).partition(" ")[0]
     return {
@@ -257,7 +257,7 @@ def _describe_job(app: App, ref: JobRef, job: Job) -> dict[str, Any]:
         "stored": job.made,
         "due": job.due,
         "tried": job.tried,
-        "error": in_steps(missing_for(app, job) or shown_error(app, ref[0], job.error)),
+        "error": in_steps(missing_for(app, job) or shown_error(ref[0], job.error)),
         "answered": job.stage != CALL,
     }
 

@@ -176,7 +176,7 @@ class RunningJob:
         trace = trace_lines(error, self._app.spec.source_map) if is_new_fault else []
         if is_new_fault or error.is_concealed:
             message = str(error) if error.is_concealed else without_url_paths(str(error))
-            message = _logged(self._app, self.outbox, job, message)
+            message = _logged(self.outbox, job, message)
             for line in (f"[later] warning: {job.cell}.{job.runs} failed: {message}", *trace):
                 self.outbox.log(printable(line))
         why = failure_of(self._app, job, error)
@@ -332,14 +332,15 @@ def _has_failure_handler(app: App, job: Job) -> bool:
     return FAILED in job.callbacks or find_handler(app, job, job.handler + FAILED) is not None
 
 
-def _logged(app: App, outbox: OutboxSelection, job: Job, message: str) -> str:
+def _logged(outbox: OutboxSelection, job: Job, message: str) -> str:
     """Return an error for the log, which must not get the secrets of a run."""
-    return shown_error(app, outbox.table, message) if is_generated(job.runs) else message
+    may_quote = is_generated(job.runs) or outbox.owner.soma_secret_jobs
+    return shown_error(outbox.table, message) if may_quote else message
 
 
 def _report(app: App, outbox: OutboxSelection, before: Job, after: Job) -> None:
     if after.is_dead:
-        error = _logged(app, outbox, before, after.error)
+        error = _logged(outbox, before, after.error)
         outbox.log(f"[later] {before.cell}.{before.runs} has failed permanently: {error}")
 
 

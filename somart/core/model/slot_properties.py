@@ -39,6 +39,8 @@ class SlotRules:
     """For a log: the store deletes the oldest records beyond this number."""
     transient: bool = False
     """Whether rows are seldom read twice, so that they get only a small part of the cache."""
+    has_run_secrets: bool = False
+    """Whether rows may hold the secrets of workflow runs, which operators must not see."""
 
     @property
     def timed(self) -> bool:

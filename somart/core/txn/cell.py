@@ -11,7 +11,7 @@ import json
 from collections.abc import Callable, Container, Sequence
 from functools import partial
 from inspect import isawaitable, iscoroutinefunction
-from typing import Any, ClassVar, NoReturn, Protocol, TypeVar
+from typing import Any, ClassVar, Literal, NoReturn, Protocol, TypeVar
 
 from ..base.limits import DELEGATE_PREFIXES
 from ..context import trace_context
@@ -268,6 +268,8 @@ class Cell:
     soma_loops: ClassVar[tuple[str, ...]] = ()
     """The methods of the handlers and timers that may reach a poll (see `preempt.py`)."""
     soma_unique_jobs: ClassVar[bool] = False
+    soma_secret_jobs: ClassVar[Literal["", "hidden", "encrypted"]] = ""
+    """How to protect its jobs, if they may pass a secret to or from a workflow run."""
     soma_migrations: ClassVar[tuple[MigrationSpec, ...] | None] = None
     """The cell's migrations, or None if it cannot have any and so has no fence."""
     soma_children: ClassVar[tuple[type[Cell], ...]] = ()

@@ -6,10 +6,13 @@ from the first one, so an argument that all parts share is stored once.
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+import heapq
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import replace
 from functools import partial
+from itertools import islice
+from operator import itemgetter
 from typing import NamedTuple
 
 from ..base import limits
@@ -18,11 +21,13 @@ from ..storage.fetching import gather
 from ..storage.value_codec import encode, storable
 from ..txn.job_outbox import WITHDRAWN, Job, decode_job
 from ..values import Value, text
+from .part_pages import Page, PageWriter, packed, values_in
 from .run_jobs import RunJobs
 from .run_table import RunRecord, RunTable, key_beside
 
 _PROGRESS, _FIRST = "parts", "first"
 _WAITING, _ITEMS, _OUTCOMES = "waiting", "items", "outcomes"
+_due = itemgetter(0)
 
 
 class _Progress(NamedTuple):
@@ -40,18 +45,39 @@ class _Progress(NamedTuple):
     latest: Mapping[str, Value] = {}
 
 
-@dataclass
+class _Occurrences:
+    """Counts digests in about 8 bytes each, where a `Counter` would take over 100."""
+
+    def __init__(self) -> None:
+        self._buckets: defaultdict[str, bytearray] = defaultdict(bytearray)
+        self._repeats = Counter[str]()
+
+    def add(self, digest: str) -> int:
+        """Return how often a hexadecimal digest has been added, including this time."""
+        bucket, entry = self._buckets[digest[:3]], bytes.fromhex(digest)
+        if entry not in bucket:
+            bucket += entry
+            return 1
+        self._repeats[digest] += 1
+        return self._repeats[digest] + 1
+
+
 class NewParts:
     """The parts that a transaction creates in the round with `round_key`.
 
     Each is its due time, its name, and the fields and arguments in which it differs from `first`.
+    Full pages are written at once, so a limit on the transaction's size stops the loop early.
     """
 
-    round_key: str
-    first: Job
-    parts: list[list[Value]] = field(default_factory=list)
-    items: list[Value] = field(default_factory=list)
-    names: Counter[str] = field(default_factory=Counter)
+    def __init__(self, fan_out: FanOut, round_key: str, first: Job) -> None:
+        self.round_key, self.first = round_key, first
+        wanted = max(limits.PARTS_AS_JOBS, first.policy.at_once + limits.PARTS_PER_PAGE)
+        self.window = max(2, min(wanted, limits.PART_JOB_BYTES // len(encode(first.args)[1])))
+        """How many of them may be jobs at a time."""
+        self.parts = fan_out.writer(_WAITING, _page_length(self.window), order=_due)
+        self.items = fan_out.writer(_ITEMS, limits.PARTS_PER_PAGE)
+        self._names = _Occurrences()
+        self._unnamed: list[Value] = []
 
     def add(self, job: Job) -> None:
         first = self.first
@@ -62,20 +88,13 @@ class NewParts:
         for position, (value, shared) in enumerate(zip(job.args, first.args, strict=True)):
             if value is not shared and encode(value) != encode(shared):
                 part += position, value
-        self.parts.append(part)
+        self._unnamed = part
 
     def name_last(self, item: Value) -> None:
         """After a restore, an item must get its own key again, even at another position."""
         name = key_digest(text(item), 8)
-        self.names[name] += 1
-        self.parts[-1][1] = f"{name}{self.names[name]}"
-
-    @property
-    def window(self) -> int:
-        """How many of them may be jobs at a time."""
-        shared = len(encode(self.first.args)[1])
-        wanted = max(limits.PARTS_AS_JOBS, self.first.policy.at_once + limits.PARTS_PER_PAGE)
-        return max(2, min(wanted, limits.PART_JOB_BYTES // shared))
+        self._unnamed[1] = f"{name}{self._names.add(name)}"
+        self.parts.add(self._unnamed)
 
 
 def _page_length(window: int) -> int:
@@ -86,19 +105,6 @@ def _job_of(first: Job, part: list[Value]) -> Job:
     own = dict(zip(part[2::2], part[3::2], strict=True))
     args = [own.pop(position, shared) for position, shared in enumerate(first.args)]
     return replace(first, args=args, due=part[0], **own)
-
-
-def _pages(values: Iterable[Value], most: int) -> Iterator[list[Value]]:
-    page: list[Value] = []
-    size = 0
-    for value in values:
-        page.append(value)
-        size += len(encode(value)[1])
-        if len(page) >= most or size >= limits.PART_PAGE_BYTES:
-            yield page
-            page, size = [], 0
-    if page:
-        yield page
 
 
 class FanOut:
@@ -114,13 +120,15 @@ class FanOut:
     def _save(self, progress: _Progress) -> None:
         self._table.put(self._key(_PROGRESS), [*progress])
 
-    def _store(self, kind: str, values: Iterable[Value], most: int) -> int:
-        pages = [*_pages(values, most)]
-        for number, page in enumerate(pages):
-            self._table.put(self._key(kind, number), page)
-        return len(pages)
+    def _put_page(self, kind: str, number: int, page: Page) -> None:
+        self._table.put(self._key(kind, number), page)
 
-    def _load(self, kind: str, count: int) -> list[Value]:
+    def writer(
+        self, kind: str, length: int, order: Callable[[Value], int] | None = None
+    ) -> PageWriter:
+        return PageWriter(partial(self._put_page, kind), length, order)
+
+    def _load(self, kind: str, count: int) -> list[Page]:
         return gather(partial(self._table.get, self._key(kind, number)) for number in range(count))
 
     def _enqueue(self, first: Job, parts: Iterable[list[Value]]) -> None:
@@ -133,21 +141,26 @@ class FanOut:
 
     def begin(self, new: NewParts) -> None:
         """Enqueue the parts that are due first, and store the others."""
-        window = new.window
-        parts = sorted(new.parts, key=lambda part: part[0])
-        self._enqueue(new.first, parts[:window])
-        if waiting := parts[window:]:
+        pages = (*self._load(_WAITING, new.parts.count), new.parts.last_page)
+        parts = heapq.merge(*map(values_in, pages), key=_due)
+        self._enqueue(new.first, islice(parts, new.window))
+        writer, waiting = self.writer(_WAITING, _page_length(new.window)), 0
+        for part in parts:
+            writer.add(part)
+            waiting += 1
+        if waiting:
             self._table.put(self._key(_FIRST), new.first.row())
-        waiting_pages = self._store(_WAITING, waiting, _page_length(window))
-        item_pages = self._store(_ITEMS, new.items, limits.PARTS_PER_PAGE)
-        self._save(_Progress(window, len(waiting), 0, waiting_pages, item_pages))
+        waiting_pages = writer.finish()
+        for number in range(waiting_pages, new.parts.count):
+            self._table.delete(self._key(_WAITING, number))
+        self._save(_Progress(new.window, waiting, 0, waiting_pages, new.items.finish()))
 
     def report(self, index: int, outcome: list[Value], pending: int, handler: str) -> None:
         """Store a part's result and error, and refill the window with jobs of `handler`."""
         progress = self._progress()
         latest = dict(sorted({**progress.latest, str(index): storable(outcome)}.items()))
         if len(encode(latest)[1]) >= limits.OUTCOME_PAGE_BYTES:
-            self._table.put(self._key(_OUTCOMES, progress.outcome_pages), latest)
+            self._put_page(_OUTCOMES, progress.outcome_pages, packed(latest))
             progress, latest = progress._replace(outcome_pages=progress.outcome_pages + 1), {}
         room = progress.window - (pending - progress.waiting)
         if progress.waiting and room >= _page_length(progress.window):
@@ -159,9 +172,10 @@ class FanOut:
 
     def _take_page(self, number: int, handler: str) -> tuple[Job, list[Value]]:
         keys = self._key(_FIRST), self._key(_WAITING, number)
-        first, parts = gather(partial(self._table.get, key) for key in keys)
+        first, page = gather(partial(self._table.get, key) for key in keys)
         self._table.delete(keys[1])
-        return replace(decode_job(first), handler=handler), parts  # a migration may rename it
+        job = replace(decode_job(first), handler=handler)  # a migration may rename it
+        return job, [*values_in(page)]
 
     def withdraw(self, handler: str) -> int:
         """Drop the waiting parts, and return how many will therefore report no outcome.
@@ -176,14 +190,16 @@ class FanOut:
         self._save(progress._replace(waiting=0))
         return progress.waiting - 1
 
-    def outcomes(self) -> dict[int, list[Value]]:
-        """Return the result and the error of each part that has ended."""
+    def outcomes(self) -> Iterator[tuple[int, list[Value]]]:
+        """Yield the index of each part that has ended, with its result and its error."""
         progress = self._progress()
-        pages = (*self._load(_OUTCOMES, progress.outcome_pages), progress.latest)
-        return {int(index): outcome for page in pages for index, outcome in page.items()}
+        for page in (*self._load(_OUTCOMES, progress.outcome_pages), [progress.latest]):
+            for outcomes in values_in(page):
+                yield from ((int(index), outcome) for index, outcome in outcomes.items())
 
     def items(self) -> list[Value]:
-        return [item for page in self._load(_ITEMS, self._progress().item_pages) for item in page]
+        pages = self._load(_ITEMS, self._progress().item_pages)
+        return [item for page in pages for item in values_in(page)]
 
     def delete(self) -> None:
         progress = self._progress()

@@ -86,7 +86,7 @@ class Workflow:
         self.machine.workflow = self
         self.runs = self._slot("runs")
         name, is_encrypted = self.runs.table.name, app.outboxes[cell].rules.encrypted
-        rules = SlotRules(persistent=True, encrypted=is_encrypted)
+        rules = SlotRules(persistent=True, encrypted=is_encrypted, has_run_secrets=is_encrypted)
         self.table = RunTable(app.engine.table(name + w.RUNTIME, rules))
         self.jobs = RunJobs(cell, spec)
         self.watches = Watches(spec, self.table, self.jobs)
@@ -227,7 +227,7 @@ class Workflow:
         record = self._record(run)
         if role == "call" and record.has_parts:
             notes = self._notes(run)
-            notes.parts = notes.parts or NewParts(record.derived_key(), job)
+            notes.parts = notes.parts or NewParts(self._fan_out(run), record.derived_key(), job)
             notes.parts.add(job)
         elif role == "done" and (step := self.step_of(run)) and step.kind == w.ALL:
             self.jobs.enqueue(job, record, role, job.args[1])
@@ -375,7 +375,7 @@ class Workflow:
         assert parts is not None
         parts.name_last(item)
         if is_kept:
-            parts.items.append(storable(item))
+            parts.items.add(storable(item))
 
     def report(self, run: Value, index: int, result: Value, error: Value, pending: int) -> None:
         """Store the outcome of a part, of which `pending` others are still to come."""
@@ -388,8 +388,10 @@ class Workflow:
     def results(self, run: Value, count: int) -> list[Value]:
         """Return the results of a run's parts, in the order of their items."""
         if self._record(run).has_parts:
-            outcomes = self._fan_out(run).outcomes()
-            return [outcomes.get(index, [None])[0] for index in range(count)]
+            results: list[Value] = [None] * count
+            for index, (result, _) in self._fan_out(run).outcomes():
+                results[index] = result
+            return results
         slot = self._slot("parts")
         results = gather(partial(slot.get, [run, index]) for index in range(count))
         for index in range(count):
@@ -399,7 +401,7 @@ class Workflow:
     def with_parts(self, run: Value, error: Value, results: list[Value]) -> Value:
         """Return the error of an `all` with the item, the result and the error of each part."""
         fan_out = self._fan_out(run)
-        outcomes, items = fan_out.outcomes(), dict(enumerate(fan_out.items()))
+        outcomes, items = dict(fan_out.outcomes()), dict(enumerate(fan_out.items()))
         if self._record(run).has_parts:
             unreported = {**CANCELLED_ERROR, OUTCOME_UNKNOWN: False}
         else:  # version 0.4 has kept only the results and one error

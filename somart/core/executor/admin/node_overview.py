@@ -298,7 +298,7 @@ def _failing_jobs(app: App, hints: Reader, stopped: bool) -> Iterator[Json]:
         for (cell, handler), rows in groups.items():
             newest, message = rows[-1][0], rows[-1][1]["error"]
             if newest not in dict(stranded):  # whose message only says what this version lacks
-                message = shown_error(app, table, message)
+                message = shown_error(table, message)
             yield {
                 "kind": "call",
                 "level": BAD if stopped else WARN,

@@ -34,7 +34,7 @@ async def describe_run(
     is_parked = any(is_retryable(app, job) for job in jobs)
     is_encrypted = getattr(cell, cell.soma_slots[workflow.runs].attribute).rules.encrypted
     is_hidden = is_encrypted or bool(workflow.secret)
-    public = partial(shown_error, app, app.outboxes[cell])
+    public = partial(shown_error, app.outboxes[cell])
     names = [name for name in step.variables if not name.startswith("_")] if step else []
     run = {
         "parked": is_parked,
