@@ -47,6 +47,7 @@ from .parameter_facts import declared_param
 from .policies import runs_as
 from .py_expr import RETURN, PyExpr
 from .routines import Routine
+from .row_bounds import row_bound
 from .rules import RuleLowering
 from .scenario_lowering import ScenarioLowering
 from .specialization import specialized_types
@@ -508,6 +509,7 @@ class CellLowering:
             },
             "layout": infer(program).signatures.layouts.get(id(handler.body)),
             "read_plan": self._read_plan(routine),
+            "row_bound": row_bound(program, routine.source),
         }
         given = {name: value for name, value in facts.items() if value}
         changes = "record" in handler.annotations or routine.changes

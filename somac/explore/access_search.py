@@ -21,9 +21,10 @@ from ..manifest import Manifest
 from ..resolve import resolve
 from ..resolve.absence_checks import AbsenceCheck
 from ..resolve.policy_gaps import PolicyGaps
-from .access_faults import SECRET_NUMBERS, SECRET_TEXT, Fault, FaultDetector
+from .access_faults import HIDDEN_ROW, SECRET_NUMBERS, SECRET_TEXT, Fault, FaultDetector
 from .access_model import AccessModel, Call, Step
 from .actions import ActionGenerator, EntryPoint, tested_roles
+from .confirmation import Confirmation, unconfirmed_sentence
 from .explorer import ProgramExplorer
 from .field_sampler import FieldSampler
 from .program_state import State
@@ -84,9 +85,20 @@ def find_faults(
         search = _Search(program, node.actions, node.start, checks, gaps)
         search.run(budget)
         budget.pace.timed_out |= node.world.meter.timed_out
-    return AccessResults(
-        sorted(search.found.values(), key=_rank), sorted({x.info.name for x in search.idle})
-    )
+        runtime, access = Confirmation(program, manifest, node), AccessModel(node.world, program)
+        examples = [_confirmed(example, runtime, access) for example in search.found.values()]
+    return AccessResults(sorted(examples, key=_rank), sorted({x.info.name for x in search.idle}))
+
+
+def _confirmed(
+    example: Counterexample, runtime: Confirmation, access: AccessModel
+) -> Counterexample:
+    """Return a counterexample, which is only a warning unless an ordinary node shows it too."""
+    calls, fault = example
+    hiding = fault.policy.node.name if fault.kind == HIDDEN_ROW else ""
+    if fault.is_violation and (difference := runtime.of_policy_fault(access, calls, hiding)):
+        fault = fault._replace(sentence=unconfirmed_sentence(difference), is_violation=False)
+    return Counterexample(calls, fault)
 
 
 def _rank(example: Counterexample) -> tuple[bool, bool, bool, int]:

@@ -17,6 +17,7 @@ from ..frontend.program import Program, handlers_of
 from ..frontend.source import Span
 from ..verify.finding_messages import join_names
 from ..verify.findings import TIMED_OUT, Finding
+from .confirmation import unconfirmed_sentence
 from .lost_updates import LostUpdate
 from .properties import StateProperty
 from .results import CombinedResults, SearchBounds
@@ -147,6 +148,9 @@ class FindingFormatter:
                 "# run these in one process (`soma serve`): separate `run` commands do not"
                 f" preserve {', '.join(names)}",
             )
+        if broken.difference:
+            sentence = unconfirmed_sentence(with_names(broken.difference))
+            return TracedFinding("warning", sentence, prop.name, prop.location, calls)
         if prop.is_goal:
             sentence = f"reached in {count(len(steps), 'step')}"
             return TracedFinding(

@@ -8,13 +8,15 @@ from __future__ import annotations
 
 import sys
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
 from typing import Any, TextIO, TypeVar, cast
+from uuid import uuid4
 
 from somart import std
 from somart.core.context.external_effects import begin_effect, end_request
+from somart.core.context.job_context import ATTEMPT
 from somart.core.executor.app import current_app
 from somart.core.executor.python import handler_call
 from somart.core.executor.python.function_loader import call_function
@@ -55,6 +57,8 @@ class StubEnvironment(ClockOverride):
         """The computed strings that rules have compared with `_id`."""
         self.job_key: str | None = None
         """The result of `call_key`."""
+        self.generated: list[str] = []
+        """The results of `uuid` and `call_key` in the current step."""
         self.simulated: set[str] = set()
         self.numbers: Sequence[int] = ()
         """The numbers that the program compares with, for random numbers and statuses."""
@@ -70,7 +74,13 @@ class StubEnvironment(ClockOverride):
 
     def begin(self, script: Script = ()) -> None:
         """Start a step. Draws beyond the end of `script` get their first outcome."""
-        self._script, self.draws = script, []
+        self._script, self.draws, self.generated = script, [], []
+
+    def identifier(self, make: Callable[[], str | None]) -> str | None:
+        """Return the result of `uuid` or `call_key`."""
+        if (value := make()) is not None:
+            self.generated.append(value)
+        return value
 
     def draw(self, kind: str, subject: str, outcomes: Sequence[Any]) -> Any:
         """Return the outcome that the script selects. The one at `FAILURE` is a failure, if any."""
@@ -101,7 +111,7 @@ class StubEnvironment(ClockOverride):
             self.simulated.add(CLOCK)
             return super().take(name, draw)
         if name == "uuid":
-            return self._new_name()
+            return self.identifier(self._new_name)
         if name == "hash_password":
             return "salt"  # A fixed salt; otherwise no state would ever be seen twice.
         if name != "random":
@@ -172,6 +182,28 @@ class StubEnvironment(ClockOverride):
         return handler_call.encode_outcome(target, result)
 
 
+class ReplayStubs(StubEnvironment):
+    """The outcomes of a search's stubs, for ordinary nodes. The clock starts at `now`."""
+
+    def __init__(self, original: StubEnvironment, now: int) -> None:
+        super().__init__(lambda: self._now, lambda: str(uuid4()))
+        self.numbers, self.words = original.numbers, original.words
+        self.bodies, self.results = original.bodies, original.results
+        self._now, self._planned = now, iter(list[str]())
+
+    def begin_step(self, script: Script, generated: Iterable[str]) -> None:
+        """Start a step in which `uuid` and `call_key` return what they did in the search."""
+        self.begin(script)
+        self._planned = iter(generated)
+
+    def identifier(self, make: Callable[[], str | None]) -> str | None:
+        value = make()
+        return None if value is None and ATTEMPT.get() is None else next(self._planned, value)
+
+    def advance(self, time: int) -> None:
+        self._now = max(self._now, time)
+
+
 class _NullOutput:
     """A stream that discards its output."""
 
@@ -201,7 +233,7 @@ def sandboxed(stubs: StubEnvironment) -> Iterator[None]:
         (std, "http_request"): stubs.any_request,
         (std, "sleep"): sleep,
         (std, "print"): print_,
-        (std, "call_key"): lambda *_: stubs.job_key,
+        (std, "call_key"): lambda *_: stubs.identifier(lambda: stubs.job_key),
         (handler_call, "asking"): stubs.call_python,
         (handler_call, "check_final"): lambda _: None,
         (handler_call.PythonBridge, "share"): lambda *_: None,

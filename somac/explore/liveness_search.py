@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
 from contextlib import closing, contextmanager
+from itertools import islice
 from typing import Any, NamedTuple
 
 from somart.core.errors import FINAL
@@ -15,19 +16,20 @@ from ..frontend.builtins import Effect
 from ..frontend.program import Program
 from ..manifest import Manifest
 from ..resolve.effects import effects_of
+from .confirmation import Confirmation
 from .explorer import ProgramExplorer
 from .input_values import ValueGenerator
 from .program_state import ENDLESS, Action, State
 from .search_schedule import ALONE
-from .timer_actions import DAY
+from .timer_actions import FAR_FUTURE
 from .trace_runner import BRANCHES_MAX, NodeModel, Step, Trace
 
 STEPS_MAX = 1_500
 """The number of steps that one search takes."""
+REPLAYS_MAX = 8
+"""The number of its counterexamples that are tried on an ordinary node."""
 ROWS_MAX = 60
 """States with more rows and jobs, as after a large fan-out, are not followed."""
-FAR_FUTURE = 36_500 * DAY
-"""A wait after which every pending timeout and job is due."""
 
 
 class Target(NamedTuple):
@@ -71,7 +73,9 @@ def liveness_search(
         closing(ProgramExplorer(program, manifest)) as explorer,
         explorer.model(ALONE, (), ValueGenerator(explorer.hints, False, 1)) as model,
     ):
-        yield LivenessSearch(model, cell, machine, reads_clock)
+        yield LivenessSearch(
+            model, cell, machine, reads_clock, Confirmation(program, manifest, model)
+        )
 
 
 class LivenessSearch:
@@ -80,7 +84,10 @@ class LivenessSearch:
     If the program `reads_clock`, a step that does nothing now may do something at another time.
     """
 
-    def __init__(self, model: NodeModel, cell: str, machine: str, reads_clock: bool) -> None:
+    def __init__(
+        self, model: NodeModel, cell: str, machine: str, reads_clock: bool, runtime: Confirmation
+    ) -> None:
+        self._runtime = runtime
         self._model, self._world, self._reads_clock = model, model.world, reads_clock
         cells = (owner for owner in model.world.app.cells.values() if owner.soma_name == cell)
         bound = (each for owner in cells for each in owner.soma_bound)
@@ -102,7 +109,16 @@ class LivenessSearch:
         machine._store = recording
 
     def find(self, target: Target) -> Counterexample | None:
-        """Return a shortest counterexample within the budget, if there is one."""
+        """Return a shortest counterexample within the budget that an ordinary node shows too."""
+        return next(filter(self._is_confirmed, islice(self._candidates(target), REPLAYS_MAX)), None)
+
+    def _is_confirmed(self, example: Counterexample) -> bool:
+        entity, state, trace, loop = example
+        trace += () if loop is None else trace[loop:]
+        table = self._machine.table.name
+        return not self._runtime.of_stuck_entity(trace, table, entity, state, loop is None)
+
+    def _candidates(self, target: Target) -> Iterator[Counterexample]:
         todo, seen = deque([_Path((self._model.start,))]), set[Hashable]()
         self._budget = STEPS_MAX
         while todo and self._budget > 0:
@@ -110,22 +126,21 @@ class LivenessSearch:
             for step in self._steps(before.states[-1], with_calls=True):
                 path = self._extended(before, step, target)
                 if self._budget <= 0:
-                    return None
+                    return
                 if path is None or len(step.state) > ROWS_MAX:
                     continue
                 owes = path.entity is not None and path.since is not None
                 entity = path.entity or ""
                 state = self._entities(step.state).get(entity, "")
                 if owes and target.loops and (loop := self._loop(path)) is not None:
-                    return Counterexample(entity, state, path.trace, loop)
+                    yield Counterexample(entity, state, path.trace, loop)
                 pending = step.state - self._without(step.state, "#since", "#outbox")
                 if (key := (self._world.shape(step.state), pending, owes)) in seen:
                     continue
                 seen.add(key)
                 if owes and state in target.suspects and self._is_at_rest(step.state, state):
-                    return Counterexample(entity, state, path.trace)
+                    yield Counterexample(entity, state, path.trace)
                 todo.append(path)
-        return None
 
     def replay(self, target: Target, titles: Iterable[str], is_final: bool) -> bool:
         """Return whether the steps with these titles are a counterexample for some outcomes.

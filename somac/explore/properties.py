@@ -83,9 +83,7 @@ def decided_by(
                 found.append((prop, why))
             continue
         if prop.over_values and values is None:
-            scalars = (one for number in sorted(state) for one in world.scalars(number))
-            stored = (str(one) for one in scalars if isinstance(one, str | int))
-            values = list(dict.fromkeys((*ids, *TEXTS, *stored)))
+            values = with_stored_values(world, state, ids)
         every = values if values and prop.over_values else ids
         world.meter.work += RULE_COST * len(every)
         world.stubs.compared.clear()
@@ -96,6 +94,13 @@ def decided_by(
         if bool(why) is not prop.is_goal:
             found.append((prop, why))
     return found
+
+
+def with_stored_values(world: ModelWorld, state: State, ids: Sequence[str]) -> list[str]:
+    """Return `ids` and the other strings that a rule may compare with `_id`."""
+    scalars = (scalar for number in sorted(state) for scalar in world.scalars(number))
+    stored = (str(scalar) for scalar in scalars if isinstance(scalar, str | int))
+    return list(dict.fromkeys((*ids, *TEXTS, *stored)))
 
 
 def with_compared_values(program: Program) -> Program:
@@ -165,7 +170,7 @@ class StateProperties:
     def _test_of(self, rule: n.DataRule, handler: Callable[[str], Any]) -> Test:
         if rule.of_changes:
             return lambda _: self._world.monitor.violation(rule.name)
-        return _test(handler, uses_id(rule))
+        return rule_test(handler, uses_id(rule))
 
     def _effect_error(self, rule: n.DataRule) -> str:
         """Return an error message for a rule about changes that the evaluator has left out."""
@@ -279,7 +284,7 @@ class StateProperties:
             if one.target == target and (one.source in (source, "*") or source == "*")
         ]
         for machine in dict.fromkeys(machines):
-            _count_transitions(machine, source, target, taken)
+            count_transitions(machine, source, target, taken)
 
         def broken(_: Sequence[str]) -> str:
             twice = CURRENT.get().get(taken, f"{source} -> {target}")
@@ -302,7 +307,7 @@ class StateProperties:
         return broken
 
 
-def _count_transitions(machine: Machine, source: str, target: str, taken: TableHandle) -> None:
+def count_transitions(machine: Machine, source: str, target: str, taken: TableHandle) -> None:
     """Instrument `machine` to record in `taken` which entities take `source -> target`.
 
     An entity that takes it again is recorded under the transition's own key. Every transition
@@ -338,7 +343,7 @@ def _statuses(rule: n.DataRule) -> Iterator[str]:
                 yield from filter(None, [literal_string(state)])
 
 
-def _test(rule: Callable[[str], Any], per_entity: bool) -> Test:
+def rule_test(rule: Callable[[str], Any], per_entity: bool) -> Test:
     def broken(ids: Sequence[str]) -> str:
         for one in ids if per_entity else ("",):
             try:

@@ -22,14 +22,14 @@ from .program_state import Action, ActionResult, Location, State
 from .properties import Decided, StateProperty
 from .search import SearchBudget, SearchResult, Violation
 from .trace_runner import NodeModel, Step, Trace
-from .trace_step import Script, TraceEvent
+from .trace_step import DELIVERY, Script, TraceEvent
 
 if TYPE_CHECKING:
     from somart.core.txn.cell import Cell
     from somart.core.txn.program import ProgramSpec
 
 NODES = ("n1", "n2")
-_DELIVERIES = tuple(f"{one} receives the writes of {other}" for one, other in (NODES, NODES[::-1]))
+_DELIVERIES = tuple(f"{one} {DELIVERY} {other}" for one, other in (NODES, NODES[::-1]))
 RECORDS_MAX = 1_000_000
 """Maximum log records per call. Records are numbered by timestamp, then by position in the call."""
 ID_BLOCK = 64

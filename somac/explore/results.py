@@ -111,7 +111,7 @@ def combine_results(
     on_nodes = [found for one, found in done if one.environment == NODES]
     failing = [one for found in every for one in found.failing]
     traces = [one for found in every for one in found.broken]
-    traces.sort(key=lambda one: (not one.assumes, not one.needs_fault))
+    traces.sort(key=lambda one: (not one.difference, not one.assumes, not one.needs_fault))
     passed = {number for found in every for number in found.passed}
     closed = alone.whole
     alone = replace(

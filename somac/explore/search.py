@@ -64,13 +64,20 @@ class ParentLink(NamedTuple):
 class Violation(Frozen):
     """A counterexample, or a witness of a reachability property, with its trace.
 
-    `assumes` names the Python functions whose invented results it depends on.
+    `assumes` names the Python functions whose invented results it depends on. `difference` says
+    why an ordinary node does not show it, if that is so.
     """
 
     prop: StateProperty
     why: str
     steps: tuple[TraceEvent, ...]
     assumes: tuple[str, ...] = ()
+    difference: str = ""
+
+    @property
+    def is_decisive(self) -> bool:
+        """Whether it decides its property, so that the search for it can end."""
+        return not (self.needs_fault or self.assumes or self.difference)
 
     @property
     def has_invented_results(self) -> bool:

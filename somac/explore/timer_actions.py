@@ -32,9 +32,11 @@ from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program
 from ..resolve import resolve
 from .program_state import BEGINNING, Action, ActionResult, Look, ModelWorld
-from .trace_step import JOB, TraceEvent
+from .trace_step import JOB, NO_RESPONSE, TraceEvent
+from .work_log import TimerRun, Work
 
 if TYPE_CHECKING:
+    from somart.core.executor.app import App
     from somart.core.txn.cell import Cell
 
 EVENTS_COST = 40
@@ -45,6 +47,8 @@ SECONDS_MIN = 30
 LONG = 400 * 86_400_000 - 1000
 """The time step for a program that reads the clock but mentions no duration."""
 DAY = 86_400_000
+FAR_FUTURE = 36_500 * DAY
+"""A wait after which every pending timeout and job is due."""
 STARTED = "started"
 """The key of the time of the last restart, in the clock's table."""
 _RETRY_OPTIONS = ("pause", "timeout")
@@ -178,6 +182,14 @@ class TimeActions:
         if not due:
             yield from map(self._advance_time_action, self._next_times(now))
 
+    def _log(self, work: Work) -> None:
+        if self._world.work_log is not None:
+            self._world.work_log.append(work)
+
+    def _log_timer(self, cell: Cell, info: TimerInfo, entity: str | None = None) -> None:
+        index = next(at for at, other in enumerate(cell.soma_timers) if other is info)
+        self._log(TimerRun(self._world.now, cell.soma_path, index, entity))
+
     # --- Timers -----------------------------------------------------------------------------------
 
     def _last_run(self, block: _TimerBlock) -> int:
@@ -205,10 +217,11 @@ class TimeActions:
             return body()
 
         def do(look: Look | None) -> ActionResult:
-            found = world.run(run, (), look)
-            if found.error is None:
-                return found
-            return world.run(note, (), look)._replace(error=found.error)
+            self._log_timer(block.cell, block.info)
+            result = world.run(run, (), look)
+            if result.error is None:
+                return result
+            return world.run(note, (), look)._replace(error=result.error)
 
         rhythm = block.info.calendar or trace_duration(block.info.milliseconds)
         description = f"`{block.info.kind} {rhythm}` of {block.cell.soma_name} runs"
@@ -228,10 +241,11 @@ class TimeActions:
             stay.postpone(instance, None if entry is None else entry.value["since"], False)
 
         def do(look: Look | None) -> ActionResult:
-            found = world.run(run, (), look)
-            if found.error is None or not self._sampling:
-                return found
-            return world.run(postpone, (), look)._replace(error=found.error)
+            self._log_timer(cell, info, instance)
+            result = world.run(run, (), look)
+            if result.error is None or not self._sampling:
+                return result
+            return world.run(postpone, (), look)._replace(error=result.error)
 
         description = (
             f"`after {trace_duration(info.milliseconds)} in {info.state}` runs for {instance}"
@@ -351,7 +365,7 @@ class TimeActions:
                 attempted = world.run(lambda: _then(invoke(), results.append))
                 why = attempted.error or error_of(results[0], world.app.spec.strict_job_status)
                 if not (why or any(draw.index for draw in world.stubs.draws)):
-                    why = world.stubs.draw(JOB, "the job", (None, "no response"))
+                    why = world.stubs.draw(JOB, "the job", (None, NO_RESPONSE))
                     begin_effect()
                 if why:
                     return world.run(failed(why, effects), (), look)
@@ -364,10 +378,8 @@ class TimeActions:
                 return outcome
             return world.run(failed(outcome.error, effects), (), look)._replace(error=None)
 
-        description = f"the job {call.runs}({', '.join(map(str, call.args))}) runs"
-        if owner := run_of(world.app, call):
-            description = _run_event(owner, call)
-        return Action(TraceEvent(description), partial(self._as_job, key, call, attempt))
+        event = TraceEvent(job_description(world.app, call))
+        return Action(event, partial(self._as_job, key, call, attempt))
 
     def _is_always_rejected(self, job: Job, is_last_rejected: bool) -> bool:
         """Return whether no attempt had an effect. A search runs only the last, and draws this."""
@@ -389,6 +401,7 @@ class TimeActions:
             with (effects := ExternalEffects()).tracking():
                 return attempt(look, effects)
 
+        self._log(job)
         self._world.stubs.job_key = job_id_of(key)
         try:
             if self._world.app.policies is None:
@@ -401,6 +414,13 @@ class TimeActions:
                 return do(look)
         finally:
             self._world.stubs.job_key = None
+
+
+def job_description(app: App, job: Job) -> str:
+    """Describe the step in which a job runs."""
+    if owner := run_of(app, job):
+        return _run_event(owner, job)
+    return f"the job {job.runs}({', '.join(map(str, job.args))}) runs"
 
 
 def _run_event(owner: RunJob, job: Job) -> str:

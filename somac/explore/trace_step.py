@@ -15,6 +15,9 @@ from ..frontend.lazy_dataclass import Frozen
 
 RESTART = "the program is restarted"
 RESUMED = "the `each` runs to its end"
+DELIVERY = "receives the writes of"
+NO_RESPONSE = "no response"
+"""The error of a job whose handler has run, but whose outcome is lost."""
 _CALL = re.compile(
     r"(?P<name>[^( ]+)\((?P<args>.*)\)(?: as (?P<user>[^ ,]+))?[^()]*?"
     r"(?:, up to transaction (?P<stopped>\d))?",
@@ -107,6 +110,11 @@ class TraceEvent(Frozen):
     def is_restart(self) -> bool:
         """Whether the node stops and starts again in this step."""
         return self.description.startswith(RESTART)
+
+    @property
+    def is_delivery(self) -> bool:
+        """Whether a node receives another's writes in this step."""
+        return self.description.startswith(f"{self.node} {DELIVERY}")
 
     @property
     def remarks(self) -> tuple[str, ...]:

@@ -19,6 +19,7 @@ from ..core.base import limits
 from ..core.context.call_context import SYSTEM, UNDER_TEST
 from ..core.errors import FAILURES, SomaError, as_soma_error, type_error
 from ..core.executor.app import App, configured
+from ..core.executor.row_bounds import assert_row_bounds
 from ..core.model.error_location import trace_lines, traceback_entries
 from ..core.model.program_spec import TestAssert, TestBlock, TestProperty
 from ..core.node.doubles import Doubles
@@ -105,6 +106,7 @@ def run_tests(
     generator.seed(seed)
     with App(program, StandaloneEngine(None)) as app, ExitStack() as stack:
         stack.callback(UNDER_TEST.reset, UNDER_TEST.set(True))
+        assert_row_bounds(app)
         if program.has_external_calls:
             app.doubles = Doubles(app)
         runner = _TestRunner(app, out, err, seed)

@@ -2,6 +2,7 @@
 
 No run of a generated program may contradict what is proved or bounded, and every violation must
 replay. The runs have failing jobs, an advancing clock, imports, migrations and two processes.
+Every second program has several users, policies with bypasses, and workflows.
 """
 
 from __future__ import annotations
@@ -15,7 +16,9 @@ from pathlib import Path
 
 sys.path.extend(str(Path(__file__).parents[1] / name) for name in ("verify", "simulation"))
 
+from verdict_programs import generate
 from verdict_trial import Trial
+from verdict_user_programs import generate_with_users
 
 
 def main(count: int, first: int = 0) -> int:
@@ -25,7 +28,7 @@ def main(count: int, first: int = 0) -> int:
     begin, counts, wrong = time.process_time(), Counter[str](), 0
     for done, seed in enumerate(range(first, first + count), 1):
         try:
-            trial = Trial(seed)
+            trial = Trial(seed // 2, (generate, generate_with_users)[seed % 2])
             counts += trial.counts
             problems = [f"{text}\n{trial.sample.text()}" for text in trial.contradictions[:1]]
         except Exception:

@@ -4,12 +4,20 @@ import pytest
 import verdict_trial
 from verdict_programs import generate
 from verdict_trial import Trial
+from verdict_user_programs import NOBODY, generate_with_users
 
+from somac.explore import search
+from somac.explore.confirmation import Confirmation
 from somac.plan import costs
+from somac.plan.amounts import Amount, Amounts
 from somac.plan.verdicts import Cost
-from somac.prove import keys, liveness
+from somac.prove import conversions, keys, liveness
+from somac.prove.access import AccessProver
+from somac.prove.interpreter import Interpreter
 from somac.prove.liveness import MachineLiveness
 from somac.prove.tables import Tables
+from somart.core.jobs import timers
+from somart.core.jobs.transactions import resolved
 from somart.core.migrations import runner
 from somart.core.rules.registry import Rules
 
@@ -44,6 +52,24 @@ REVERTED = {
     "client limit": (NO_HIDDEN_WORK, "take(x)", "query reads"),
     "unique list": (NO_HIDDEN_WORK, "List<Item> [persistent, unique", "query reads"),
     "take": ((costs._QueryCost, "_may_read_all", returning(False)), "contains(", "hides a scan"),
+    "callback with ?": ((Interpreter, "_returns_to_runtime", returning(False)), "0 > 1", STAYS),
+    "spread": ((Amounts, "_is_validated", returning(True)), "wider", "query reads"),
+    "negative count": ((Amount, "is_natural", True), "0, -1", "query reads"),
+}
+AS_CALLER = search, "call_as", lambda _caller, _cause, check: check()
+NO_REPLAY = Confirmation, "of_violation", returning("")
+NO_COMPARISON = AccessProver, "compare_outcomes", returning([])
+REVERTED_FOR_USERS = {
+    "rule under a policy": ([AS_CALLER, NO_REPLAY], "top_up", "does not replay"),
+    "check in a bypass": ([NO_COMPARISON], "_grant_unless", "the policy is proved"),
+    "check of a read": ([NO_COMPARISON], "if bans.has(req.user) {", "the policy is proved"),
+    "timer with ?": ([(timers, "result_of", resolved)], "_check(2)", "'no money is created'"),
+    "default": (
+        [(conversions, "default_of", lambda x, _: NOBODY)],
+        "sha256",
+        "'no owner' is false",
+    ),
+    "impossible call": ([(MachineLiveness, "blocked_routes", returning(None))], "decided", STAYS),
 }
 FIRST_SEEDS = {
     "refusing callback": 79,
@@ -55,17 +81,32 @@ FIRST_SEEDS = {
 """Where to begin, to save time."""
 
 
+@pytest.mark.parametrize("generator", [generate, generate_with_users])
 @pytest.mark.parametrize("seed", range(10))
-def test_no_run_contradicts_a_verdict(seed):
-    trial = Trial(seed)
+def test_no_run_contradicts_a_verdict(seed, generator):
+    trial = Trial(seed, generator)
     assert not trial.contradictions, trial.sample.text()
+
+
+def check_reverted(monkeypatch, name, generator, patches, part, symptom):
+    def shows(seed):
+        return symptom in " ".join(Trial(seed, generator).contradictions)
+
+    seeds = (x for x in range(FIRST_SEEDS.get(name, 0), 600) if part in generator(x).text())
+    with monkeypatch.context() as reverted:
+        for patch in patches:
+            reverted.setattr(*patch)
+        seed = next(filter(shows, seeds))
+    print("SEED", name, seed)
+    assert not shows(seed)
 
 
 @pytest.mark.parametrize("name", REVERTED)
 def test_the_law_finds_a_reverted_fix(name, monkeypatch):
-    patch, part, symptom = REVERTED[name]
-    seeds = (seed for seed in range(FIRST_SEEDS.get(name, 0), 600) if part in generate(seed).text())
-    with monkeypatch.context() as reverted:
-        reverted.setattr(*patch)
-        seed = next(seed for seed in seeds if symptom in " ".join(Trial(seed).contradictions))
-    assert symptom not in " ".join(Trial(seed).contradictions)
+    patch, *signs = REVERTED[name]
+    check_reverted(monkeypatch, name, generate, [patch], *signs)
+
+
+@pytest.mark.parametrize("name", REVERTED_FOR_USERS)
+def test_the_law_for_several_users_finds_a_reverted_fix(name, monkeypatch):
+    check_reverted(monkeypatch, name, generate_with_users, *REVERTED_FOR_USERS[name])

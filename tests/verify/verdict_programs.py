@@ -26,19 +26,24 @@ class Sample:
     imports: list[tuple] = field(default_factory=list)
     migration: str = ""
     ids: list = field(default_factory=list)
+    types: str = "cell type Bill { paid: Int, refunded: Int }\ncell type Item { n: Int }\n"
+    users: tuple[str, ...] = ()
+    policy: str = ""  # the one that may switch off a check of the route `enter`
+    is_workflow: bool = False
 
-    def route(self, name, params, body, arguments):
-        self.code.append(f'on {name}({params}) [POST "/{name}"] {{\n {body}\n }}')
+    def route(self, name, params, body, arguments, guard=""):
+        self.code.append(f'on {name}({params}) [POST "/{name}"{guard}] {{\n {body}\n }}')
         self.routes[name] = arguments
 
     def rule(self, name, condition, oracle):
         self.code.append(f'rule "{name}" {condition}')
         self.rules[name] = oracle
 
-    def text(self, migrated=True):
-        lines = ["memory {", *self.slots, "}", *self.code, self.migration * migrated]
-        types = "cell type Bill { paid: Int, refunded: Int }\ncell type Item { n: Int }\n"
-        return types + "cell Shop {\n" + "\n".join(lines) + "\n}\n"
+    def text(self, migrated=True, hides_rows=True):
+        policy = self.policy if hides_rows else 'policy "open" for b in bans { true }'
+        lines = ["memory {", *self.slots, "}", *self.code, policy, self.migration * migrated]
+        head = f"cell Shop {'[user] ' * bool(self.users)}{{\n"
+        return self.types + head + "\n".join(lines) + "\n}\n"
 
 
 def generate(seed):
@@ -46,10 +51,20 @@ def generate(seed):
     parts = [_workflow, rng.choice([_bills, _bills, _transfers, _tickets]), _query]
     for part in rng.choice([parts, parts[:2], parts[1:], parts[::2]]):
         part(rng, sample)
+    _pass_on_failure(Random(f"failure {seed}"), sample)
     return sample
 
 
-def _mostly(rng, usual, *others):
+def _pass_on_failure(rng, sample):
+    """Sometimes end a job, a callback or a timeout with `?`, which may roll it back."""
+    ends = [at for at, code in enumerate(sample.code) if code.startswith(("on charge_", "after"))]
+    if ends and rng.random() < 0.2:
+        at, limit = rng.choice(ends), rng.choice([0, 9])
+        sample.code[at] = f"{sample.code[at][:-1]}\n let taken = try {{ _take() }}\n taken? }}"
+        sample.code.append(f'on _take() {{ require {limit} > 1 else 409 "no hold" }}')
+
+
+def mostly(rng, usual, *others):
     return usual if rng.random() < 0.6 else rng.choice(others)
 
 
@@ -69,22 +84,22 @@ _BEFORE_LEAVING = (
 
 def _leave(rng, name, target):
     move = f'transition(ID, "{target}")'
-    move = _mostly(rng, move, move, move, f"if orders.has(ID) {{ {move} }}", f"try {{ {move} }}")
+    move = mostly(rng, move, move, move, f"if orders.has(ID) {{ {move} }}", f"try {{ {move} }}")
     return f"{rng.choice(('', rng.choice(_BEFORE_LEAVING)))}\n {move}".replace("ID", name)
 
 
 def _workflow(rng, sample):
     key = rng.choice(["String", "Int"])
     sample.ids = [x if key == "Int" else f"o{x}" for x in IDS]
-    ids, unique = [(x,) for x in sample.ids], _mostly(rng, "", "", ", unique(n)")
-    notes = _mostly(rng, "> [", " [ge(0)]> [", "> [capacity(1), ", "> [immutable, ")
+    ids, unique = [(x,) for x in sample.ids], mostly(rng, "", "", ", unique(n)")
+    notes = mostly(rng, "> [", " [ge(0)]> [", "> [capacity(1), ", "> [immutable, ")
     sample.slots += [f"orders: Map<{key}, Item> [persistent{unique}]"]
     sample.slots += [f"notes: Map<String, Int{notes}persistent]"]
-    guard = _mostly(rng, "", "", "", "{ guard { orders.len < 2 } }")
+    guard = mostly(rng, "", "", "", "{ guard { orders.len < 2 } }")
     sample.code.append(
         f"state order {{ initial: new  new -> paying  paying -> done {guard} paying -> failed }}"
     )
-    sample.code.append(_mostly(rng, "", "", "", 'rule "one note" [enforced] notes.len <= 1'))
+    sample.code.append(mostly(rng, "", "", "", 'rule "one note" [enforced] notes.len <= 1'))
     driver, later = rng.choice(["outside", "outside", "plain", "timeout", "both"]), ""
     if driver in ("timeout", "both"):
         sample.code.append(f"after 1min in paying {{ {_leave(rng, '_id', 'failed')} }}")
@@ -93,7 +108,7 @@ def _workflow(rng, sample):
         if rng.random() < 0.25:
             leave = rng.choice(["", 'transition(id, "failed")'])
             sample.route("stop", f"id: {key}", f"cancel charge(id)\n {leave}", ids)
-    store = _mostly(rng, "orders.set(id, { n })", "if n > 0 { orders.set(id, { n }) }")
+    store = mostly(rng, "orders.set(id, { n })", "if n > 0 { orders.set(id, { n }) }")
     early = rng.choice(["", "if n == 2 { return }"])
     body = f'{early}\n transition(id, "paying")\n {store}\n {later}'
     sample.route("buy", f"id: {key}, n: Int", body, [(x, n) for x in sample.ids for n in (0, 1)])
@@ -105,7 +120,7 @@ def _workflow(rng, sample):
 def _job(rng, sample, key, is_outside):
     done = _leave(rng, "id", "done")
     if is_outside:
-        result = _mostly(rng, "Int", "Any", "Any", "Int [gt(1)]")
+        result = mostly(rng, "Int", "Any", "Any", "Int [gt(1)]")
         sample.code.append(f"on charge(id: {key}) -> Int [outside] {{ 1 }}")
         sample.code.append(f"on charge_done(id: {key}, receipt: {result}) {{ {done} }}")
     else:
@@ -113,16 +128,16 @@ def _job(rng, sample, key, is_outside):
     if rng.random() < 0.8:
         failed = _leave(rng, "id", "failed")
         sample.code.append(f"on charge_failed(id: {key}, error: Map) {{ {failed} }}")
-    options = _mostly(rng, "tries 2", "tries forever", "tries 1, in 5min", 'tries 2, unique "one"')
+    options = mostly(rng, "tries 2", "tries forever", "tries 1, in 5min", 'tries 2, unique "one"')
     later = f"later charge(id) [{options}]"
-    return _mostly(rng, later, later, later, f"if n > 0 {{ {later} }}")
+    return mostly(rng, later, later, later, f"if n > 0 {{ {later} }}")
 
 
 def _bills(rng, sample):
     sample.slots.append("bills: Map<String, Bill> [persistent]")
     sample.rule(
         "refunds",
-        _mostly(rng, "", "[enforced] ") + "for b in bills { b.refunded <= refundable(b) }",
+        mostly(rng, "", "[enforced] ") + "for b in bills { b.refunded <= refundable(b) }",
         lambda data: all(bill["refunded"] <= bill["paid"] for bill in data["bills"]),
     )
     body = "bills.set(id, { paid, refunded: 1 })"
@@ -140,7 +155,7 @@ def _bills(rng, sample):
 
 
 def _transfers(rng, sample):
-    sample.slots.append(f"balances: Map<{_mostly(rng, 'String', 'UUID')}, Int> [persistent]")
+    sample.slots.append(f"balances: Map<{mostly(rng, 'String', 'UUID')}, Int> [persistent]")
     sample.rule("books", "sum(balances.values) == 0", lambda data: sum(data["balances"]) == 0)
     body = """require "{event.from}" != "{event.to}" else "same"
         let payer = balances[event.from] ?? 0
@@ -154,7 +169,7 @@ def _transfers(rng, sample):
 
 def _tickets(rng, sample):
     sample.slots.append("sold: Map<String, Int> [persistent]")
-    sample.slots.append(f"cache: Map<String, Int> [{_mostly(rng, 'persistent', 'ephemeral')}]")
+    sample.slots.append(f"cache: Map<String, Int> [{mostly(rng, 'persistent', 'ephemeral')}]")
     sample.rule("one ticket", "sold.len <= 1", lambda data: len(data["sold"]) <= 1)
     sample.rule(
         "cache", '(cache["n"] ?? 0) == sold.len', lambda x: sum(x["cache"]) == len(x["sold"])
@@ -173,6 +188,11 @@ _QUERIES = (
     "[items[x], items[x + 1]]",
     "for i in items.values |> take(2) { items.set(i.n, i) }",
     "log.append({ n: x + 100 })",
+    "let page: Page = { limit: 2 }\n items.values |> take(page.limit)",
+    "let page: Page = { limit: 2 }\n let wider = { ...page, limit: x }\n"
+    " items.values |> take(wider.limit)",
+    "slice(paths[0] ?? [], 0, 2) |> map(id => items[id])",
+    "slice(paths[0] ?? [], 0, -1) |> map(id => items[id])",
 )
 
 
@@ -184,4 +204,9 @@ def _query(rng, sample):
     else:
         sample.slots.append("items: Map<Int, Item> [persistent]")
         sample.imports += [("Shop.items", n, {"n": n}) for n in range(IMPORTED_ROWS)]
+    if "Page" in body:
+        sample.types += "cell type Page { limit: Int [ge(1), le(3)] }\n"
+    if "paths" in body:
+        sample.slots.append("paths: Map<Int, List<Int>> [persistent]")
+        sample.imports.append(("Shop.paths", 0, [*range(IMPORTED_ROWS)]))
     sample.route("query", "x: Int [ge(0)]", body, [(0,), (1,), (99,)])

@@ -28,9 +28,9 @@ from somac.verify import verify
 from somac.verify.report import verdict_of
 from somart import App, SomaError
 from somart.core.base.editions import LATEST
+from somart.core.context.call_context import SYSTEM, Identity, call_scope, fields_of
 from somart.core.jobs.dispatcher import JobDispatcher
 from somart.core.jobs.timers import apply_decision, begin, decide_timer, schedule_of
-from somart.core.jobs.transactions import resolved
 from somart.core.migrations.runner import run_offline, run_pending
 from somart.core.model.migration_spec import WrongVersion
 from somart.core.node.doubles import Doubles
@@ -38,7 +38,9 @@ from somart.core.protocols.capabilities import delivers
 from somart.core.protocols.wire.messages import IMPORT, Command
 from somart.core.storage.hints import hinted
 from somart.core.storage.value_codec import encode
+from somart.core.txn.caught_failures import result_of
 from somart.core.txn.transaction import CURRENT, fetched
+from somart.core.validation.request_type import request_value
 from somart.data_commands.row_import import ImportRequest, import_rows
 
 CALLS = 10
@@ -85,18 +87,23 @@ class Deployment:
         await begin(app, self._schedule, lambda: self.now / 1000, ignore)
         self._jobs.watch()
 
-    async def call(self, process, name, args):
-        """Return the rows that a call reads or counts, or 0 if it is rejected."""
-        app = self.apps[process]
+    async def call(self, process, name, args, user=""):
+        """Return the rows that a call reads or counts, or 0 if it is rejected. Set `response`."""
+        app, self.response = self.apps[process], None
         cell = app.cells["Shop"]
-        info = cell.soma_handlers[name]
+        info, caller = cell.soma_handlers[name], Identity(user, [user]) if user else SYSTEM
+        if info.access and not {*info.access.roles} <= {user}:
+            return 0
+        requests = [request_value("http", fields_of(caller)) for _ in info.requests]
 
         async def measured():
-            result = await resolved(getattr(cell, info.method)(*app.codecs.arguments(info, args)))
+            given = app.codecs.arguments(info, (*requests, *args))
+            result = self.response = await result_of(getattr(cell, info.method)(*given))
             return max(CURRENT.get().rows_read, result if type(result) is int else 0)
 
-        with suppress(SomaError):
+        with suppress(SomaError), call_scope("Shop", name, caller=caller):
             return await app.run(cell, True, measured)
+        self.response = None
         return 0
 
     async def load(self, writes):
@@ -137,7 +144,7 @@ class Deployment:
             return {
                 name: [entry.value for _, entry in transaction.scan(slot.table)]
                 for name, slot in slots
-                if name in ("bills", "balances", "sold", "cache")
+                if name not in ("items", "log")
             }
 
         return await self._read(process, read)
@@ -151,7 +158,7 @@ class Deployment:
         for at, step in enumerate(trace, 1):
             self.now += step.wait
             if step.handler:
-                await self.call(0, step.handler, step.args)
+                await self.call(0, step.handler, step.args, step.user)
             elif step.is_restart:
                 await self.start(spec)
             elif step.description.startswith("the job"):
@@ -161,6 +168,8 @@ class Deployment:
                 has_callback = any("charge_" in x.description for x in trace[at:])
                 if not step.draws or (fails and not has_callback):
                     await self.run_jobs(fails)
+            elif "step '" in step.description or "its condition" in step.description:
+                await self.run_jobs(any(draw.index for draw in step.draws))
             elif not step.wait:
                 await self.run_timeouts()
 
@@ -178,17 +187,19 @@ def _compiled(program):
 class Trial:
     """One program's `contradictions`, and the `counts` of the verdicts that were compared."""
 
-    def __init__(self, seed):
-        self.sample, self._rng = generate(seed), Random(f"run {seed}")
+    def __init__(self, seed, generator=generate):
+        self.sample, self._rng = generator(seed), Random(f"run {seed}")
         self.contradictions, self.counts = [], Counter()
-        program, manifest = _program(self.sample.text()), LIVE if self.sample.ids else PLAIN
+        has_goals = self.sample.ids and not self.sample.is_workflow
+        program, manifest = _program(self.sample.text()), LIVE if has_goals else PLAIN
         errors = [x.message for x in check(program, manifest) if x.severity is Severity.ERROR]
         assert not errors, (errors, self.sample.text())
         report = with_liveness(verify([program], manifest, delivers), program, manifest)
-        if self.sample.rules:
+        if self.sample.rules or self.sample.policy:
             budget = SearchBudget(seconds=0.01, query_share=0.001, states=100)
             report = with_verdicts(report, program, PLAIN, budget)
         self._rules = {x.prop: x for x in report.findings if x.prop in self.sample.rules}
+        self._policy = next((x for x in report.findings if x.prop == 'policy "bans"'), None)
         self._eventually = next((x for x in report.verdicts if x.prop), None)
         self._costs = {verdict.name: verdict.cost for verdict in report.costs}
         self._spec = _compiled(program)
@@ -197,6 +208,8 @@ class Trial:
     async def _compare(self):
         self.counts.update(f"rules {finding.verdict}" for finding in self._rules.values())
         await self._random_run()
+        if self._policy:
+            await self._check_policy()
         for name, finding in self._rules.items():
             if finding.verdict == "violated":
                 await (nodes := Deployment()).replay(self._spec, finding.trace)
@@ -231,11 +244,12 @@ class Trial:
 
     async def _traffic(self, nodes):
         rng, routes = self._rng, self.sample.routes
-        for name in rng.choices([name for name in routes if name != "query"], k=CALLS):
-            self._check_cost(
-                name, await nodes.call(rng.randrange(2), name, rng.choice(routes[name]))
-            )
-            if self.sample.ids and rng.random() < 0.2:
+        calls = CALLS * (len(self.sample.users) or 1)
+        for name in rng.choices([name for name in routes if name != "query"], k=calls):
+            process, args = rng.randrange(2), rng.choice(routes[name])
+            user = rng.choice(self.sample.users) if self.sample.users else ""
+            self._check_cost(name, await nodes.call(process, name, args, user))
+            if (self.sample.ids or self.sample.users) and rng.random() < 0.2:
                 nodes.now += rng.choice([0, 61_000, HOUR])
                 await nodes.run_jobs(fail=rng.random() < 0.5)
                 await nodes.run_timeouts()
@@ -260,8 +274,24 @@ class Trial:
         verdict = self._eventually
         needs_client = not verdict.is_about_graph and "needs" in dict(verdict.remarks)
         self.counts[f"eventually {verdict_of(verdict)}{' if clients call' * needs_client}"] += 1
-        if verdict_of(verdict) == "proved" and not needs_client:
+        if verdict_of(verdict) == "proved" and (self.sample.is_workflow or not needs_client):
+            for entity in self.sample.ids if needs_client else ():
+                await nodes.call(0, "decide", (entity, True), self.sample.users[0])
             await nodes.settle()
             for entity in self.sample.ids:
-                if await nodes.status(entity) == "paying":
+                if await nodes.status(entity) in ("paying", "waiting", "again"):
                     self.contradictions.append(f"eventually is proved, but {entity} stays")
+
+    async def _check_policy(self):
+        """A banned user must get no more than if the policy hid nothing."""
+        verdict, gains = self._policy.verdict, []
+        self.counts[f"policies {verdict}"] += 1
+        for spec in (self._spec, _compiled(_program(self.sample.text(hides_rows=False)))):
+            await (nodes := Deployment()).start(spec)
+            await nodes.call(0, "ban", ("bob",), "mod")
+            await nodes.call(1, "enter", (), "bob")
+            await nodes.run_jobs()
+            gains.append(nodes.response == [1] or bool((await nodes.data())["grants"]))
+        is_switched_off = gains == [True, False]
+        if verdict == ("proved" if is_switched_off else "violated"):
+            self.contradictions.append(f"the policy is {verdict}, but a banned user gains {gains}")

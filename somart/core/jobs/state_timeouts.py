@@ -8,6 +8,7 @@ index on arrival time. A failed run is retried with exponential backoff.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterator
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -189,6 +190,11 @@ class StateTimeout:
         return tried, at
 
     # --- Running ----------------------------------------------------------------------------------
+
+    async def run_one(self, runs: ResumableRuns, notify: OnError, instance: str) -> None:
+        """Run the block for one entity if it is due. This is for the replay of counterexamples."""
+        with suppress(_Interrupted):
+            await self._run_for(runs, notify, arrival_key(instance))
 
     async def _run_for(self, runs: ResumableRuns, notify: OnError, key: str) -> None:
         instance = entity_of(key)

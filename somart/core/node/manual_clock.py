@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from ..context.call_context import UNDER_TEST
 from ..context.job_context import ERROR_OBSERVER
 from ..errors import SomaError
+from ..executor.row_bounds import assert_row_bounds
 from ..http.idempotency import IdempotencyStore
 from ..jobs.dispatcher import JobDispatcher
 from ..jobs.timers import TimerSchedule, apply_decision, begin, decide_timer, schedule_of
@@ -123,6 +124,7 @@ class TestClock:
         with ClockOverride(self._wall).running():
             async with loaded_app(spec, engine, timers=False) as (app, self._work):
                 self._starting = trio.Lock()
+                assert_row_bounds(app)
                 if spec.has_external_calls:
                     app.doubles = Doubles(app)
                 if not spec.isolates_tests:  # otherwise `init` waits for the test's stubs

@@ -27,6 +27,11 @@ class StateCheck(Check):
         self._machines = {machine.table: machine for machine in (*self._own, *self._partners)}
         self.sources = [Source(x.decl.name, table) for table, x in self._machines.items()]
 
+    @property
+    def has_initial_state(self) -> bool:
+        """Whether the property is about the state of all entities that have no row."""
+        return any(machine.decl.initial == self.rule.state for machine in self._own)
+
     async def problem(self, source: Source, key: Key, entry: TableEntry) -> str:
         return "is violated" * await self._is_violated((self._machines[source.table], key))
 

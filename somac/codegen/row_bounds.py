@@ -1,0 +1,36 @@
+"""The bound of a `[bounded]` handler as data, which tests and the search assert.
+
+`2 * len(ids) + 1` becomes `(("2", "len(ids)"), ("1",))`.
+"""
+
+from __future__ import annotations
+
+import re
+from fractions import Fraction
+
+from ..check.storage.query_costs import costs_of
+from ..frontend.program import Program
+from ..resolve.bodies import Body
+from ..resolve.callgraph import call_graph
+from ..resolve.scale_settings import BOUNDED
+
+_PATH = re.compile(r"(\w+)(?:\.\w+)*|len\((\w+)(?:\.\w+)*\)")
+
+
+def is_declared_bounded(body: Body) -> bool:
+    return body.handler is not None and BOUNDED in body.handler.annotations
+
+
+def row_bound(program: Program, body: Body) -> tuple[tuple[str, ...], ...]:
+    """Return the terms of a handler's bound, or none unless its arguments determine their value."""
+    if not is_declared_bounded(body) or (cost := costs_of(program).of(body)).causes:
+        return ()
+    callees = (callee for callee in call_graph(program).reachable([body]) if callee is not body)
+    # A quantity has the name under which the code that uses it knows it.
+    own = {*body.params}.difference(*(callee.params for callee in callees))
+    for symbol in (symbol for symbols in cost.rows.terms for symbol in symbols):
+        path = _PATH.fullmatch(symbol.text)
+        if symbol.open or path is None or (path[1] or path[2]) not in own:
+            return ()
+    terms = cost.rows.terms.items() or [((), Fraction())]
+    return tuple((str(x), *(symbol.text for symbol in symbols)) for symbols, x in terms)

@@ -1,0 +1,264 @@
+"""An ordinary node that repeats the steps of a counterexample (design/verifier.md).
+
+It shares only the stubs with the search. The program is compiled as for `soma serve`, and its
+calls, jobs and timers commit to the embedded store.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
+from dataclasses import replace
+from inspect import isawaitable
+from pathlib import Path
+from types import MethodType
+from typing import Any
+
+from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.core.context.call_context import SYSTEM, Identity, call_scope, fields_of
+from somart.core.context.external_effects import begin_effect
+from somart.core.errors import SomaError
+from somart.core.executor.app import App
+from somart.core.executor.job_binding import find_handler
+from somart.core.jobs.outbox_feed import JobRef
+from somart.core.jobs.timers import RUN, apply_decision, schedule_of
+from somart.core.jobs.transactions import transact
+from somart.core.model.program_spec import TimerInfo
+from somart.core.schema.start import check_schema_once
+from somart.core.storage.rows import TableEntry
+from somart.core.txn.cell import Cell
+from somart.core.txn.job_outbox import Job, job_entry
+from somart.core.txn.program import ProgramSpec, served_cell
+from somart.core.txn.transaction import CURRENT
+from somart.core.validation.handler_signature import start_hook
+from somart.core.validation.request_type import request_value
+from somart.core.values.each_steps import Steps
+
+from .actions import VIA
+from .drawn_settings import DrawnSettings
+from .external_stubs import ReplayStubs
+from .replay_plan import PlannedStep, Rows
+from .stepped_jobs import SteppedJobs
+from .timer_actions import job_description
+from .trace_step import JOB, NO_RESPONSE, RESUMED, TraceEvent
+from .work_log import TimerRun
+
+
+class Divergence(Exception):
+    """The node does not do what the search has predicted. The argument says how."""
+
+
+def _ignore(_: object) -> None:
+    """Discard a line of the log, or the error of a timer."""
+
+
+class ReplayNode:
+    """One node, whose data is in `folder` or else in memory. `prepare` sees each new app.
+
+    Unless the program `depends_on_time`, the node may wait for whatever is not due yet.
+    """
+
+    app: App
+
+    def __init__(
+        self,
+        spec: ProgramSpec,
+        stubs: ReplayStubs,
+        folder: Path | None,
+        prepare: Callable[[App], None],
+        depends_on_time: bool,
+    ) -> None:
+        self._spec, self._stubs, self._folder, self._prepare = spec, stubs, folder, prepare
+        self._depends_on_time = depends_on_time
+        self._resources = ExitStack()
+        self._interrupted: tuple[Cell, Steps] | None = None
+
+    async def start(self, runs_hook: bool = True) -> None:
+        """Start the node, or restart it."""
+        self.close()
+        engine = StandaloneEngine(self._folder, clock=self._stubs.wall)
+        engine.notify = _ignore
+        app = self.app = self._resources.enter_context(
+            (self._spec.app_class or App)(self._spec, engine)
+        )
+        if self._spec.settings:
+            app.settings = DrawnSettings(self._spec, self._stubs)
+        self._prepare(app)
+        self._timers = schedule_of(app, _ignore).timers if app.has_timers else []
+        self.tables = {table.name: table for table in engine.tables}
+        self._served: list[TimerInfo] = []
+        await engine.load()
+        await (await check_schema_once(app, _ignore)).build_indexes()
+        self.jobs = SteppedJobs(app)
+        cell = served_cell(self._spec)
+        if runs_hook and cell and (hook := start_hook(cell.soma_handlers)):
+            with suppress(SomaError):
+                await app.invoke(cell.soma_name, hook, [], caller=SYSTEM)
+
+    def close(self) -> None:
+        self._resources.close()
+
+    async def take(self, step: PlannedStep) -> None:
+        """Take a step. Raises Divergence."""
+        event = step.event
+        self._stubs.begin_step(event.script, step.generated)
+        for run in step.work:
+            if isinstance(run, TimerRun):
+                await self._run_timer(run, event)
+            else:
+                await self._run_job(run, step)
+        self._stubs.advance(step.time)
+        if event.is_restart:
+            await self.start()
+        elif event.handler:
+            await self._call(step)
+        elif event.description == RESUMED and self._interrupted:
+            cell, rest = self._interrupted
+            with suppress(SomaError):
+                await transact(self.app, cell, lambda: rest)
+
+    async def run_everything_after(self, span: int) -> None:
+        """Wait for `span` milliseconds, and run each job and timer that is then due."""
+        self._stubs.advance(self._stubs.wall() + span)
+        self._stubs.begin_step((), ())
+        for ref, _ in self.jobs.pending():
+            if ref in dict(self.jobs.pending()) and await self._may_start(ref):
+                await self.jobs.attempt(ref)
+        for timer in self._timers:
+            if timer.stay or timer.info.kind == "every" or timer.info not in self._served:
+                await apply_decision(self.app, timer, RUN, _ignore)
+
+    async def receive(self, rows: Rows) -> None:
+        """Store what replication delivers, which no rule can reject."""
+
+        def write() -> None:
+            CURRENT.get().unchecked = True
+            for (name, key), row in rows.items():
+                if name in self.tables:  # the others exist only in the search
+                    entry = row and TableEntry(row.value, row.written, row.expires)
+                    CURRENT.get().write(self.tables[name], key, entry)
+
+        if rows:
+            await transact(self.app, self.app.top_level[0], write)
+
+    # --- Calls and timers -------------------------------------------------------------------------
+
+    async def _call(self, step: PlannedStep) -> None:
+        event, cell = step.event, self.app.cells[step.event.cell]
+        info, given, caller = cell.soma_handlers[event.handler], iter(event.args), step.caller
+        request = request_value(VIA, {"method": "POST", **fields_of(caller or Identity())})
+        args = [request if name in info.requests else next(given) for name in info.params]
+        error = None
+        with (
+            self._interrupting(cell, info.method, event),
+            call_scope(
+                cell.soma_path, info.name, VIA, SYSTEM if info.runs_as == "system" else caller
+            ),
+        ):
+            try:
+                await self.app.run(cell, info.is_async, getattr(cell, info.method), args)
+            except SomaError as rejection:
+                error = rejection
+        if (error is not None) != step.is_rejected:
+            raise Divergence(f"`{event.short}` {f'fails ({error})' if error else 'succeeds'}")
+
+    async def _run_timer(self, run: TimerRun, event: TraceEvent) -> None:
+        cell = self.app.cells[run.cell]
+        info = cell.soma_timers[run.index]
+        timer = next(timer for timer in self._timers if timer.info is info)
+        self._stubs.advance(run.time)
+        self._served.append(info)
+        with self._interrupting(cell, info.method, event):
+            if timer.stay is None:
+                await apply_decision(self.app, timer, RUN, _ignore)
+            elif run.entity is not None:
+                await timer.stay.run_one(timer.runs, _ignore, run.entity)
+
+    @contextmanager
+    def _interrupting(self, cell: Cell, method: str, event: TraceEvent) -> Iterator[None]:
+        """Let a handler run only the batches of its `each` that come before other steps."""
+
+        def first_part(plan: Any) -> Any:
+            if type(plan) is not Steps:
+                return plan
+            done = plan.size * (event.stopped - 1)
+            rest = Steps(plan.size, plan.name, plan.items[done:], plan.step, plan.rest)
+            self._interrupted = cell, rest
+            return Steps(plan.size, plan.name, plan.items[:done], plan.step)
+
+        with _changing_result(cell, method, first_part) if event.stopped else nullcontext():
+            yield
+
+    # --- Jobs -------------------------------------------------------------------------------------
+
+    async def _run_job(self, expected: Job, step: PlannedStep) -> None:
+        """Run one stage of a job. The search has run only its last attempt."""
+        ref, job = await self._claim(job_description(self.app, expected))
+        while True:
+            self._stubs.begin_step(step.event.script, step.generated)
+            await self._attempt(ref, job, step.event)
+            retry = dict(self.jobs.pending()).get(ref)
+            if retry is None or retry.stage != job.stage or not retry.policy.tries:
+                return
+            await self._prepare_last_attempt(ref, retry, step.event)
+            if await self._may_start(ref) is False:
+                raise Divergence(f"{step.event.short}, but its retry cannot")
+
+    async def _claim(self, description: str) -> tuple[JobRef, Job]:
+        jobs = self.jobs.pending()
+        alike = [x for x in jobs if job_description(self.app, x[1]) == description]
+        for ref, job in alike:
+            is_early = self._depends_on_time and job.due > self._stubs.wall() and not job.tried
+            if not is_early and await self._may_start(ref):
+                return ref, job
+        reason = "its due time, order or limits forbid that" if alike else "it has no such job"
+        raise Divergence(f"a node cannot take the step `{description}`: {reason}")
+
+    async def _may_start(self, ref: JobRef) -> bool:
+        while not isinstance(verdict := await self.jobs.claim(ref), bool):
+            self._stubs.advance(verdict)  # a rate limit only delays a job
+        return verdict
+
+    async def _attempt(self, ref: JobRef, job: Job, event: TraceEvent) -> None:
+        def lose_response(_: object) -> dict[str, str]:
+            begin_effect()
+            return {"error": NO_RESPONSE}
+
+        with ExitStack() as changes:
+            if handler := find_handler(self.app, job, job.runs):
+                cell, method = handler[1].__self__, handler[0].method  # type: ignore[attr-defined]
+                changes.enter_context(self._interrupting(cell, method, event))
+                if any(draw.kind == JOB and draw.value == NO_RESPONSE for draw in event.draws):
+                    changes.enter_context(_changing_result(cell, method, lose_response))
+            await self.jobs.attempt(ref)
+
+    async def _prepare_last_attempt(self, ref: JobRef, retry: Job, event: TraceEvent) -> None:
+        """Skip the attempts that would fail like the first, and note one that has crashed."""
+        has_crashed = any(draw.kind == JOB and draw.value is False for draw in event.draws)
+        last = replace(
+            retry, tried=retry.policy.tries - 1, rejected=retry.rejected and not has_crashed
+        )
+
+        def write() -> None:
+            CURRENT.get().write(*ref, job_entry(ref.key, last))
+
+        await transact(self.app, self.app.top_level[0], write)
+
+
+@contextmanager
+def _changing_result(cell: Cell, method: str, change: Callable[[Any], Any]) -> Iterator[None]:
+    """Pass each result of a cell's method through `change` in the block."""
+    original = getattr(cell, method)
+
+    async def awaited(result: Any) -> Any:
+        return change(await result)
+
+    def changed(_: Cell, *args: Any) -> Any:
+        result = original(*args)
+        return awaited(result) if isawaitable(result) else change(result)
+
+    setattr(cell, method, MethodType(changed, cell))
+    try:
+        yield
+    finally:
+        setattr(cell, method, original)

@@ -1,0 +1,112 @@
+"""Records a trace of the search as the inputs that an ordinary node needs to repeat it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from functools import partial
+from typing import NamedTuple
+
+from somart.core.context.call_context import Identity
+from somart.core.storage.rows import Key, TableEntry
+
+from .access_model import AccessModel, Call
+from .program_state import ModelWorld, State
+from .trace_runner import NodeModel, Step
+from .trace_step import TraceEvent
+from .work_log import Work
+
+Rows = dict[tuple[str, Key], TableEntry | None]
+"""Writes by the name of their table and their key."""
+
+
+class PlannedStep(NamedTuple):
+    """A step on the node at the index `node`, after which the clock shows `time`.
+
+    * `caller`: who makes the call, if policies apply.
+    * `generated`: the results of `uuid` and `call_key`, in order.
+    * `work`: the timers and the job that run.
+    * `received`: for each node, the rows that replication changes.
+    """
+
+    event: TraceEvent
+    time: int
+    generated: tuple[str, ...] = ()
+    work: tuple[Work, ...] = ()
+    is_rejected: bool = False
+    caller: Identity | None = None
+    node: int = 0
+    received: Sequence[Rows] = ()
+
+
+class Plan(NamedTuple):
+    """The `start` of the nodes, their `steps`, and the facts that the search expects of each."""
+
+    start: PlannedStep
+    steps: list[PlannedStep]
+    ends: list[State]
+
+
+def plan_of(model: NodeModel, trace: Iterable[TraceEvent]) -> Plan:
+    """Return the plan for a trace. A step that is not enabled is left out."""
+    world, nodes, state = model.world, range(len(model.nodes)), model.start
+    start, steps = _start(model), []
+    for event in trace:
+        world.work_log = work = list[Work]()
+        step = model.repeat(state, event)
+        world.work_log = None
+        if step is None:
+            continue
+        generated, is_rejected = tuple(world.stubs.generated), step.error is not None
+        world.load_state(model.facts(step.state, step.node))
+        planned = PlannedStep(step.event, world.now, generated, tuple(work), is_rejected)
+        received = [_received(model, state, step, node) for node in nodes]
+        steps.append(
+            planned._replace(caller=_caller(step.event), node=step.node, received=received)
+        )
+        state = step.state
+    return Plan(start, steps, [model.facts(state, node) for node in nodes])
+
+
+def plan_of_calls(model: NodeModel, access: AccessModel, calls: Iterable[Call]) -> Plan:
+    """Return the plan for calls whose callers the search for policy faults has chosen."""
+    world, state = model.world, model.start
+    start, steps = _start(model), []
+    for call in calls:
+        world.work_log = work = list[Work]()
+        step = access.step(state, call)
+        world.work_log, state = None, step.after
+        generated, is_rejected = tuple(world.stubs.generated), step.error is not None
+        world.load_state(state)
+        planned = PlannedStep(call.event, world.now, generated, tuple(work), is_rejected)
+        steps.append(planned._replace(caller=call.caller))
+    return Plan(start, steps, [state])
+
+
+def _start(model: NodeModel) -> PlannedStep:
+    """One node runs its start hook. Several nodes receive the rows on which they have agreed."""
+    world, nodes = model.world, range(len(model.nodes))
+    model.actions.start()
+    rows = partial(_difference, world, frozenset())
+    received = [rows(model.facts(model.start, node)) for node in nodes if len(nodes) > 1]
+    return PlannedStep(TraceEvent(), world.now, tuple(world.stubs.generated), received=received)
+
+
+def _caller(event: TraceEvent) -> Identity | None:
+    claims = event.claims if isinstance(event.claims, dict) else None
+    return Identity(event.user, event.roles, claims) if event.user else None
+
+
+def _received(model: NodeModel, before: object, step: Step, node: int) -> Rows:
+    """Return what a step changes on a node that does not run it."""
+    event = step.event
+    if event.wait or (node == step.node and not event.is_delivery):
+        return {}
+    return _difference(model.world, model.facts(before, node), model.facts(step.state, node))
+
+
+def _difference(world: ModelWorld, before: State, after: State) -> Rows:
+    rows: Rows = {}
+    for number in (*sorted(before - after), *sorted(after - before)):
+        table, key, entry = world.facts[number]
+        rows[table.name, key] = entry if number in after else None
+    return rows

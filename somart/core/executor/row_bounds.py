@@ -1,0 +1,78 @@
+"""Asserts, in tests and in the search, that a `[bounded]` handler reads no more than its bound."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from fractions import Fraction
+from functools import wraps
+from math import ceil, prod
+from types import MethodType
+from typing import TYPE_CHECKING, Any
+
+from ..model.program_spec import HandlerInfo
+from ..policies.rights import current_caller, is_restricted
+from ..txn.transaction import CURRENT
+from ..values import Value
+
+if TYPE_CHECKING:
+    from .app import App
+
+
+class BoundExceeded(Exception):
+    """The compiler's bound is wrong. No `try` of the program catches this."""
+
+
+def assert_row_bounds(app: App) -> None:
+    """Have each later call of a handler with a `row_bound` compare that with the rows it reads."""
+    for cell in app.cells.values():
+        for info in (info for info in cell.soma_handlers.values() if info.row_bound):
+            method = getattr(cell, info.method).__func__
+            setattr(cell, info.method, MethodType(_asserting(info, method), cell))
+
+
+def _asserting(info: HandlerInfo, method: Callable[..., Any]) -> Callable[..., Any]:
+    def check(args: Sequence[Value], before: int) -> None:
+        if info.runs_as == "caller" and not is_restricted(current_caller()):
+            return  # The bound may rely on a policy, which selects the rows of the caller.
+        rows, bound = CURRENT.get().rows_read - before, _value_of(info, args)
+        if bound is not None and rows > bound:
+            raise BoundExceeded(
+                f"'{info.name}' is [bounded] by {bound} rows, but has read {rows};"
+                " this is a bug in Soma: please report it"
+            )
+
+    @wraps(method)
+    def call(cell: object, *args: Value) -> Value:
+        before = CURRENT.get().rows_read
+        result = method(cell, *args)
+        check(args, before)
+        return result
+
+    @wraps(method)
+    async def call_async(cell: object, *args: Value) -> Value:
+        before = CURRENT.get().rows_read
+        result = await method(cell, *args)
+        check(args, before)
+        return result
+
+    return call_async if info.is_async else call
+
+
+def _value_of(info: HandlerInfo, args: Sequence[Value]) -> int | None:
+    """Return the bound for a call, or None if the call omits an argument that it depends on."""
+    given, total = dict(zip(info.params, args, strict=False)), Fraction()
+    for coefficient, *factors in info.row_bound:
+        values = [_factor(factor, given) for factor in factors]
+        if None in values:
+            return None
+        total += Fraction(coefficient) * prod(value or 0 for value in values)
+    return ceil(total)
+
+
+def _factor(factor: str, value: Value) -> int | None:
+    path = factor.removeprefix("len(").removesuffix(")")
+    for name in path.split("."):
+        value = value.get(name) if isinstance(value, dict) else None
+    if path != factor:
+        return len(value) if isinstance(value, list | dict | str) else None
+    return max(value, 0) if type(value) is int else None

@@ -1,0 +1,85 @@
+"""Tests and the search compare the bound of a `[bounded]` handler with the rows that it reads."""
+
+import pytest
+
+from somac.cli import run_command
+from somac.codegen import generate, load_in_memory
+from somac.explore import SearchBudget, explore
+from somac.load import load_text
+from somac.manifest import Manifest
+from somac.plan.amounts import Amount
+from somart.core.errors import SomaError
+from somart.testing import TestApp
+
+pytestmark = pytest.mark.slow
+
+PROGRAM = """cell Tree {
+    memory { paths: Map<Int, List<Int>> [persistent] }
+    rule "r" paths.values |> all(path => sha256("{path}") != "")
+    on grow() [POST "/grow"] { paths.set(0, [...paths[0] ?? [], 0]) }
+    on some(ids: List<Int>) [POST "/some", bounded] { ids |> map(id => paths[id]) }
+    on first() [GET "/first", bounded] { paths.values |> take(1) }
+    on fill(id: Int) [POST "/fill"] { paths.set(id, []) }
+    on parents() [GET "/parents", bounded] {
+        try { slice(paths[0] ?? [], 0, -1) |> map(id => paths[id]) }
+    }
+}
+cell test Trees {
+    test "parents" { Tree.grow()  Tree.grow()  Tree.grow()  Tree.parents() }
+}"""
+CORRECT = PROGRAM.replace("0, -1)", "0, 1)")
+MESSAGE = "'parents' is [bounded] by 1 rows, but has read"
+
+
+@pytest.fixture
+def negative_counts_trusted(monkeypatch):
+    monkeypatch.setattr(Amount, "is_natural", True)
+
+
+def program_of(text):
+    return load_text(text, edition="2028").program
+
+
+def spec_of(text):
+    return load_in_memory(generate(program_of(text), Manifest(), runtime="somart"))
+
+
+def failures(text):
+    findings = explore(program_of(text), Manifest(), SearchBudget(0.1, states=200)).findings
+    return [finding.sentence for finding in findings if not finding.prop]
+
+
+def test_a_bound_has_the_arguments_that_it_depends_on():
+    handlers = spec_of(CORRECT).live[0].soma_handlers
+    bounds = [handlers[name].row_bound for name in ("some", "parents", "grow")]
+    assert bounds == [(("1", "len(ids)"),), (("2",),), ()]
+
+
+def test_true_bounds_pass():
+    with TestApp(spec_of(CORRECT), None) as app:
+        for number in range(5):
+            app.Tree.fill(number)
+        assert (len(app.Tree.some([1, 2, 3])), len(app.Tree.first())) == (3, 1)
+    assert not failures(CORRECT)
+
+
+@pytest.mark.usefixtures("negative_counts_trusted")
+def test_a_false_bound_fails_a_test_app():
+    with TestApp(spec_of(PROGRAM), None) as app:
+        for _ in range(3):
+            app.Tree.grow()
+        with pytest.raises(SomaError, match="but has read 3"):
+            app.Tree.parents()
+
+
+@pytest.mark.usefixtures("negative_counts_trusted")
+def test_a_false_bound_fails_soma_test(tmp_path, capsys):
+    (tmp_path / "soma.toml").write_text('[package]\nname = "tree"\nedition = "2028"\n')
+    (tmp_path / "app.cell").write_text(PROGRAM)
+    assert run_command(["test", str(tmp_path / "app.cell")]) == 1
+    assert MESSAGE in "".join(capsys.readouterr())
+
+
+@pytest.mark.usefixtures("negative_counts_trusted")
+def test_the_search_reports_a_false_bound():
+    assert any(MESSAGE in sentence for sentence in failures(PROGRAM))
