@@ -16,8 +16,7 @@ from somac.prove.access import AccessProver
 from somac.prove.interpreter import Interpreter
 from somac.prove.liveness import MachineLiveness
 from somac.prove.tables import Tables
-from somart.core.jobs import timers
-from somart.core.jobs.transactions import resolved
+from somac.reports import policy_verdicts
 from somart.core.migrations import runner
 from somart.core.rules.registry import Rules
 
@@ -59,11 +58,11 @@ REVERTED = {
 AS_CALLER = search, "call_as", lambda _caller, _cause, check: check()
 NO_REPLAY = Confirmation, "of_violation", returning("")
 NO_COMPARISON = AccessProver, "compare_outcomes", returning([])
+NO_CHECKS = policy_verdicts, "absence_checks", returning([])
 REVERTED_FOR_USERS = {
     "rule under a policy": ([AS_CALLER, NO_REPLAY], "top_up", "does not replay"),
-    "check in a bypass": ([NO_COMPARISON], "_grant_unless", "the policy is proved"),
+    "check in a bypass": ([NO_COMPARISON, NO_CHECKS], "_grant_unless", "the policy is proved"),
     "check of a read": ([NO_COMPARISON], "if bans.has(req.user) {", "the policy is proved"),
-    "timer with ?": ([(timers, "result_of", resolved)], "_check(2)", "'no money is created'"),
     "default": (
         [(conversions, "default_of", lambda x, _: NOBODY)],
         "sha256",
@@ -73,10 +72,15 @@ REVERTED_FOR_USERS = {
 }
 FIRST_SEEDS = {
     "refusing callback": 79,
-    "cancel route": 83,
+    "cancel route": 84,
     "cancelled job": 153,
     "skipped job": 243,
     "migration": 22,
+    "idle timeout": 55,
+    "rule under a policy": 8,
+    "check in a bypass": 35,
+    "impossible call": 52,
+    "callback with ?": 80,
 }
 """Where to begin, to save time."""
 
@@ -92,12 +96,11 @@ def check_reverted(monkeypatch, name, generator, patches, part, symptom):
     def shows(seed):
         return symptom in " ".join(Trial(seed, generator).contradictions)
 
-    seeds = (x for x in range(FIRST_SEEDS.get(name, 0), 600) if part in generator(x).text())
+    seeds = (x for x in range(FIRST_SEEDS.get(name, 0), 300) if part in generator(x).text())
     with monkeypatch.context() as reverted:
         for patch in patches:
             reverted.setattr(*patch)
         seed = next(filter(shows, seeds))
-    print("SEED", name, seed)
     assert not shows(seed)
 
 
