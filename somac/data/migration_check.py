@@ -177,7 +177,7 @@ def _schema_findings(old: Schema, new: Schema, spec: ProgramSpec) -> Iterator[Mi
     changes = differences(old, new)
     remaining = pending.remaining(old, changes, is_new=True)
     yield from (finding_of(old, new, change) for change in remaining)
-    if any(change.harm == CONTINUES for change in remaining):
+    if any(x.harm == CONTINUES and old.tables[x.table].workflow for x in remaining):
         yield from _proof_warnings(spec)
     harmful = [change for change in changes if change.harm != CONTINUES]
     for change in (change for change in harmful if change not in remaining):

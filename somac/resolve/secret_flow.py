@@ -69,8 +69,10 @@ class SecretFlow:
         return self._sources.get(_error(body), "")
 
     def in_job(self, job: JobCall) -> str:
-        """Return a source that a job's stored arguments, options or result may contain, or ""."""
+        """Return a source that a job's stored arguments, options or outcome may contain, or ""."""
         stored: list[Hashable] = [*map(id, children(job.node))]
+        if job.callee:
+            stored.append(_error(job.callee))
         if job.callee and (job.done or is_unique(job.node)):
             stored.append(_result(job.callee))
         return next(filter(None, map(self._sources.get, stored)), "")

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
+from ..frontend.builtins import Effect
 from ..frontend.program import Program, per_program, sections, slots_of
 from ..resolve.bodies import Body
 from ..resolve.callgraph import call_graph
-from ..resolve.jobs import JobCall, job_calls, job_targets
+from ..resolve.effects import effects_of
+from ..resolve.jobs import is_unique, job_calls, job_targets
 from ..resolve.protected_flow import job_bodies
 from ..resolve.scale_settings import consistency_of, is_shared
 from ..resolve.secret_flow import has_property, secret_flow
@@ -40,21 +43,41 @@ def _stored_parts(node: n.Node) -> Iterator[n.Node]:
             yield from node.call.args if node.call else ()
 
 
+class SecretStore(NamedTuple):
+    """A `later` or a `progress` in a `cell` that may store a value from `source`."""
+
+    cell: n.Cell
+    node: n.Node
+    source: str
+
+
 @per_program
-def secret_jobs(sequential: Program) -> list[tuple[JobCall, str]]:
-    """Return the jobs that lead to a run or that a run leads to, with the secret of each."""
+def secret_stores(sequential: Program) -> list[SecretStore]:
+    """Return the jobs and progress reports by which a secret may get to or from a run."""
     graph, targets, flow = call_graph(sequential), job_targets(sequential), secret_flow(sequential)
+    effects = effects_of(sequential)
 
     def followers(bodies: Iterable[Body]) -> list[Body]:
         return [*graph.reachable(bodies, lambda x: graph.callees(x) + targets[id(x.root)])]
 
-    after_runs = {id(body.root) for body in followers(filter(_is_workflow, graph.bodies))}
-    return [
-        (job, source)
+    after_runs = followers(filter(_is_workflow, graph.bodies))
+    in_runs = {id(body.root) for body in after_runs}
+
+    def is_near_run(caller: Body, next_bodies: Iterable[Body]) -> bool:
+        return id(caller.root) in in_runs or any(map(_is_workflow, followers(next_bodies)))
+
+    readers = (use.body for use in effects.in_bodies(graph.bodies, Effect.READ_JOBS))
+    is_status_read = any(not body.is_test and is_near_run(body, [body]) for body in readers)
+    stores = [
+        SecretStore(job.caller.cell, job.node, source)
         for job in job_calls(sequential)
         if not job.cancels and (source := flow.in_job(job))
-        if id(job.caller.root) in after_runs or any(map(_is_workflow, followers(job_bodies(job))))
+        if is_near_run(job.caller, job_bodies(job)) or (is_status_read and is_unique(job.node))
     ]
+    for report in effects.in_bodies(after_runs, Effect.STREAM):
+        if source := next(filter(None, map(flow.in_value, report.args)), ""):
+            stores.append(SecretStore(report.body.cell, report.node, source))
+    return stores
 
 
 def _is_workflow(body: Body) -> bool:
@@ -62,11 +85,11 @@ def _is_workflow(body: Body) -> bool:
 
 
 def job_protection(program: Program, cell: n.Cell) -> str:
-    """Return "encrypted" or "hidden" if a cell enqueues any of the `secret_jobs`, or else ""."""
+    """Return "encrypted" or "hidden" if a cell has any of the `secret_stores`, or else ""."""
     if sequential := program.sequential:
-        for job, _ in secret_jobs(sequential):
-            if job.caller.cell.name == cell.name:
-                return "encrypted" if can_encrypt(sequential, job.caller.cell) else "hidden"
+        for store in secret_stores(sequential):
+            if store.cell.name == cell.name:
+                return "encrypted" if can_encrypt(sequential, store.cell) else "hidden"
     return ""
 
 

@@ -43,7 +43,7 @@ class Fingerprints:
         self._effects = {x.span: self._effect(x) for x, _ in placed if self._may_have_effect(x)}
 
     def _statements(self, node: n.Node, around: Branches) -> Iterator[tuple[n.Node, Branches]]:
-        """Yield the statements outside `undo` blocks, and the conditions that act or may end a run.
+        """Yield the statements outside `undo` blocks, and the conditions that act or skip code.
 
         Branches and loops are taken apart, so that a new step in one changes no other digest.
         """
@@ -51,7 +51,7 @@ class Fingerprints:
             return
         if isinstance(node, n.Step) or not _is_compound(node):
             yield node, around
-        elif isinstance(node, n.If) and any(isinstance(inner, n.End) for inner in walk(node)):
+        elif isinstance(node, n.If) and _may_leave(node):
             yield n.Ensure(node.condition, span=node.condition.span), around
         elif (test := _test_of(node)) and any(map(self._acts, walk(test))):
             yield test, around
@@ -160,9 +160,19 @@ class Fingerprints:
                     | n.For(name, value)
                     | n.Step(result=n.Binding(name), value=value)
                 ) if (name in needed):
-                    values.append((expr_text(value), self._own_conditions(node.span, step)))
-                    needed |= free_names([value])
+                    sources = [value, *filter(None, [getattr(node, "items", None)])]
+                    operator = node.op if isinstance(node, n.Assign) else ""
+                    conditions = self._own_conditions(node.span, step)
+                    values.append((name, operator, *map(expr_text, sources), conditions))
+                    needed |= free_names(sources)
         return digest(values)
+
+
+def _may_leave(branch: n.If) -> bool:
+    """Return whether a branch may end the run, or the round of a loop around it."""
+    outside_loops = walk(branch, lambda node: not isinstance(node, n.For | n.While))
+    is_cut_short = any(isinstance(node, n.Break | n.Continue) for node in outside_loops)
+    return is_cut_short or any(isinstance(node, n.End) for node in walk(branch))
 
 
 def _is_compound(node: n.Node) -> bool:

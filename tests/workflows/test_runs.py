@@ -243,6 +243,24 @@ def test_keys_survive_a_restore_after_which_a_wait_times_out(tmp_path):
     assert len(keys) == 4
 
 
+def test_keys_survive_a_restore_through_any_chain_of_jobs(tmp_path):
+    body = "step a: until rooms.has(1)  later relay(1)  step b: relay(2)"
+    more = """workflow child(id: Int) { later sign()  step c: sign() }
+        on relay(id: Int) { later child(id)  later batches() }
+        on batches() { each 1 n in [1, 2] { later note("batch") } }
+        on sign() { note(call_key()) }
+        on change() { rooms.set(1, 0) }"""
+    with shop(body, more, data=tmp_path / "data") as app:
+        app.Shop.flow(1)
+    shutil.copytree(tmp_path / "data", tmp_path / "backup")
+    notes = []
+    for folder in ("data", "backup"):
+        with shop(body, more, data=tmp_path / folder) as app:
+            app.Shop.change()
+            notes.append(sorted(report(app)[1:]))
+    assert (notes[0], len({*notes[0]}), notes[0].count("batch")) == (notes[1], 5, 4)
+
+
 def test_a_part_keeps_the_key_of_its_item_in_a_restored_list(tmp_path):
     body = """step a: until rooms.has(9)
         step b: let keys = all key() for room in [...rooms.keys, 9]

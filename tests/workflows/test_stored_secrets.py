@@ -10,6 +10,7 @@ from migration_programs import spec_of
 from postgres_server import wait_until
 
 from somac.cli import run_command
+from somac.data.migration_check import compare
 from somac.load import load
 from somac.workflows.encryption import job_protection
 from somart.cluster.strong.log_encryption import needs_encryption
@@ -155,6 +156,35 @@ def test_the_jobs_that_a_secret_passes_through_are_protected(app, call, memory, 
     assert protections == {"Shop": "", "Relay": protection, "Mail": protection, "Unrelated": ""}
     run_command(["check", str(app)])
     assert ("this job may store" in "".join(capsys.readouterr())) == (protection == "hidden")
+
+
+AROUND_RUNS = {
+    "status": (
+        """on f() { later g() [unique "g"] }  on g() { KEY }
+        on start() { Shop.pay("a", job_status("g")?.result ?? "") }""",
+        SLEEP,
+    ),
+    "error": ('on f() { later g() }  on g() { Shop.pay("a", "")  fail(409, KEY) }', SLEEP),
+    "progress": ('on f(text: String) { progress("p", text) }', "step a: Other.f(KEY)"),
+}
+
+
+@pytest.mark.parametrize("name", AROUND_RUNS)
+def test_whatever_a_job_stores_of_a_secret_is_encrypted(name):
+    other, body = AROUND_RUNS[name]
+    spec = spec_of(shop(body, CARDS, others=f"cell Other {{ {other} }}"), "2028")
+    with TestApp(spec, None, settings={"KEY": "swordfish"}) as running:
+        tables = running.portal.value.engine.tables
+    stored = [x for x in tables if x.name.endswith(("#outbox", "#job_status", "#progress"))]
+    assert {table.rules.encrypted for table in stored if table.name.startswith("Other")} == {True}
+
+
+def test_a_deploy_that_would_reveal_stored_secrets_gets_a_warning():
+    bodies = (f"step a: Mail.queue({name})" for name in ("KEY", "id"))
+    mail = "cell Mail { on queue(text: String) { later deliver(text) }  on deliver(x: String) {} }"
+    old, new = (spec_of(shop(body, CARDS, others=mail), "2028") for body in bodies)
+    assert any("jobs of 'Mail' may hold secrets" in x.text and x.hint for x in compare(old, new))
+    assert not any("may hold secrets" in x.text for x in compare(new, old))
 
 
 @pytest.mark.slow

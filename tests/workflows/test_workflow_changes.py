@@ -423,6 +423,11 @@ MOVED_FOR_SOME_RUNS = {
     "callee": (FIRST + W + OTHER, W + SECOND, "would repeat"),
     "swapped callees": (FIRST + W + OTHER, "step first: seven()\n" + W + SECOND, "would skip"),
     "condition": (W + when("go.has(2)", B), when("go.has(2)", W + B), "would skip a condition"),
+    "continue": (
+        f"for n in [1] {{ {W}{when('go.has(2)', 'continue')}{B} }}",
+        f"for n in [1] {{ {when('go.has(2)', 'continue')}{W}{B} }}",
+        "would skip",
+    ),
     "step into undo": (
         when("id > 0", BOOK) + W + when("id > 0", FIRST),
         when("id > 0", BOOK + UNDO(FIRST)) + W,
@@ -471,6 +476,20 @@ def test_an_argument_that_is_computed_differently_gets_a_warning():
         return spec(body, "on pay(amount: Int) {}")
 
     assert any("keep 'total'" in x.text and x.hint for x in compare(program(500), program(5)))
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("let n = 5\nn *= 100", "let n = 5\nn += 100"),
+        ("let a = 500\nlet b = 5\nlet n = a - b", "let b = 500\nlet a = 5\nlet n = a - b"),
+        tuple(f"step p: let xs = all seven() for k in {k}\nlet n = sum(xs)" for k in ([1], [1, 2])),
+    ],
+    ids=["operator", "swapped variables", "items"],
+)
+def test_each_part_of_a_computation_counts(old, new):
+    programs = (spec(f"{code}\nstep w: pay(n)", "on pay(amount: Int) {}") for code in (old, new))
+    assert any("'w'" in x.text and "keep 'n'" in x.text and x.hint for x in compare(*programs))
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from ...frontend.text_edits import Edit
 from ...resolve.callgraph import call_graph
 from ...resolve.scale_settings import consistency_of
 from ...resolve.secret_flow import has_property, secret_flow
-from ...workflows.encryption import can_encrypt, secret_jobs
+from ...workflows.encryption import can_encrypt, secret_stores
 from ..context import CheckContext, advice
 
 _PASS_A_KEY = "pass the row's key instead, and read the secret in the handler that uses it"
@@ -56,7 +56,8 @@ def _plain_ids(sequential: Program) -> Iterator[Diagnostic]:
 
 def _plain_jobs(sequential: Program, covered: set[str]) -> Iterator[Diagnostic]:
     """Report the secret jobs that are not encrypted, unless A490 has `covered` their cell."""
-    for job, source in secret_jobs(sequential):
-        if job.caller.cell.name not in covered and not can_encrypt(sequential, job.caller.cell):
-            message = f"this job may store a value from {source} unencrypted"
-            yield advice("A491", message, job.node, _PASS_A_KEY)
+    for cell, node, source in secret_stores(sequential):
+        if cell.name not in covered and not can_encrypt(sequential, cell):
+            subject = "this job" if isinstance(node, n.Later) else "this progress report"
+            message = f"{subject} may store a value from {source} unencrypted"
+            yield advice("A491", message, node, _PASS_A_KEY)

@@ -14,7 +14,7 @@ from ..base import limits
 from ..context.call_context import LATER, call_scope
 from ..context.job_context import ATTEMPT
 from ..errors import SomaError, type_error
-from ..model.slot_properties import SlotRules, rules_of
+from ..model.slot_properties import SlotRules
 from ..storage.interface import TableHandle
 from ..storage.rows import Key
 from ..txn.progress_log import (
@@ -30,6 +30,7 @@ from ..txn.progress_log import (
 from ..txn.transaction import CURRENT, ReadOnlyTransaction, fetched
 from ..values import Value, text
 from ..values.json_codec import json_bytes
+from .concealment import outbox_rules
 from .transaction_loop import TransactionLoop, memory_only
 
 if TYPE_CHECKING:
@@ -134,7 +135,7 @@ class ProgressStreams:
         self._logs: dict[Cell, ProgressLog] = {}
         self._followers: dict[tuple[TableHandle, str], list[Callable[[], None]]] = {}
         for cell in cells:
-            encrypted = any(rules_of(slot.props).encrypted for slot in cell.soma_slots.values())
+            encrypted = outbox_rules(cell, app.persistent).encrypted
             rules = SlotRules(app.persistent, encrypted=encrypted, ttl=limits.PROGRESS_MS)
             table = app.engine.table(cell.soma_path + PROGRESS, rules)
             app.engine.watch(table, self._on_change)

@@ -15,7 +15,7 @@ from ..values import Value, Variant
 from ..values.json_codec import looks_like_json
 from ..values.slot_keys import unescaped
 from ..values.tuple_keys import decode_key
-from .difference import Difference
+from .difference import CONTINUES, Difference
 from .job_changes import job_differences
 from .model import JOBS, MACHINE, SLOT, Schema, Table
 from .type_changes import (
@@ -108,6 +108,9 @@ def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Di
         yield Difference(name, VOLATILE if after.kept else ORPHANS, text, advice=advice)
     if not after.kept:
         return
+    if before.has_secrets and not (after.has_secrets or after.encrypted):
+        text = f"{after} may hold secrets, which this version does not protect"
+        yield Difference(name, CONTINUES, text, advice="let those that exist end first")
     if before.workflow and after.workflow:
         yield from workflow_differences(old, new, name)
     elif before.kind == SLOT:

@@ -30,7 +30,7 @@ KEY, DIGEST = "schema", "digest"
 """The keys of the record and of its program's digest, which is all that most starts read."""
 _OMITTED = {"constrained", "partial", "wire", "formats", "strict", "unchecked_sums"}
 _OMITTED |= {"ttl", "expires_existing", "constraints", "rules", "declarations", "workflow"}
-_OMITTED |= {"conditions"}
+_OMITTED |= {"conditions", "has_secrets"}
 """Members that are written only if they are set, so that a schema of 0.2.0 keeps its digest."""
 
 
@@ -122,6 +122,7 @@ class Table:
     * `ttl`: a slot's lifetime in milliseconds. If it `expires_existing`, stored rows get it too.
     * `constraints`: the title and digest of each enforced rule, invariant and `unique` on it.
     * `workflow`: the workflow whose runs a slot holds.
+    * `has_secrets`: the compiler protects its runs or jobs, because they may hold a secret.
     """
 
     kind: str
@@ -140,6 +141,7 @@ class Table:
     expires_existing: bool = False
     constraints: tuple[tuple[str, str], ...] = ()
     workflow: StoredWorkflow | None = None
+    has_secrets: bool = False
 
     def gained(self, old: Table) -> list[str]:
         """Return the titles of the constraints that an earlier version lacks."""
@@ -335,7 +337,7 @@ def _tables(spec: ProgramSpec, cell: type[Cell], has_disk: bool) -> Iterator[tup
         ttl, is_confirmed = lifetime_of(slot.props)
         table = replace(table, constrained=slot.constrained, ttl=ttl, expires_existing=is_confirmed)
         for flow in (flow for flow in cell.soma_workflows if flow.runs == slot.name):
-            table = replace(table, workflow=StoredWorkflow.of(flow))
+            table = replace(table, workflow=StoredWorkflow.of(flow), has_secrets=bool(flow.secret))
         ids = "values" if slot.table + IN_VALUES in sources else "keys"
         counters = sources.get(slot.table) or sources.get(slot.table + IN_VALUES, {})
         yield slot.table, replace(table, counters=counters, ids=ids, encrypted=rules.encrypted)
@@ -346,7 +348,8 @@ def _tables(spec: ProgramSpec, cell: type[Cell], has_disk: bool) -> Iterator[tup
         yield machine.table, Table(MACHINE, *owner, machine.name, "", retained, states, counters)
     if cell.soma_stores:
         calls = tuple((name, count) for by, name, count in spec.storage.enqueued if by == path)
-        yield f"{path}.#outbox", Table(JOBS, *owner, kept=retained, calls=calls)
+        jobs = Table(JOBS, *owner, kept=retained, calls=calls)
+        yield f"{path}.#outbox", replace(jobs, has_secrets=bool(cell.soma_secret_jobs))
 
 
 def _signatures(cell: type[Cell]) -> Iterator[tuple[str, Signature]]:

@@ -6,6 +6,7 @@ from collections import Counter
 from functools import partial
 
 from ..base.key_digest import key_digest
+from ..context.call_context import LATER
 from ..context.job_context import ATTEMPT
 from ..policies.rights import notes_of
 from ..storage.fetching import gather
@@ -38,9 +39,6 @@ class Workflows(LoopExtension):
             for handlers in (flow.spec.handlers, *(step.handlers for step in flow.spec.steps))
             for role, handler in handlers.items()
         }
-        self._continuations = {
-            handler for (_, handler), (_, role) in self._run_jobs.items() if role != "call"
-        }
 
     def new_generation(self, name: str) -> str:
         """Return the generation of a new run. If a job starts it, a restore does not change it."""
@@ -55,15 +53,22 @@ class Workflows(LoopExtension):
         return str(notes_of(CURRENT.get(), self).get("round", attempt.key)) if attempt else ""
 
     def job_id(self, job: Job) -> str:
-        """See `RunHost`. The code between two steps commits once, so its ids cannot recur."""
+        """See `RunHost`. A job that enqueues another passes on its independence of restores."""
         transaction = CURRENT.get()
-        handler = transaction.cause.handler if transaction.cause else ""
-        if transaction.trial or handler not in self._continuations or not self._origin():
+        if transaction.trial or not (self._origin() and self._commits_once(transaction)):
             return self._app.new_key()
         call = key_digest(f"{job.queue} {text(job.args)}")
         counts = notes_of(transaction, self).setdefault("jobs", Counter())
         counts[call] += 1
         return key_digest(f"{self._origin()} {call} {counts[call]}")
+
+    def _commits_once(self, transaction: Transaction) -> bool:
+        """Return whether a transaction is the only one of its job, so that no id can recur."""
+        cause = transaction.cause
+        if cause is None or cause.by != LATER or transaction.caller is not None:
+            return False
+        handler = self._app.cells[cause.cell].soma_handlers.get(cause.handler)
+        return handler is not None and not (handler.steps or handler.outside)
 
     def admit_late_starts(self) -> None:
         """Raise SomaError if a run has started on a row that its user still may not update."""
