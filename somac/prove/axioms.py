@@ -9,6 +9,7 @@ from functools import partial
 from itertools import combinations
 
 from . import terms as t
+from .distinct import length_axioms, surplus_axioms
 from .functions import ROUNDINGS, fails, has_places, is_time, rank
 from .keys import components, is_valid
 from .operators import is_json
@@ -245,6 +246,8 @@ _OF_FUNCTIONS: dict[str, Callable[..., Iterator[Term]]] = {
     "divided": _divided,
     "has_places": _has_places,
     "tuple": _tuple,
+    "distinct_length": length_axioms,
+    "surplus": surplus_axioms,
     "fits_key": _fits_key,
     **{f"round {rounding}": partial(_rounded, rounding) for rounding in ROUNDINGS},
     **dict.fromkeys(("lowercase", "uppercase", "trim"), _idempotent),

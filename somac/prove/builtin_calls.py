@@ -11,15 +11,18 @@ from ..frontend import nodes as n
 from ..frontend.builtins import HIGHER_ORDER, ROUND_PLACES, Builtin, Effect
 from ..frontend.settings import setting_read
 from ..frontend.typed_literals import is_inline_list
+from ..typecheck import infer
+from ..typecheck.orders import named_fields
 from . import assumptions
 from . import terms as t
 from . import values as v
 from .declared_types import within_bounds
+from .distinct import distinct
 from .evaluator import Evaluator
 from .execution import Gap, Unmodelled
 from .functions import ROUNDINGS, applied, key_number, new_uuid, rounded
 from .limits import PLACES
-from .list_queries import QUERIES, ListQueries
+from .list_queries import QUERIES, Function, ListQueries
 from .memory import Memory
 from .operators import both, first_of, length
 from .terms import TRUE, Term
@@ -275,8 +278,13 @@ class Builtins:
                 retained = t.sub(size, taken) if name == "drop" else taken
                 return self._part_of(items, t.ite(t.lt(count, t.ZERO), size, retained))
             case "distinct", []:
-                fewer = self._between(v.of_int(0), v.of_int(t.add(size, t.ONE)))
-                return self._part_of(items, fewer.number)
+                return distinct(self._code, items, node)
+            case "distinct", [field] if (label := field.literal) is not None:
+                if tuple(items.item(t.variable("any")).cases) == (MAP,):
+                    column = v.of_list(size, items.member, lambda at: items.item(at).field(label))
+                    return self._of_list(name, column, [], node)
+            case "min_by" | "max_by", [key] if (read := self._typed_key(key, node)) is not None:
+                return queries.extreme(name, items, read, node)
             case "contains", [wanted]:
                 return queries.select("any", items, lambda one: ops.same(one, wanted, node), node)
             case "sum_by", [field] if field.literal is not None:
@@ -291,6 +299,14 @@ class Builtins:
                     "count", items, lambda row: self._has_text(row, column, wanted, node), node
                 )
         return None
+
+    def _typed_key(self, key: Value, node: n.Node) -> Function | None:
+        """Return what reads the key of `min_by` or `max_by`, if its type gives the order."""
+        if key.call or not isinstance(node, n.Call) or (name := key.literal) is None:
+            return key.call
+        types = infer(self._code.context.program)
+        is_typed = name in named_fields(types.declarations, node.args[0], node.args[1:], types.of)
+        return (lambda row: self._cell(row, name, node)) if is_typed else None
 
     def _cell(self, row: Value, name: str, node: n.Node) -> Value:
         other = self._ops.opaque(t.not_(row.is_(MAP)), "a row that is not a Map", node)

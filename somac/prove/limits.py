@@ -53,7 +53,7 @@ RULE_RESOURCES = 4_000_000
 CACHED_REPLY_BYTES = 1_000_000
 """The size up to which the replies of z3 are kept for the next run."""
 INNER_SUMS = 4
-"""The sums inside other sums that one query compares with zero."""
+"""The sums inside other sums that one query compares with zero, or beyond its `WITNESSES`."""
 STEP_FACTS = 40
 """The facts that are guessed about each step of a workflow."""
 STATE_FACT_RESOURCES = 40_000

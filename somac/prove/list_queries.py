@@ -15,6 +15,7 @@ from .loop_heads import LoopHead
 from .loops import Iteration, Loops, iterate
 from .operators import described, first_of
 from .terms import FALSE, TRUE, Term
+from .times import common_scale
 from .values import EXACT, LIST, MAP, NULL, UNIT, Value
 
 QUERIES = frozenset({"map", "filter", "find", "any", "all", "count", "reduce"})
@@ -81,6 +82,25 @@ class ListQueries:
             "any": v.of_bool(t.lt(t.ZERO, found)),
         }
         return results[name]
+
+    def extreme(self, name: str, items: Value, key: Function, node: n.Node) -> Value | None:
+        """Evaluate `min_by` or `max_by`. Return None unless the keys are times or exact numbers."""
+        run, keys = self._run, self.mapped(items, key, node)
+        with run.for_each() as position:
+            own = v.item_of(keys, position)
+        scale = common_scale(own) if self._code.context.enforces_types else None
+        if not (scale or (own.may_be(*EXACT) and {*own.cases} <= {UNIT, *EXACT})):
+            return None
+        competes = t.and_(keys.member(position), t.not_(own.is_(UNIT)))
+        has_result = t.exists(position, competes) if own.may_be(UNIT) else t.lt(t.ZERO, items.size)
+        chosen, rank = run.fresh("String"), scale.number(own.atom) if scale else own.number
+        best = t.substitute(rank, position, chosen)
+        beats = t.and_(competes, t.lt(rank, best) if name == "min_by" else t.lt(best, rank))
+        is_best = t.and_(
+            t.substitute(competes, position, chosen), t.not_(t.exists(position, beats))
+        )
+        run.assume(t.implies(has_result, is_best))
+        return v.choice(has_result, v.item_of(items, chosen), NULL)
 
     def sum_by(self, items: Value, name: str, node: n.Node) -> Value:
         def plus(item: Value, total: Value) -> Value:

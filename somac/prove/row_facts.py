@@ -163,7 +163,10 @@ class _Flows:
             spelled = (x for x in _spellings(given, found) if x.free)
             self._own_keys[write.table] |= {t.eq(one, part): None for one in spelled}
         for given, part in parts:
-            found.setdefault(given, []).append(part)
+            for key in dict.fromkeys(
+                (given, *_alternatives(given))
+            ):  # as in `old?.id ?? next_id()`
+                found.setdefault(key, []).append(part)
         return found
 
     def _refer(self, source: Table, target: Table, key: Term, meanings: Meanings) -> None:
@@ -281,6 +284,14 @@ def at_key(term: Term) -> Term:
     """Return a column for the row at `KEY`, and any other term as it is."""
     is_column = t.has_role(term, "column") and len(term.args) == 1
     return t.apply(term.data._replace(version=""), term.sort, KEY) if is_column else term
+
+
+def _alternatives(key: Term) -> list[Term]:
+    """Return the keys among which a key chooses."""
+    if key.op == "text":
+        return [t.text(leaf) for leaf in leaves(key.args[0], through=("ite",))]
+    options = leaves(key, through=("ite",)) if key.op == "ite" else ()
+    return [x for option in options for x in _alternatives(option)] or [key]
 
 
 def _spellings(key: Term, meanings: Mapping[Term, list[Term]]) -> list[Term]:

@@ -8,7 +8,7 @@ witness stands for a key at which their summands differ.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from itertools import islice
+from itertools import islice, permutations
 from typing import NamedTuple
 
 from . import terms as t
@@ -16,6 +16,9 @@ from .limits import INNER_SUMS, KEYS_PER_SUM, LIST_CHOICES, WITNESSES
 from .terms import FALSE, ZERO, Symbol, Term
 
 _POSITION = t.variable("rest")
+_VALUES = "values"
+"""The domain of the sums that count the repetitions of each value in a List."""
+_ANY_VALUE = t.pure("any value", "String")
 
 
 class _Rest(NamedTuple):
@@ -42,6 +45,7 @@ class Sums:
         self._by_list: dict[Term, Term] = {}
         with_sums = (term for term in (*touched, *rest) if term.height)
         sums = [self._cases(term) for term in t.subterms(with_sums) if term.op == "sum"]
+        sums += [self._cases(count) for term in sums for count in _occurrences(term)]
         for term in t.subterms(sums):
             if term.op == "sum":
                 self._keys.setdefault(_domain(term), {}).update(dict.fromkeys(_compared(term)))
@@ -139,19 +143,41 @@ class Sums:
             for a, b in pairs[WITNESSES:]
             if a and b and _is_partial(a.body) != _is_partial(b.body)
         ]
-        facts = [self._exceeds(a, b) for a, b in (*pairs[:WITNESSES], *of_items[:WITNESSES])]
+        of_values = [(a, b) for a, b in pairs[WITNESSES:] if a and a.domain == _VALUES]
+        facts = []
+        for a, b in (*pairs[:WITNESSES], *of_items[:WITNESSES], *of_values[:INNER_SUMS]):
+            known = self.count
+            facts.append(self._exceeds(a, b))
+            if a and a.domain == _VALUES:
+                facts += self._of_occurrences(list(self._rests.values())[known:])
         # The summand at a witness may itself be a sum, over the items of that row.
         for rest in list(self._rests.values())[len(rests) :][:INNER_SUMS]:
             if not _is_count(rest.body):
                 facts += (self._exceeds(rest, None), self._exceeds(None, rest))
         return facts
 
-    def _exceeds(self, a: _Rest | None, b: _Rest | None) -> Term:
-        """State that if `a` is greater than `b`, then so is one of its summands."""
-        domain = next(rest.domain for rest in (a, b) if rest is not None)
+    def _of_occurrences(self, counts: list[_Rest]) -> Iterator[Term]:
+        """Yield facts about the `counts` of one value: where it occurs, and where it repeats."""
+        for rest in counts:
+            yield self._exceeds(rest, None)
+            first, second = self.witnesses[-1], self._witness(rest.domain)
+            is_other = _is_outside(second, [first, *self._keys.get(rest.domain, ())])
+            occurs = t.lt(ZERO, self.ground(rest.at(second)))
+            yield t.implies(t.lt(self.ground(rest.at(first)), rest.term), t.and_(is_other, occurs))
+        for a, b in permutations(counts, 2):
+            if a.domain == b.domain and a.term.data != b.term.data:
+                yield self._exceeds(a, b)
+
+    def _witness(self, domain: str) -> Term:
         witness = t.apply(Symbol("unknown", f"witness {len(self.witnesses)}"), "String")
         self.witnesses.append(witness)
         self._probes.setdefault(domain, []).append(witness)
+        return witness
+
+    def _exceeds(self, a: _Rest | None, b: _Rest | None) -> Term:
+        """State that if `a` is greater than `b`, then so is one of its summands."""
+        domain = next(rest.domain for rest in (a, b) if rest is not None)
+        witness = self._witness(domain)
         totals = (ZERO if rest is None else rest.term for rest in (b, a))
         summands = (ZERO if rest is None else self.ground(rest.at(witness)) for rest in (b, a))
         is_outside = _is_outside(witness, self._keys.get(domain, ()))
@@ -169,13 +195,24 @@ class Sums:
                     yield t.implies(is_outside, t.le(self.ground(rest.at(key)), rest.term))
 
 
+def _occurrences(term: Term) -> tuple[Term, ...]:
+    """Return the count of one value, if a term is a closed sum of repetitions."""
+    is_repetitions = term.op == "sum" and not term.free and _is_surplus(term.args[1])
+    return t.summand(term, _ANY_VALUE).args if is_repetitions else ()
+
+
 def _list_choice(term: Term) -> Term | None:
     """Return a closed condition that decides which List a sum ranges over."""
-    for inner in t.subterms([] if term.free else [term.args[1]]):
-        if inner.op == "ite" and inner.sort == "Bool" and inner.free and not inner.args[0].free:
-            applied = (x for x in t.subterms(inner.args[1:]) if x.op == "apply")
-            if any(x.data.part == "member" and x.args[-1] is term.args[0] for x in applied):
-                return inner.args[0]
+    is_nested = _is_surplus(term.args[1])
+    counted = term.args[1].args[0] if is_nested else term
+    for inner in t.subterms([counted.args[1]] if counted.op == "sum" and not term.free else []):
+        tests = inner.args[:1] if inner.op == "ite" and inner.sort == "Bool" else ()
+        if is_nested and inner.op == "and":  # The choice of an empty List is a conjunction.
+            tests = inner.args
+        if inner.free and (test := next((x for x in tests if not x.free), None)):
+            applied = (x for x in t.subterms(inner.args) if x.op == "apply")
+            if any(x.data.part == "member" and x.args[-1] is counted.args[0] for x in applied):
+                return test.args[0] if test.op == "not" else test
     return None
 
 
@@ -193,14 +230,20 @@ def _is_emptiness(test: Term) -> bool:
     return is_zero and test.args[0].op == "sum" and _is_count(test.args[0].args[1])
 
 
+def _is_surplus(summand: Term) -> bool:
+    return t.is_call(summand, "surplus")
+
+
 def _is_count(body: Term) -> bool:
     if body.op == "ite":
         return _is_count(body.args[1]) and _is_count(body.args[2])
-    return body.op == "constant" and body.data >= 0
+    return _is_surplus(body) or (body.op == "constant" and body.data >= 0)
 
 
 def _domain(term: Term) -> str:
     """Return the table or List that a sum ranges over. A wrong guess only loses precision."""
+    if _is_surplus(term.args[1]):
+        return _VALUES
     for inner in t.subterms([term.args[1]]):
         if (
             inner.op == "apply"
@@ -219,4 +262,14 @@ def _compared(term: Term) -> Iterator[Term]:
     """Yield the keys that the variable of a sum is compared with, such as those of writes."""
     for inner in t.subterms([term.args[1]]):
         if inner.op == "=" and term.args[0] in inner.args:
-            yield from (arg for arg in inner.args if not (arg.free or arg.height))
+            keys = _alternatives(inner.args) if _is_surplus(term.args[1]) else inner.args
+            yield from (key for key in keys if not (key.free or key.height))
+
+
+def _alternatives(keys: Iterable[Term]) -> Iterator[Term]:
+    """Yield the values among which keys choose, such as an item that was pushed."""
+    for key in keys:
+        if key.op == "text" and key.args[0].op == "ite" and key.free:
+            yield from _alternatives(map(t.text, key.args[0].args[1:]))
+        else:
+            yield from _alternatives(key.args[1:]) if key.op == "ite" and key.free else [key]

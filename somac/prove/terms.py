@@ -280,6 +280,13 @@ def count(position: Term, condition: Term) -> Term:
     return total(position, ite(condition, ONE, ZERO))
 
 
+def surplus(occurrences: Term) -> Term:
+    """Return how often a value is repeated, given how often it occurs."""
+    if occurrences.op == "constant":
+        return number(max(occurrences.data - 1, 0))
+    return pure("surplus", "Int", occurrences)
+
+
 def exists(position: Term, condition: Term) -> Term:
     return lt(ZERO, count(position, condition))
 
@@ -332,6 +339,7 @@ _FUNCTIONS: dict[str, Callable[..., Term]] = {
     "quotient": quotient,
     "remainder": remainder,
     "concat": concat,
+    "surplus": surplus,
 }
 
 

@@ -101,6 +101,8 @@ def time_call(run: Execution, name: str, args: Sequence[Value]) -> Value | None:
     match name, [arg.only(*v.PRESENT) for arg in args]:
         case "today" | "utc_now", []:
             return _clock(run, DATE if name == "today" else DATE_TIME)
+        case "min" | "max", [a, b] if scale := common_scale(a, b):
+            return _extreme(run, name, scale, *args)
         case "datetime", [amount] if tuple(amount.cases) == (INT,):
             result = DATE_TIME.value(run, t.mul(MILLISECOND, amount.number))
         case "date", [time] if scale := common_scale(time):
@@ -122,6 +124,14 @@ def time_call(run: Execution, name: str, args: Sequence[Value]) -> Value | None:
             return None
     run.fail(t.or_(*(arg.is_(UNIT) for arg in args)))
     return result
+
+
+def _extreme(run: Execution, name: str, scale: Scale, a: Value, b: Value) -> Value:
+    low, high = (scale.number(time.atom) for time in ((a, b) if name == "max" else (b, a)))
+    is_second = t.or_(a.is_(UNIT), t.and_(b.is_(STRING), t.lt(low, high)))
+    run.may_fail(t.or_(a.is_(UNIT), b.is_(UNIT)))  # A single argument is read as a number.
+    result = v.choice(is_second, b, a)
+    return replace(result, declared=scale.type_name)
 
 
 def _day(scale: Scale, time: Value) -> Term:

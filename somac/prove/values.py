@@ -178,7 +178,7 @@ def choice(condition: Term, a: Value, b: Value) -> Value:
         select(a.size, b.size, LIST, MAP),
         cache(lambda name: choice(condition, field_of(a, name), field_of(b, name))),
         a.names if a.names == b.names else None,
-        cache(lambda at: select(a.member(at), b.member(at), LIST)),
+        cache(lambda at: select(a.member(at), b.member(at), LIST, MAP)),
         cache(lambda at: choice(condition, item_of(a, at), item_of(b, at))),
         a.elements if b.is_(UNIT) is TRUE else b.elements if a.is_(UNIT) is TRUE else None,
         declared=declared.pop() if len(declared) == 1 else "",

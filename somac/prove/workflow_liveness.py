@@ -69,7 +69,7 @@ class WorkflowLiveness(MachineLiveness):
 
     def _is_reachable(self, *conditions: Term) -> bool:
         is_possible = partial(self._model.is_possible, *conditions)
-        return is_possible(given=self._run_lemmas) and is_possible(given=self._lemmas)
+        return is_possible(given=self._run_lemmas) and self._satisfies_lemmas(*conditions)
 
     def exits(self, state: str) -> Exits:
         exits = self._exits_of_new() if state == NEW else self._exits_if_reached(state)

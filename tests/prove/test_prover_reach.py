@@ -41,6 +41,18 @@ TIMEOUT = (
     ' on f() { let id = %s()  transition(id, "held")  m.set(id, 1) }'
     ' after 1h in held { transition(_id, "over")  m.set(_id, §) }'
 )
+ITEMS = (
+    'memory { m: Map<Int, List<%s>> [persistent] } rule "r" for xs in m { %s }'
+    " on f(id: Int, x: %s) { let xs = m[id] ?? []  %s }"
+)
+DIFFERENT = "len(distinct(xs)) == len(xs)"
+PUSH = "require § else no  m.set(id, push(xs, x))"
+PERIOD = (
+    "memory { m: Map<Int, Stay> [persistent] }"
+    ' rule "r" for x in m { x.start <= x.end } on f(start: Date, stays: List<Stay>) {'
+    ' require any(stays, s => s.end >= start) else no  let end = (%s ?? fail(404, "no")).end'
+    "  m.set(1, { start, end }) }"
+)
 
 # Each program is correct with the first text in place of `§`, and wrong with the second.
 PAIRS = {
@@ -183,6 +195,82 @@ PAIRS = {
         + "on f() { let start = utc_now()  s.set(1, { start, end: start + § }) }",
         "90min",
         "3h",
+    ),
+    **{
+        f"the later of two {kind}s": (
+            STAY % (record, "x.start <= x.end")
+            + f"on f(start: {kind}, end: {kind}) {{ s.set(1, {{ start, end: §(start, end) }}) }}",
+            "max",
+            "min",
+        )
+        for kind, record in (("Date", "Stay"), ("DateTime", "Visit"))
+    },
+    "the latest of a field": (PERIOD % '§(stays, "end")', "max_by", "min_by"),
+    "the latest by a lambda": (PERIOD % "max_by(stays, s => s.§)", "end", "start"),
+    "the smallest number": (
+        'rule "r" for o in orders { all(o.lines, l => o.n <= l.n) } on f(lines: List<Line>) {'
+        ' orders.set(1, { id: 1, lines, n: §(lines, "n")?.n ?? 0 }) }',
+        "min_by",
+        "max_by",
+    ),
+    **{
+        f"different {kind}s": (ITEMS % (kind, DIFFERENT, kind, PUSH), "!contains(xs, x)", wrong)
+        for kind, wrong in (("String", "len(xs) < 2"), ("Int", "x > 0"), ("Side", "x == Left"))
+    },
+    "a List that distinct leaves as it is": (
+        ITEMS % ("Int", "distinct(xs) == xs", "Int", PUSH),
+        "!contains(xs, x)",
+        "contains(xs, x)",
+    ),
+    "at least two different items": (
+        ITEMS % ("String", "len(xs) < 2 || len(distinct(xs)) >= 2", "String", PUSH),
+        "!contains(xs, x)",
+        "len(xs) < 2",
+    ),
+    "at most two different items": (
+        ITEMS % ("String", "len(distinct(xs)) <= 2", "String", PUSH),
+        "contains(xs, x) || len(distinct(xs)) < 2",
+        "!contains(xs, x) || len(distinct(xs)) < 2",
+    ),
+    "removing an item repeats none": (
+        ITEMS % ("Int", DIFFERENT, "Int", "m.set(id, xs |> §)")
+        + "on g(xs: List<Int>) { require len(distinct(xs)) == len(xs) else no  m.set(1, xs) }",
+        "filter(y => y != x)",
+        "map(y => max(x, y))",
+    ),
+    "the result of distinct": (
+        ITEMS % ("String", DIFFERENT, "String", "m.set(id, §)"),
+        "distinct(push(xs, x))",
+        "push(distinct(xs), x)",
+    ),
+    "a literal of different items": (
+        ITEMS % ("Int", DIFFERENT, "Int", "m.set(id, [x, §])"),
+        "x + 1",
+        "id",
+    ),
+    "different fields of line items": (
+        'rule "r" for o in orders { len(distinct(o.lines, "n")) == len(o.lines) }'
+        " on f(id: Int, line: Line) { let o = _order(id)"
+        "  require !any(o.lines, l => §) else no"
+        "  orders.set(id, { ...o, lines: push(o.lines, line) }) }",
+        "l.n == line.n",
+        "l.price == line.price",
+    ),
+    "different pairs in a slot": (
+        'memory { m: Map<Int, Order> [persistent] } rule "r"'
+        " len(m.values |> map(o => (o.id, o.n)) |> distinct()) == m.len"
+        " on f(key: Int, id: Int, n: Int) { require !any(m.values, o => §) else no"
+        "  m.set(key, { id, n }) }",
+        "o.id == id && o.n == n",
+        "o.id == id && o.n < n",
+    ),
+    "a key that is stored or new": (
+        "memory { m: Map<Int, Order> [persistent] }"
+        ' rule "r" for old -> new in m where old != () { new?.n == old.n }'
+        " on f(n: Int) { let old = m.values |> find(o => o.n == n)"
+        "  let id = old?.id ?? §  m.set(id, { id, n }) }",
+        "next_id()",
+        "next_id() - 1",
     ),
     **{f"{key} keys": (TRANSFER % key, key, "Any") for key in ("UUID", "DateTime", "Side")},
     "Int ids in a timeout": (TIMEOUT % ("Int", "next_id"), "0", "1"),

@@ -7,6 +7,7 @@ from somac.check import check
 from somac.cli.commands import invoke
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
+from somac.prove.induction import Induction, OutOfResources
 from somac.prove.verdicts import Effort, ProgramModel, Verdicts
 from somac.reports import liveness_verdicts
 from somac.verify import verify
@@ -149,6 +150,19 @@ def test_a_goal_must_include_every_end(termination):
 def test_an_enforced_rule_may_park_a_run(termination):
     rule = 'rule "positive" [enforced] for cents in charges { cents > 0 }'
     assert verdict_of(termination(source_of(f"{PAY} charges.set(id, cents)", rule))) != "proved"
+
+
+def test_a_costly_rule_does_not_cost_the_lemmas_of_termination(termination, monkeypatch):
+    def check_within_limit(induction, query, *formula):
+        if any(fact.rule is not None for fact in induction._facts):
+            raise OutOfResources(induction._steps[query])
+        return is_satisfiable(induction, query, *formula)
+
+    is_satisfiable = Induction._is_satisfiable
+    monkeypatch.setattr(Induction, "_is_satisfiable", check_within_limit)
+    body = f"{PAY} charges.set(id, idiv(cents, charges[id] ?? 1) * 0 + 1)"
+    rule = 'rule "all are 1" sum(charges.values) == charges.len'
+    assert verdict_of(termination(source_of(body, rule))) == "proved"
 
 
 def test_a_row_may_be_deleted_before_its_run_starts(termination):
