@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from difflib import get_close_matches
+from functools import cache
 
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND = timedelta(milliseconds=1)
@@ -38,11 +39,17 @@ def zone_of(name: str) -> tzinfo:
     raise UnknownZone(f"unknown time zone '{name}'{_suggestion(name)}")
 
 
-def _suggestion(name: str) -> str:
-    """Return a "did you mean" hint. Most mistakes omit the continent or a capital letter."""
+@cache
+def _zone_names() -> list[str]:
+    """Return the IANA names. Listing them reads the whole database from disk."""
     from zoneinfo import available_timezones
 
-    known = sorted(available_timezones())
+    return sorted(available_timezones())
+
+
+def _suggestion(name: str) -> str:
+    """Return a "did you mean" hint. Most mistakes omit the continent or a capital letter."""
+    known = _zone_names()
     wanted = name.casefold().replace(" ", "_")
     for zone in known:
         if wanted in (zone.casefold(), zone.casefold().rsplit("/", 1)[-1]):
