@@ -646,6 +646,12 @@ def _end_item(call: Call) -> Type:
     return members.end_item(call.context, call.args[0], call.type(0)) if call.args else t.ANY
 
 
+def _first_items(call: Call) -> Type:
+    """Type `take`, `top` and `bottom`, which return `()` for a dynamic `()`."""
+    is_unknown = call.type(0).dynamic and call.context.has.sound_inference
+    return _same_kind(call) if is_unknown else call.items
+
+
 def _same_kind(call: Call) -> Type:
     return t.join_all(
         one._replace(filled=False, key_of=None, parts=(), name="" if one.format else one.name)
@@ -755,6 +761,7 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     **dict.fromkeys(("from_csv", "read_csv", "from_json"), _decoded),
     **dict.fromkeys(("is_type", "is_a"), _is_type),
     "concat": lambda call: t.STRING if call.type(0).kind == "String" else t.ANY,
+    **dict.fromkeys(("take", "top", "bottom"), _first_items),
     **dict.fromkeys(("first", "last"), _end_item),
     **dict.fromkeys(("min_by", "max_by"), _extreme),
     **dict.fromkeys(("slice", "substring", "reverse"), _same_kind),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from inspect import isawaitable
 from itertools import count
@@ -16,6 +16,7 @@ from somac.frontend.program import Program
 from somac.manifest import Manifest
 from somac.prove.tables import Table
 from somart import App, SomaError, StandaloneEngine
+from somart.core.context.call_context import Identity
 from somart.core.errors import FAILURES
 from somart.core.rules.assumptions import checks_of
 from somart.core.rules.constraint import Constraint
@@ -23,6 +24,8 @@ from somart.core.rules.registry import Rules
 from somart.core.rules.status import Status, advance
 from somart.core.txn.job_outbox import decode_job
 from somart.core.txn.transaction import drive
+from somart.core.validation.claims import stated_request
+from somart.core.validation.handler_signature import HandlerContract
 from somart.sim.disk import SimulatedDisk
 
 CELL = "Random"
@@ -95,6 +98,25 @@ class RealNode:
         except SomaError:
             return Transition(name, args, commits=False)
         return self.call(name, args | dict(zip(given, typed, strict=True)))
+
+    def validated(self, name: str, given: Sequence[object]) -> list[object]:
+        """Return the arguments of a handler for their JSON form. Those of type Any are as given."""
+        handler = self._cell.soma_handlers[name]
+        if set(handler.types) <= {"Any"}:
+            return list(given)
+        named = dict(zip(handler.params, given, strict=True))
+        return list(HandlerContract(handler, self._app.codecs).named(named))
+
+    def result(self, name: str, args: Sequence[object]) -> object:
+        """Return the result of a call, as "ann" if there are policies. Raises SomaError."""
+        request = self._app.policies and stated_request(self._spec, self._app.codecs, "ann", [], {})
+        return self._app.call(CELL, name, args, request and Identity.of(request))
+
+    def wipe(self) -> None:
+        """Start again with an empty disk."""
+        self.close()
+        self._disk = SimulatedDisk(Random(0))
+        self.start()
 
     def fill(self, name: str, slot: str, key: str, row: int) -> Transition:
         """Insert a row without a handler, as an import does."""
