@@ -279,14 +279,12 @@ class Builtins:
                 return self._part_of(items, t.ite(t.lt(count, t.ZERO), size, retained))
             case "distinct", []:
                 return distinct(self._code, items, node)
-            case "distinct", [field] if (label := field.literal) is not None:
-                if tuple(items.item(t.variable("any")).cases) == (MAP,):
-                    column = v.of_list(size, items.member, lambda at: items.item(at).field(label))
-                    return self._of_list(name, column, [], node)
+            case "distinct", [field] if field.literal is not None:
+                return self._distinct_fields(items, field.literal, node)
             case "min_by" | "max_by", [key] if (read := self._typed_key(key, node)) is not None:
                 return queries.extreme(name, items, read, node)
             case "contains", [wanted]:
-                return queries.select("any", items, lambda one: ops.same(one, wanted, node), node)
+                return queries.select("any", items, lambda item: ops.same(item, wanted, node), node)
             case "sum_by", [field] if field.literal is not None:
                 return queries.sum_by(items, field.literal, node)
             case "sum", [] if set(items.item(t.variable("any")).cases) <= {UNIT, *EXACT}:
@@ -299,6 +297,12 @@ class Builtins:
                     "count", items, lambda row: self._has_text(row, column, wanted, node), node
                 )
         return None
+
+    def _distinct_fields(self, rows: Value, name: str, node: n.Node) -> Value | None:
+        if tuple(rows.item(t.variable("any")).cases) != (MAP,):
+            return None
+        column = v.of_list(rows.size, rows.member, lambda at: rows.item(at).field(name))
+        return distinct(self._code, column, node)
 
     def _typed_key(self, key: Value, node: n.Node) -> Function | None:
         """Return what reads the key of `min_by` or `max_by`, if its type gives the order."""

@@ -146,28 +146,28 @@ class _Flows:
             yield write.table, {at_key(term): own for term, own in meanings.items()}
 
     def _meanings(self, write: Write, tests: list[Term]) -> Meanings:
-        found: Meanings = {}
+        meanings: Meanings = {}
         for column, location in self._columns.items():
             if location.table is write.table and write.value:
                 stored = content_of(v.descend(write.value, location.path, ()), location)
                 for leaf in leaves(stored, through=("ite",)) if stored else ():
                     self._written[column][at_key(leaf)] = None
                     if leaf.op != "constant":
-                        found.setdefault(leaf, []).append(column)
+                        meanings.setdefault(leaf, []).append(column)
                         compared = (x for test in tests if leaf in test.args for x in test.args)
                         self._bounds[column] |= {x: None for x in compared if x.op == "constant"}
         parts = [(write.key, KEY)] if write.key else []
         if write.key and t.is_call(write.key, "tuple"):
             parts += zip(write.key.args, components(write.table.components, KEY), strict=True)
         for given, part in parts[1:] or parts:
-            spelled = (x for x in _spellings(given, found) if x.free)
-            self._own_keys[write.table] |= {t.eq(one, part): None for one in spelled}
+            spelled = (x for x in _spellings(given, meanings) if x.free)
+            self._own_keys[write.table] |= {t.eq(key, part): None for key in spelled}
         for given, part in parts:
             for key in dict.fromkeys(
                 (given, *_alternatives(given))
             ):  # as in `old?.id ?? next_id()`
-                found.setdefault(key, []).append(part)
-        return found
+                meanings.setdefault(key, []).append(part)
+        return meanings
 
     def _refer(self, source: Table, target: Table, key: Term, meanings: Meanings) -> None:
         for spelled in (one for one in _spellings(key, meanings) if one.free):

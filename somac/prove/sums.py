@@ -145,10 +145,10 @@ class Sums:
         ]
         of_values = [(a, b) for a, b in pairs[WITNESSES:] if a and a.domain == _VALUES]
         facts = []
-        for a, b in (*pairs[:WITNESSES], *of_items[:WITNESSES], *of_values[:INNER_SUMS]):
+        for larger, smaller in (*pairs[:WITNESSES], *of_items[:WITNESSES], *of_values[:INNER_SUMS]):
             known = self.count
-            facts.append(self._exceeds(a, b))
-            if a and a.domain == _VALUES:
+            facts.append(self._exceeds(larger, smaller))
+            if larger and larger.domain == _VALUES:
                 facts += self._of_occurrences(list(self._rests.values())[known:])
         # The summand at a witness may itself be a sum, over the items of that row.
         for rest in list(self._rests.values())[len(rests) :][:INNER_SUMS]:

@@ -648,8 +648,8 @@ def _end_item(call: Call) -> Type:
 
 def _first_items(call: Call) -> Type:
     """Type `take`, `top` and `bottom`, which return `()` for a dynamic `()`."""
-    is_unknown = call.type(0).dynamic and call.context.has.sound_inference
-    return _same_kind(call) if is_unknown else call.items
+    is_unknown = call.type(0).dynamic and not call.type(0).is_cut_off
+    return _same_kind(call) if is_unknown and call.context.has.sound_inference else call.items
 
 
 def _same_kind(call: Call) -> Type:

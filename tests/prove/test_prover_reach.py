@@ -301,7 +301,12 @@ def obstacles_of(body):
     return [proof.obstacle.message for proof in proofs if proof.obstacle]
 
 
-@pytest.mark.parametrize("name", PAIRS)
+SLOWEST = ("the result of distinct", "different Ints", "different Sides", "at most two different items")
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(x, marks=[pytest.mark.soak] if x in SLOWEST else []) for x in PAIRS]
+)
 def test_only_the_correct_program_is_proved(name):
     body, right, wrong = PAIRS[name]
     assert obstacles_of(body.replace("§", right)) == []
