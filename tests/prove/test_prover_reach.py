@@ -301,7 +301,12 @@ def obstacles_of(body):
     return [proof.obstacle.message for proof in proofs if proof.obstacle]
 
 
-SLOWEST = ("the result of distinct", "different Ints", "different Sides", "at most two different items")
+SLOWEST = (
+    "the result of distinct",
+    "different Ints",
+    "different Sides",
+    "at most two different items",
+)
 
 
 @pytest.mark.parametrize(
