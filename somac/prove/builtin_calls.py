@@ -11,15 +11,18 @@ from ..frontend import nodes as n
 from ..frontend.builtins import HIGHER_ORDER, ROUND_PLACES, Builtin, Effect
 from ..frontend.settings import setting_read
 from ..frontend.typed_literals import is_inline_list
+from ..typecheck import infer
+from ..typecheck.orders import named_fields
 from . import assumptions
 from . import terms as t
 from . import values as v
 from .declared_types import within_bounds
+from .distinct import distinct
 from .evaluator import Evaluator
 from .execution import Gap, Unmodelled
 from .functions import ROUNDINGS, applied, key_number, new_uuid, rounded
 from .limits import PLACES
-from .list_queries import QUERIES, ListQueries
+from .list_queries import QUERIES, Function, ListQueries
 from .memory import Memory
 from .operators import both, first_of, length
 from .terms import TRUE, Term
@@ -275,10 +278,13 @@ class Builtins:
                 retained = t.sub(size, taken) if name == "drop" else taken
                 return self._part_of(items, t.ite(t.lt(count, t.ZERO), size, retained))
             case "distinct", []:
-                fewer = self._between(v.of_int(0), v.of_int(t.add(size, t.ONE)))
-                return self._part_of(items, fewer.number)
+                return distinct(self._code, items, node)
+            case "distinct", [field] if field.literal is not None:
+                return self._distinct_fields(items, field.literal, node)
+            case "min_by" | "max_by", [key] if (read := self._typed_key(key, node)) is not None:
+                return queries.extreme(name, items, read, node)
             case "contains", [wanted]:
-                return queries.select("any", items, lambda one: ops.same(one, wanted, node), node)
+                return queries.select("any", items, lambda item: ops.same(item, wanted, node), node)
             case "sum_by", [field] if field.literal is not None:
                 return queries.sum_by(items, field.literal, node)
             case "sum", [] if set(items.item(t.variable("any")).cases) <= {UNIT, *EXACT}:
@@ -291,6 +297,20 @@ class Builtins:
                     "count", items, lambda row: self._has_text(row, column, wanted, node), node
                 )
         return None
+
+    def _distinct_fields(self, rows: Value, name: str, node: n.Node) -> Value | None:
+        if tuple(rows.item(t.variable("any")).cases) != (MAP,):
+            return None
+        column = v.of_list(rows.size, rows.member, lambda at: rows.item(at).field(name))
+        return distinct(self._code, column, node)
+
+    def _typed_key(self, key: Value, node: n.Node) -> Function | None:
+        """Return what reads the key of `min_by` or `max_by`, if its type gives the order."""
+        if key.call or not isinstance(node, n.Call) or (name := key.literal) is None:
+            return key.call
+        types = infer(self._code.context.program)
+        is_typed = name in named_fields(types.declarations, node.args[0], node.args[1:], types.of)
+        return (lambda row: self._cell(row, name, node)) if is_typed else None
 
     def _cell(self, row: Value, name: str, node: n.Node) -> Value:
         other = self._ops.opaque(t.not_(row.is_(MAP)), "a row that is not a Map", node)
