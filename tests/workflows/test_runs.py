@@ -277,6 +277,39 @@ def test_a_part_keeps_the_key_of_its_item_in_a_restored_list(tmp_path):
     assert (len({*keys["data"]}), keys["data"][1:]) == (3, keys["backup"])
 
 
+OWNED = """cell type Claims {{ tenant: String }}
+cell Shop [user] {{
+    memory {{ notes: Map<String, String> [persistent]  seen: List<String> [persistent, public] }}
+    {policy}
+    workflow flow(id: Int) [public] {{
+        step a: sleep 1h
+        for name in notes.keys {{ seen.append(name) }}
+    }}
+    on add(name: String) [POST "/notes", bypass_policies] {{ notes.set(name, "A") }}
+    on begin(id: Int) [POST "/runs"] {{ flow(id) }}
+    on stop(id: Int) [POST "/stop"] {{ cancel flow(id) }}
+    on report() [GET "/"] {{ seen.values }}
+}}"""
+BY_USER = 'policy "own" for (name, tenant) in notes { name == caller.user }'
+BY_TENANT = BY_USER.replace(" }", " && tenant == caller.claims.tenant }")
+
+
+@pytest.mark.parametrize("first", ["", BY_USER], ids=["no policy", "no tenants"])
+def test_a_run_stays_its_users_when_policies_are_added(tmp_path, first):
+    text = OWNED.format(policy=first)
+    text = text if first else text.replace(", bypass_policies", "").replace("[public]", "")
+    with TestApp(spec_of(text, "2028"), tmp_path) as app:
+        for name in ("ann", "eve"):
+            app.Shop.add(name)
+        for run in (1, 2):
+            app.as_user("ann", claims={"tenant": "A"}).Shop.begin(run)
+    with TestApp(spec_of(OWNED.format(policy=BY_TENANT), "2028"), tmp_path) as app:
+        with pytest.raises(SomaError, match="forbidden"):
+            app.as_user("ann", claims={"tenant": "B"}).Shop.stop(1)
+        app.as_user("ann", claims={"tenant": "A"}).Shop.stop(1)
+        assert report(app, 7200) == ["ann"]
+
+
 def test_an_adopted_run_is_not_aborted_while_its_old_node_may_continue_it(tmp_path):
     old = """cell Shop { memory { rooms: Map<Int, Int> [persistent] }
         state flow { initial: new  new -> a }  on begin() { transition(1, "a") } }"""

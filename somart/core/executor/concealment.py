@@ -12,7 +12,9 @@ if TYPE_CHECKING:
     from ..storage.readers import TableHandle
     from ..txn.cell import Cell
 
-_WITHOUT_VALUES = re.compile(r"status(?: code)? \d{3}\b|no answer within [\d.]+ s|^cancelled$")
+_WITHOUT_VALUES = re.compile(
+    r"status(?: code)? \d{3}\b|no answer within [\d.]+ s|^cancelled$|the transaction is too large"
+)
 _HIDDEN_ERROR = "its message may hold encrypted data or a secret"
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple, cast
 
-from ..context.call_context import SYSTEM, CallerIdentity, JobAudience
+from ..context.call_context import CallerIdentity, JobAudience
 from ..model.policy_spec import PROTECTED, ROW, AudienceSpec
 from ..ops import refused
 from ..txn.entity_state_machine import Machine
@@ -17,16 +17,11 @@ from .slot_policy import SlotPolicy
 
 
 class RunOwner(NamedTuple):
-    """Who has started a run, with their deciding `claims`. Its state ends with its row."""
+    """Who has started a run, with their `claims`. Its state ends with its row."""
 
     audience: JobAudience
     claims: Mapping[str, Value]
     has_state: bool
-
-    def is_user(self, caller: CallerIdentity) -> bool:
-        claims = caller.claims or {}
-        is_alike = all(equal(claims.get(name), value) for name, value in self.claims.items())
-        return caller.user is not None and caller.user == self.audience.user and is_alike
 
     def has_row(self, policy: SlotPolicy) -> bool:
         """Return whether the row that the run has started on still exists."""
@@ -57,11 +52,16 @@ class RunOwners:
         return self._owners.audience(AudienceSpec(ROW, slot.table.name, key))
 
     def starter_claims(self) -> dict[str, Value]:
-        """Return the deciding claims of the current user, even in a bypassing handler."""
-        caller, cause = current_caller(), CURRENT.get().cause
-        if not is_restricted(caller):
-            caller = (cause and cause.origin) or SYSTEM
-        return self._owners.deciding_claims(caller) if caller.user else {}
+        """Return the claims of the user for whom a bypassing handler runs, if it is one."""
+        cause = CURRENT.get().cause
+        origin = None if is_restricted(current_caller()) else cause and cause.origin
+        return dict(origin.claims or {}) if origin and origin.user else {}
+
+    def _is_user(self, caller: CallerIdentity, owner: RunOwner) -> bool:
+        """Compare the claims that the policies read now, which may be more than at the start."""
+        claims = self._owners.deciding_claims(caller).items()
+        is_alike = all(equal(owner.claims.get(name), value) for name, value in claims)
+        return caller.user is not None and caller.user == owner.audience.user and is_alike
 
     def check_cancel(self, run: Value, owner: RunOwner | None) -> None:
         """Raise SomaError unless the caller may change the run's row, or else has started it.
@@ -72,9 +72,9 @@ class RunOwners:
         if not is_restricted(caller):
             return
         if policy is None:
-            is_allowed = owner is None or owner.audience.public or owner.is_user(caller)
+            is_allowed = owner is None or owner.audience.public or self._is_user(caller, owner)
         elif owner and not owner.has_row(policy):  # a later row under its key gives no right
-            is_allowed = owner.is_user(caller)
+            is_allowed = self._is_user(caller, owner)
         else:
             key = policy.slot.stored_key(text(run))
             is_allowed = policy.may_read(caller, key) and policy.may_change(key)

@@ -28,6 +28,8 @@ class RunJobs:
         """Enqueue a job of the current step. Its id, which is its `call_key()`, is derived."""
         if record.owner.token:
             job = replace(job, audience=record.audience)
+        elif record.caller and self._app.policies is None:  # a later version may have some
+            job = replace(job, caller=record.caller, audience=record.audience)
         is_explored = CURRENT.get().trial  # the search counts no rounds, to keep its states finite
         mark = self._app.new_key() if is_explored else record.derived_key(*purpose)
         self._store(job, mark)

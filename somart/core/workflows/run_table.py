@@ -21,7 +21,7 @@ class RunRecord(NamedTuple):
 
     * `generation`: tells it from the other runs that have had its id.
     * `caller` and `audience`: who has started it, as in a `Job`. `claims` are those of that user
-      which policies read, even if the run acts as the system.
+      if the run acts as the system.
     * `step`: the stored name of its step, or "" if version 0.4 has entered that.
     * `rounds`: how often it has entered each step.
     * `watches`: the rows whose change wakes it. `timer` is the key of a delayed wake-up.
@@ -42,6 +42,10 @@ class RunRecord(NamedTuple):
     @property
     def owner(self) -> JobAudience:
         return JobAudience(*self.audience)
+
+    @property
+    def user_claims(self) -> Mapping[str, Value]:
+        return self.caller["claims"] if self.caller else self.claims
 
     @property
     def identity(self) -> Identity:

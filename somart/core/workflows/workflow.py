@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol, cast
 
 from ..base import limits
-from ..context.call_context import BY_HAND, SYSTEM, fields_of
+from ..context.call_context import BY_HAND, SYSTEM, JobAudience, fields_of
 from ..context.external_effects import OUTCOME_UNKNOWN
 from ..errors import REQUIRE_FAILED, SomaError, error_status
 from ..model import workflow_spec as w
@@ -153,6 +153,9 @@ class Workflow:
                 notes.needs_admission = record
             else:
                 record = record._replace(audience=[*self._owners.admit(run)])
+        elif (caller := current_caller()).user:  # for the policies of a later version
+            audience = JobAudience(caller.user, kept=[])
+            record = record._replace(caller=fields_of(caller), audience=[*audience])
         self.table.save(run, record)
 
     def admit_late(self, run: Value) -> None:
@@ -179,7 +182,7 @@ class Workflow:
         """Raise SomaError with status 403 unless the caller may cancel a run."""
         if self._owners:
             record = self.table.record(run) or RunRecord("")
-            owner = RunOwner(record.owner, record.claims, bool(self._state(run)))
+            owner = RunOwner(record.owner, record.user_claims, bool(self._state(run)))
             self._owners.check_cancel(run, owner if self.step_of(run) else None)
 
     # --- steps and their jobs ---------------------------------------------------------------------
