@@ -52,7 +52,7 @@ def verification_of(unit: CompilationUnit, everything: bool) -> Summary:
         report = verify([program], manifest, delivers, cache)
         if not any(d.severity is Severity.ERROR for d in report.diagnostics):
             if everything or not report.passed:
-                report = with_liveness(report, program, manifest)
+                report = with_liveness(report, program, manifest, cache)
             if not everything and not _unproved(required := _required_only(unit, report, cache)):
                 return required
             # A required proof may rest on the other rules.

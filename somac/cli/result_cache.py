@@ -17,6 +17,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import cache, partial
 from importlib.util import find_spec
+from itertools import accumulate
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -144,18 +145,18 @@ def load_model_results() -> dict[str, Any]:
 
 
 def store_model_results(results: dict[str, Any]) -> None:
-    """Save results for `load_model_results`, keeping the ENTRIES_MAX most recently used."""
-    items = list(results.items())[-ENTRIES_MAX:]
-    text = json.dumps(dict(items))
-    try:
-        if len(text) < ENTRY_BYTES_MAX:
-            _write(_models_file(), text)
-    except OSError:
-        return
+    """Save results for `load_model_results`, keeping as many of the newest as fit."""
+    newest = [json.dumps({key: results[key]})[1:-1] for key in reversed(results)][:ENTRIES_MAX]
+    sizes = accumulate(len(entry) + 1 for entry in newest)
+    kept = newest[: sum(size < ENTRY_BYTES_MAX for size in sizes)]
+    with suppress(OSError):  # the cache is optional
+        if kept:
+            _write(_models_file(), f"{{{','.join(reversed(kept))}}}")
 
 
 def _models_file() -> Path:
-    key = hashlib.sha256(f"{__version__} {_full_fingerprint()}".encode()).hexdigest()[:40]
+    versions = f"{__version__} {_full_fingerprint()} {solver_fingerprint()}"
+    key = hashlib.sha256(versions.encode()).hexdigest()[:40]
     return cache_folder() / f"check-models-{key}.json"
 
 

@@ -21,6 +21,7 @@ from .descriptions import Model
 from .execution import Execution, Progress, Unmodelled
 from .interpreter import Interpreter
 from .limits import LONGEST_INPUT, SEARCH_DEPTH, UNROLLING_RESOURCES
+from .program_model import ProgramModel
 from .properties import KEY, Property
 from .queries import GOAL, script_of
 from .solver import Script, Solver, SolverError
@@ -28,7 +29,6 @@ from .state import BEFORE, Layer, State, either
 from .steps import Step, cone_of
 from .terms import ITEM, Path, Symbol, Term
 from .type_paths import validated_types
-from .verdicts import ProgramModel
 
 _DEFAULTS = {"int": 1, "real": Fraction(1), "atom": "x", "size": 0, v.MAP: True}
 

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import hashlib
+from itertools import accumulate, islice
 
+from ..verify.model_cache import ModelCache
+from .limits import CACHED_REPLY_BYTES
 from .solver import Solver
 
 Replies = dict[str, tuple[str, int]]
@@ -11,11 +14,24 @@ Replies = dict[str, tuple[str, int]]
 
 
 class ReplyCache:
-    """Makes solvers that share the replies of an `earlier` run, and note those that they use."""
+    """Makes solvers that share the replies of `earlier` runs, and note those that they use.
 
-    def __init__(self, earlier: Replies) -> None:
-        self.earlier = earlier
+    Each `topic` has its own entry in the cache.
+    """
+
+    def __init__(self, cache: ModelCache | None, topic: str) -> None:
+        self._cache, self._key = cache or ModelCache(), f"the replies of the solver about {topic}"
+        self.earlier: Replies = self._cache.results.get(self._key, {})
         self.used: Replies = {}
+
+    def save(self) -> None:
+        """Store the replies that were used, and as many of the most recent others as fit."""
+        if self.used.keys() <= self.earlier.keys():
+            return
+        replies = self.used | self.earlier
+        sizes = accumulate(len(key) + len(text) for key, (text, _) in replies.items())
+        count = sum(size <= CACHED_REPLY_BYTES for size in sizes)
+        self._cache.store(self._key, dict(islice(replies.items(), count)))
 
     def __call__(self) -> Solver:
         return _CachingSolver(self)

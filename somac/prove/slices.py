@@ -14,9 +14,9 @@ from ..manifest import Manifest
 from ..resolve.policies import policies_of
 from ..resolve.routes import START_HOOKS
 from . import terms as t
+from .program_model import ProgramModel
 from .properties import Property
 from .steps import Step, cone_of
-from .verdicts import ProgramModel
 
 
 def digest_of(*parts: object) -> str:

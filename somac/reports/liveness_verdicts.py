@@ -17,6 +17,7 @@ from ..manifest import Manifest
 from ..resolve.bodies import Body
 from ..verify.finding_messages import entity_noun, with_article
 from ..verify.handler_graph import EffectiveMachine
+from ..verify.model_cache import ModelCache
 from ..verify.properties import TemporalProperty
 from ..verify.report import PropertyVerdict, TemporalResults, VerifyReport
 from ..verify.waiting_states import LIVENESS, clients_remark, route_names, waiting_states
@@ -33,19 +34,30 @@ ASSUMPTIONS = (
 _NO_DEADLOCK = TemporalProperty("deadlock_free")
 
 
-def with_liveness(report: VerifyReport, program: Program, manifest: Manifest) -> VerifyReport:
+def with_liveness(
+    report: VerifyReport, program: Program, manifest: Manifest, cache: ModelCache | None = None
+) -> VerifyReport:
     """Return the report with the liveness of a program that compiles decided for its runs."""
-    model, temporal, diagnostics = None, [], list(report.diagnostics)
-    for results in report.temporal:
-        machine = results.effective
-        if machine and machine.owner.program is program and machine.is_automatic:
-            from ..prove.liveness import LivenessModel  # imports z3 and the runtime
+    temporal, diagnostics = list(report.temporal), list(report.diagnostics)
+    machines = {
+        at: machine
+        for at, machine in enumerate(results.effective for results in temporal)
+        if machine and machine.owner.program is program and machine.is_automatic
+    }
+    if not machines:
+        return report
+    from ..prove.liveness import LivenessModel  # imports z3 and the runtime
+    from ..prove.program_model import model_of
+    from ..prove.reply_cache import ReplyCache
 
-            model = model or LivenessModel(program, manifest)
-            judge = _Judge(model, manifest, machine, results)
-            results = replace(results, verdicts=tuple(map(judge.decide, results.verdicts)))
-            diagnostics += (*judge.notes, *judge.outliving_jobs())
-        temporal.append(results)
+    replies = ReplyCache(cache, "liveness")
+    model = LivenessModel(model_of(program, manifest), replies())
+    for at, machine in machines.items():
+        judge = _Judge(model, manifest, machine, temporal[at])
+        verdicts = tuple(map(judge.decide, temporal[at].verdicts))
+        temporal[at] = replace(temporal[at], verdicts=verdicts)
+        diagnostics += (*judge.notes, *judge.outliving_jobs())
+    replies.save()
     return replace(report, temporal=tuple(temporal), diagnostics=tuple(diagnostics))
 
 

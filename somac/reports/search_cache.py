@@ -80,8 +80,7 @@ class SearchCache:
                 if finding.prop in self._keys.keys() - self.open and not finding.is_malformed:
                     entry = self._entry(finding, finding.prop in proved)
                     entry["failures"] = result.failures
-                    self._cache.results[self._keys[finding.prop]] = entry
-                    self._cache.changed = True
+                    self._cache.store(self._keys[finding.prop], entry)
         return tuple(self._restored(x) if x.prop in self.open else x for x in findings)
 
     def _entry(self, finding: TracedFinding, is_proved: bool) -> dict[str, Any]:

@@ -76,7 +76,7 @@ def with_verdicts(
     if not required_only or any("proved" in x.node.annotations for x in policies_of(ruled)):
         if on_verdict and policies_of(ruled):
             on_verdict("the policies", "verifying")
-        report = _with_policies(report, ruled, manifest, budget)
+        report = _with_policies(report, ruled, manifest, budget, cache)
     if found.timed_out and TIMED_OUT not in report.advice:
         report = replace(report, advice=(*report.advice, TIMED_OUT))
     judge = _Judge(ruled, manifest, proofs)
@@ -92,7 +92,11 @@ def with_verdicts(
 
 
 def _with_policies(
-    report: VerifyReport, program: Program, manifest: Manifest, budget: SearchBudget | None
+    report: VerifyReport,
+    program: Program,
+    manifest: Manifest,
+    budget: SearchBudget | None,
+    cache: ModelCache | None,
 ) -> VerifyReport:
     """Add the verdicts on policies."""
     if not policies_of(program):
@@ -101,7 +105,7 @@ def _with_policies(
     from .policy_verdicts import policy_verdicts
 
     budget = budget or SearchBudget()
-    results, warnings, notes = policy_verdicts(program, manifest, budget)
+    results, warnings, notes = policy_verdicts(program, manifest, budget, cache)
     if budget.pace.timed_out:
         notes.append(TIMED_OUT)
     judge, findings = _Judge(program, manifest, {}), list(report.findings)

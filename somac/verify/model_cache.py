@@ -41,6 +41,11 @@ class ModelCache:
         """The results that did not come from `more`; only these need to be saved."""
         return {key: compute for key, compute in self.results.items() if key not in self._given}
 
+    def store(self, key: str, result: Any) -> None:
+        """Add or replace a result. It becomes the newest, which a full cache drops last."""
+        self.results.pop(key, None)
+        self.results[key], self.changed = result, True
+
     def recall(self, cache_key: Sequence[Any], compute: Callable[[], Any]) -> Any:
         """Return the cached result for `cache_key`, calling `compute` on a miss."""
         key = json.dumps(cache_key, separators=(",", ":"))
@@ -48,8 +53,7 @@ class ModelCache:
             self._given, self.more = self.more(), None
             self.results = {**self._given, **self.results}
         if key not in self.results:
-            self.results[key] = compute()
-            self.changed = True
+            self.store(key, compute())
         return self.results[key]
 
 

@@ -31,13 +31,14 @@ from somac.prove.axioms import axioms
 from somac.prove.execution import stored_row
 from somac.prove.functions import is_time, rank
 from somac.prove.keys import tuple_of
+from somac.prove.program_model import ProgramModel
 from somac.prove.properties import KEY
 from somac.prove.prover import Effort
 from somac.prove.queries import GOAL, Fact, script_of
 from somac.prove.solver import Solver
 from somac.prove.state import BEFORE, WRITTEN, Layer, State, written
 from somac.prove.steps import Step
-from somac.prove.verdicts import ProgramModel, Verdicts
+from somac.prove.verdicts import Verdicts
 from somac.verify.data_rules import as_handlers
 from somart.core.base.editions import LATEST
 from somart.core.values import Variant

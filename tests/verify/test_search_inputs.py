@@ -7,7 +7,7 @@ from somac.explore.results import Lead
 from somac.load import load_text
 from somac.manifest import Manifest
 from somac.prove.bounded_search import committing_calls
-from somac.prove.verdicts import ProgramModel
+from somac.prove.program_model import ProgramModel
 
 pytestmark = pytest.mark.slow
 BANK = """cell type Transfer { from: String, to: String, amount: Int, fee: Int? }

@@ -7,7 +7,8 @@ from somac.check import check
 from somac.cli.commands import invoke
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
-from somac.prove.verdicts import Effort, ProgramModel, Verdicts
+from somac.prove.program_model import ProgramModel
+from somac.prove.verdicts import Effort, Verdicts
 from somac.reports import liveness_verdicts
 from somac.verify import verify
 from somac.verify.report import verdict_of
