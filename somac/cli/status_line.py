@@ -13,6 +13,16 @@ from typing import Any, Self, TextIO, cast
 UPDATE_SECONDS = 0.2
 _ERASE = "\r\033[K"
 _DEFAULT_COLUMNS = 80
+_WRITING = threading.RLock()  # reentrant, because a signal handler may print
+
+if sys.platform != "win32":  # A process that is forked during a write would inherit locked streams.
+    os.register_at_fork(
+        before=_WRITING.acquire, after_in_parent=_WRITING.release, after_in_child=_WRITING.release
+    )
+
+
+class _Updater(threading.Thread):
+    is_fork_safe = True  # see `somac/prove/workers.py`
 
 
 class StatusLine:
@@ -25,11 +35,10 @@ class StatusLine:
         self._delay = delay
         self._terminal = sys.stderr
         self._texts: list[Callable[[], object]] = []
-        self._lock = threading.RLock()  # a signal handler may print
         self._is_drawn = False
         self._is_mid_line = False
         self._done = threading.Event()
-        self._thread = threading.Thread(target=self._update, daemon=True)
+        self._thread = _Updater(target=self._update, daemon=True)
         self._redirections = ExitStack()
 
     def __enter__(self) -> Self:
@@ -57,7 +66,7 @@ class StatusLine:
 
     def write(self, stream: TextIO, text: str) -> int:
         """Write the command's own output. The line stays hidden until that ends in a newline."""
-        with self._lock:
+        with _WRITING:
             self._draw("")
             if text:
                 self._is_mid_line = not text.endswith("\n")
@@ -68,7 +77,7 @@ class StatusLine:
         self._done.wait(self._delay)
         while not self._done.wait(UPDATE_SECONDS):
             text = "".join(str(describe()) for describe in self._texts[-1:])
-            with self._lock:
+            with _WRITING:
                 if not self._is_mid_line:
                     self._draw(text and f"{text} … {time.monotonic() - started:.0f} s")
 

@@ -38,7 +38,8 @@ class PriorResults(Frozen):
     `solve` returns more for the properties that remain open, and under "" calls that may commit
     for the handlers that never have. `on_violation` gets each property as soon as it is violated.
     With `prove`, a short search comes first. It gets the names of the properties that this has
-    violated, and returns what is known for the main search.
+    violated, and returns what is known for the main search. `prove_quickly` gets those names
+    after its first rounds, and returns the properties that the other rounds can skip.
     """
 
     proved: Collection[str] = ()
@@ -49,6 +50,7 @@ class PriorResults(Frozen):
     solve: Callable[[Collection[str], Handlers], Candidates] | None = None
     on_violation: Callable[[str], None] | None = None
     prove: Callable[[Collection[str]], PriorResults] | None = None
+    prove_quickly: Callable[[Collection[str]], Collection[str]] | None = None
 
 
 class SearchBounds(Frozen):

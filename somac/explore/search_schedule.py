@@ -49,8 +49,10 @@ FOR_PROPERTIES = (
     SearchRound(NEAR, 0, 4, edges=True),
     SearchRound(GUIDED, 0),
 )
-BEFORE_PROOFS = (SearchRound(NEAR, 0.05), *[SearchRound(GUIDED, 0.15)] * 6)
-"""The rounds before the prover runs, which would spend most of its time on false properties.
+BEFORE_PROOFS = (SearchRound(NEAR, 0.05), SearchRound(GUIDED, 0.15))
+"""The rounds for all properties, which would also expose a false proof."""
+BEFORE_LEMMAS = (SearchRound(GUIDED, 0.15),) * 5
+"""The rounds before the prover searches for lemmas, which takes longest for false properties.
 
 They are short, because a violation is announced when its round ends.
 """

@@ -115,6 +115,11 @@ class Frozen(metaclass=FrozenType):
         if given:
             raise TypeError(f"{cls.__name__}() got unexpected arguments: {', '.join(given)}")
 
+    def __setstate__(self, state: tuple[None, dict[str, Any]]) -> None:
+        """Restore the fields of an instance that another process has pickled."""
+        for name, value in state[1].items():
+            object.__setattr__(self, name, value)
+
     def __setattr__(self, name: str, value: object) -> None:
         raise FrozenInstanceError(f"cannot assign to field {name!r}")
 

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.decimals import has_decimals
+from ..frontend.program import Program
 from ..frontend.source import Span
 from ..manifest import Manifest
+from ..resolve.bodies import Body
+from ..resolve.callgraph import call_graph
 from ..resolve.policies import policies_of
 from ..resolve.routes import START_HOOKS
 from . import terms as t
@@ -23,32 +26,23 @@ def digest_of(*parts: object) -> str:
     return hashlib.sha256(repr(parts).encode("utf-8", "surrogatepass")).hexdigest()
 
 
-class ProgramSlice:
-    """Properties that may help to prove each other, and the code that writes their `cone`.
+class CodeSlice:
+    """The declarations of a program, with the code that some `roots` reach and the named rules.
 
     The `digest` ignores layout, tests and all other code. A span is cached as its index in
     `spans`, which stays the same if the code moves.
     """
 
-    def __init__(
-        self, model: ProgramModel, manifest: Manifest, properties: list[Property], cone: set[str]
-    ) -> None:
-        context, program = model.context, model.context.program
-        self.properties, self.names = properties, {one.name for one in properties}
-        steps = [x for x in model.steps if any(w.table.name in cone for w in x.run.now.writes)]
-        roots = [x for x in context.graph.bodies if x.kind == "rule" or x.name in START_HOOKS]
-        roots += (step.body for step in steps if step.body is not None)
-        roots += (policy.body for policy in policies_of(program))
-        needed = {id(body.root) for body in context.graph.reachable(roots)}
+    def __init__(self, program: Program, roots: Iterable[Body], rules: Collection[str]) -> None:
+        graph = call_graph(program)
+        always = [x for x in graph.bodies if x.kind == "rule" or x.name in START_HOOKS]
+        always += (policy.body for policy in policies_of(program))
+        needed = {id(body.root) for body in graph.reachable([*always, *roots])}
 
         def is_needed(section: n.Section) -> bool:
             if isinstance(section, n.Handler | n.Every | n.After | n.Test):
                 return id(section.body) in needed
-            return (
-                not isinstance(section, n.DataRule)
-                or section.enforced
-                or section.name in self.names
-            )
+            return not isinstance(section, n.DataRule) or section.enforced or section.name in rules
 
         cells = [
             replace(cell, sections=tuple(filter(is_needed, cell.sections)))
@@ -57,10 +51,7 @@ class ProgramSlice:
         ]
         nodes = [node for cell in cells for node in walk(cell)]
         digits = [node.digits for node in nodes if isinstance(node, n.Float)]
-        entries = [(step.name, step.is_call, _rights(step)) for step in steps]
-        settings = program.edition, has_decimals(program), manifest.verify, manifest.serve.types
-        listed, names = sorted(context.fully_listed), sorted(self.names)
-        self.digest = digest_of(cells, digits, entries, settings, listed, names)
+        self.digest = digest_of(cells, digits, program.edition, has_decimals(program))
         self.spans = [node.span for node in nodes]
 
     def index_of(self, span: Span | None) -> int | None:
@@ -72,6 +63,20 @@ class ProgramSlice:
             if other.start <= span.start and span.end <= other.end
         )
         return min(around, default=(0, None))[1]
+
+
+class ProgramSlice(CodeSlice):
+    """Properties that may help to prove each other, and the code that writes their `cone`."""
+
+    def __init__(
+        self, model: ProgramModel, manifest: Manifest, properties: list[Property], cone: set[str]
+    ) -> None:
+        self.properties, self.names = properties, {prop.name for prop in properties}
+        steps = [x for x in model.steps if any(w.table.name in cone for w in x.run.now.writes)]
+        super().__init__(model.context.program, (x.body for x in steps if x.body), self.names)
+        entries = [(step.name, step.is_call, _rights(step)) for step in steps]
+        settings = manifest.verify, manifest.serve.types, sorted(model.context.fully_listed)
+        self.digest = digest_of(self.digest, entries, settings, sorted(self.names))
 
 
 def _rights(step: Step) -> object:

@@ -1,4 +1,4 @@
-"""Caches the result of the search for each property, by its slice, tests and Python code."""
+"""Caches the result of the search for each property, by its slice and the further inputs."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from ..explore.explorer import ExplorationResult
 from ..explore.results import Candidates
 from ..explore.trace_step import parse_call
 from ..frontend.program import Program
+from ..manifest import Manifest
 from ..prove.slices import ProgramSlice, digest_of
 from ..resolve.callgraph import call_graph
 from ..resolve.python_modules import find_module, folder_of, own_files, python_calls
@@ -31,11 +32,14 @@ class SearchCache:
     """
 
     def __init__(
-        self, program: Program, slices: Sequence[ProgramSlice], cache: ModelCache | None
+        self,
+        program: Program,
+        manifest: Manifest,
+        slices: Sequence[ProgramSlice],
+        cache: ModelCache | None,
     ) -> None:
         self._cache = ModelCache() if cache is None else cache
-        tests = [body.root for body in call_graph(program).bodies if body.is_test]
-        inputs = digest_of(tests, _python_code(program))
+        inputs = search_inputs(program, manifest)
         self._slices = {name: part for part in slices for name in sorted(part.names)}
         self._keys = {x: f"search {part.digest} {inputs} {x}" for x, part in self._slices.items()}
         entries = {name: self._cache.results.get(key) for name, key in self._keys.items()}
@@ -99,6 +103,12 @@ class SearchCache:
         location = finding.declared if entry.get("span") is None else spans[entry["span"]]
         fields = {name: entry[name] for name in _FIELDS}
         return replace(finding, location=location, steps=tuple(entry["steps"]), **fields)
+
+
+def search_inputs(program: Program, manifest: Manifest) -> str:
+    """Return a digest of what a search depends on, apart from the code that it runs."""
+    tests = [body.root for body in call_graph(program).bodies if body.is_test]
+    return digest_of(tests, replace(manifest, source=None), _python_code(program))
 
 
 def _python_code(program: Program) -> list[object]:

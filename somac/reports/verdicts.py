@@ -6,6 +6,7 @@ A violation that the explorer has replayed always wins over a proof.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
     from ..explore import SearchBudget
     from ..explore.counterexample_report import TracedFinding
     from ..prove.results import Obstacle, Proof
+    from .policy_verdicts import PolicyVerdicts
 
 Remark = tuple[str, str]
 Listener = Callable[[str, str], None]
@@ -66,17 +68,25 @@ def with_verdicts(
     if errors:
         return replace(report, diagnostics=(*report.diagnostics, *errors))
     on_verdict = on_verdict if _rules(ruled)[1:] else None
-    if has_properties(ruled, manifest):
-        from .rule_verification import RuleVerification  # imports the prover
+    policies = policies_of(ruled)
+    is_wanted = not required_only or any("proved" in x.node.annotations for x in policies)
+    with ExitStack() as work:
+        of_policies = None
+        if policies and is_wanted:
+            from .policy_verification import policy_verification  # imports the prover
 
-        found, proofs = RuleVerification(ruled, manifest, budget, cache, on_verdict).run()
-    else:
-        found, proofs = explore(program, manifest, budget, PriorResults()), {}
-    # The rules come first, because their results are shown at once.
-    if not required_only or any("proved" in x.node.annotations for x in policies_of(ruled)):
-        if on_verdict and policies_of(ruled):
-            on_verdict("the policies", "verifying")
-        report = _with_policies(report, ruled, manifest, budget, cache)
+            of_policies = work.enter_context(policy_verification(ruled, manifest, budget, cache))
+        # The rules come first, because their results are shown at once.
+        if has_properties(ruled, manifest):
+            from .rule_verification import RuleVerification  # imports the prover
+
+            found, proofs = RuleVerification(ruled, manifest, budget, cache, on_verdict).run()
+        else:
+            found, proofs = explore(program, manifest, budget, PriorResults()), {}
+        if of_policies is not None:
+            if on_verdict:
+                on_verdict("the policies", "verifying")
+            report = _with_policies(report, ruled, manifest, of_policies())
     if found.timed_out and TIMED_OUT not in report.advice:
         report = replace(report, advice=(*report.advice, TIMED_OUT))
     judge = _Judge(ruled, manifest, proofs)
@@ -92,22 +102,10 @@ def with_verdicts(
 
 
 def _with_policies(
-    report: VerifyReport,
-    program: Program,
-    manifest: Manifest,
-    budget: SearchBudget | None,
-    cache: ModelCache | None,
+    report: VerifyReport, program: Program, manifest: Manifest, verdicts: PolicyVerdicts
 ) -> VerifyReport:
     """Add the verdicts on policies."""
-    if not policies_of(program):
-        return report
-    from ..explore import SearchBudget
-    from .policy_verdicts import policy_verdicts
-
-    budget = budget or SearchBudget()
-    results, warnings, notes = policy_verdicts(program, manifest, budget, cache)
-    if budget.pace.timed_out:
-        notes.append(TIMED_OUT)
+    results, warnings, notes = verdicts
     judge, findings = _Judge(program, manifest, {}), list(report.findings)
     for found, proof in results:
         remarks = tuple(_hints(proof.obstacle) if proof.obstacle else _proof_remarks(proof, False))

@@ -1,0 +1,201 @@
+"""After an edit, `soma verify` repeats only the work that depends on it, with the same report."""
+
+from __future__ import annotations
+
+import json
+import os
+import threading
+from dataclasses import replace
+
+import pytest
+from verify_programs import manifest_of
+
+from somac.check import check
+from somac.cli import result_cache
+from somac.cli.status_line import StatusLine
+from somac.explore import SearchBudget, explore
+from somac.explore.access_search import find_faults
+from somac.explore.guided_search import GuidedSearch
+from somac.frontend.diagnostics import Severity
+from somac.load import load_text
+from somac.prove import program_model, workers
+from somac.prove.prover import Prover
+from somac.prove.solver import Solver
+from somac.reports.liveness_verdicts import with_liveness
+from somac.reports.verdicts import with_verdicts
+from somac.verify import verify
+from somac.verify.json_report import json_report
+from somac.verify.model_cache import ModelCache
+from somac.verify.report import verdict_of
+from somart.core.protocols.capabilities import delivers
+
+pytestmark = pytest.mark.slow
+
+SHOP = """
+const FEE = 0
+cell type Payment { cents: Int [ge(0)] }
+cell Shop {
+    memory {
+        paid: Map<String, Int> [persistent]
+        bans: Map<String, Bool> [persistent]
+        notes: Map<String, Int> [persistent]
+    }
+    state order [rows(paid)] { initial: new  new -> paying -> done }
+    rule "positive" for cents in paid { cents >= 0 }
+    policy "own ban" [read] for (user, ban) in bans { user == caller.user }
+    policy "admins ban" [write] for ban in bans { contains(caller.roles, "admin") }
+    policy "anybody pays" for cents in paid { true }
+    policy "own note" for (user, note) in notes { user == caller.user }
+    on ban(user: String) [POST "/bans", role(admin)] { bans.set(user, true) }
+    on pay(id: String, payment: Payment, req: Request) [POST "/orders/{id}", user] {
+        require !bans.has(req.user) else 403 "banned"
+        paid.set(id, _net(payment.cents))
+        transition(id, "paying")
+    }
+    on _net(cents: Int) -> Int { cents - FEE }
+    after 1min in paying { _close(_id) }
+    on _close(id: String) { transition(id, "done") }
+    on note(req: Request) [POST "/notes", user] { notes.set(req.user, 1) }
+    on version() [GET "/version"] { 1 }
+}
+"""
+TOML = '[verify]\neventually = ["done"]\n'
+RULE, POLICY, LIVENESS = "positive", 'policy "own ban"', "eventually"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def short_searches_on_one_core():
+    def of_rules(program, manifest, _, prior):
+        return explore(program, manifest, SearchBudget(600, 600, states=60), prior)
+
+    def of_policies(*args):
+        return find_faults(*args[:-1], replace(args[-1], seconds=0.1))
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("somac.explore.explore", of_rules)
+        patch.setattr("somac.reports.policy_verdicts.find_faults", of_policies)
+        patch.setattr(workers, "WORKERS", 1)
+        yield
+
+
+def verified(source, cache, toml=TOML):
+    """Return the JSON report, and the names of the properties that are not proved."""
+    program, manifest = load_text(source, "shop.cell", edition="2028").program, manifest_of(toml)
+    assert not [x.message for x in check(program, manifest) if x.severity is Severity.ERROR]
+    report = with_liveness(verify([program], manifest, delivers), program, manifest, cache)
+    report = with_verdicts(report, program, manifest, cache=cache)
+    unproved = {x.prop for x in report.findings if x.prop and x.verdict != "proved"}
+    unproved |= {x.prop.kind for x in report.verdicts if x.prop and verdict_of(x) != "proved"}
+    return json_report(report), unproved
+
+
+@pytest.fixture(scope="module")
+def first_run(short_searches_on_one_core):
+    report, unproved = verified(SHOP, cache := ModelCache())
+    assert not unproved
+    return report, json.dumps(cache.results)
+
+
+@pytest.fixture
+def warm(first_run):
+    return ModelCache(json.loads(first_run[1]))
+
+
+def calls_of(monkeypatch, owner, name):
+    """Return a list that gets the arguments of each call of a function."""
+    calls, original = [], getattr(owner, name)
+    monkeypatch.setattr(owner, name, lambda *args: calls.append(args) or original(*args))
+    return calls
+
+
+EDITS = {
+    "handler": ("_net(payment.cents)", "_net(payment.cents) - 1", RULE),
+    "helper": ("cents - FEE", "FEE - cents", RULE),
+    "type": ("Int [ge(0)]", "Int [ge(-1)]", RULE),
+    "constant": ("FEE = 0", "FEE = 1", RULE),
+    "policy": ("in bans { user == caller.user }", "in bans { user != caller.user }", POLICY),
+    "handler under a policy": ("has(req.user)", "has(id)", POLICY),
+    "helper of a timeout": (
+        '{ transition(id, "done") }',
+        '{ if id != "a" { transition(id, "done") } }',
+        LIVENESS,
+    ),
+    "rule in soma.toml": (
+        "[verify]",
+        '[verify]\nonce = ["* -> paying"]\nat_most_one = ["done"]',
+        "at most one done",
+    ),
+    "property in soma.toml": ('eventually = ["done"]', 'never = ["done"]', "never"),
+}
+
+
+@pytest.mark.parametrize("edit", EDITS)
+def test_an_edit_gets_the_report_of_a_cold_run(edit, warm):
+    old, new, broken = EDITS[edit]
+    source, toml = SHOP.replace(old, new), TOML.replace(old, new)
+    report, unproved = verified(source, warm, toml)
+    assert unproved == {broken}
+    assert report == verified(source, ModelCache(), toml)[0]
+
+
+def test_loose_types_in_the_manifest_end_a_cached_proof(warm):
+    assert RULE in verified(SHOP, warm, TOML + '[serve]\ntypes = "loose"\n')[1]
+
+
+def test_an_edit_of_a_query_needs_no_solver_and_no_search(warm, first_run, monkeypatch):
+    monkeypatch.delattr(Solver, "_send")
+    monkeypatch.delattr(GuidedSearch, "run")
+    monkeypatch.delattr("somac.reports.policy_verdicts.find_faults")
+    assert verified(SHOP.replace("{ 1 }", "{ 2 }"), warm)[0] == first_run[0]
+
+
+def test_the_solver_sees_only_the_edited_handler(warm, monkeypatch):
+    sent = calls_of(monkeypatch, Solver, "_send")
+    assert not verified(
+        SHOP.replace(
+            "{ _close(_id) }", "{ if 7001 > len(_id) { _close(_id) } else { _close(_id) } }"
+        ),
+        warm,
+    )[1]
+    assert {"7001" in commands for _, commands in sent if "(pop 2)" in commands} <= {True}
+
+
+def test_a_program_is_translated_once_and_its_proved_rules_are_searched_once(monkeypatch):
+    translations = calls_of(monkeypatch, program_model, "translate_steps")
+    searches = calls_of(monkeypatch, GuidedSearch, "run")
+    verified(SHOP, None)
+    assert (len(translations), len(searches)) == (1, 1)
+
+
+@pytest.fixture
+def two_cores(monkeypatch):
+    monkeypatch.setattr(workers, "WORKERS", 2)
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _: {0, 1})
+    others = threading.active_count() - 1  # of the test runner
+    monkeypatch.setattr(threading, "active_count", lambda: len(threading.enumerate()) - others)
+
+
+@pytest.mark.usefixtures("two_cores")
+def test_a_second_core_gives_the_same_report_and_cache(first_run, monkeypatch):
+    proofs = calls_of(monkeypatch, Prover, "prove")
+    assert verified(SHOP, cache := ModelCache())[0] == first_run[0]
+    assert json.loads(json.dumps(cache.results)) == json.loads(first_run[1])
+    assert not proofs  # Those of the policies ran in another process.
+
+
+@pytest.mark.usefixtures("two_cores")
+def test_background_work_keeps_shared_objects_and_survives_a_crash():
+    shared, parent = object(), os.getpid()
+    with StatusLine(60), workers.in_background(lambda: (shared, os.getpid()), [shared]) as result:
+        returned, process = result()
+    assert returned is shared
+    assert process != parent
+    with workers.in_background(lambda: os.getpid() == parent or os._exit(1), ()) as result:
+        assert result() is True
+
+
+def test_a_full_cache_drops_its_oldest_results(monkeypatch, tmp_path):
+    monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path))
+    monkeypatch.setattr(result_cache, "ENTRY_BYTES_MAX", 100)
+    result_cache.store_model_results(dict.fromkeys("abc", "x" * 40))
+    assert list(result_cache.load_model_results()) == ["b", "c"]
