@@ -417,14 +417,15 @@ class _CallCost:
 
 
 def _query_cost(costs: ProgramCosts, run: Run) -> Cost:
-    found = _either(_QueryCost(costs, case).cost() for case in costs.cases(run))
+    lambdas: dict[object, Cost] = {}
+    total = _either(_QueryCost(costs, case, lambdas).cost() for case in costs.cases(run))
     for pipeline in run.pipelines:
         if pipeline.source and pipeline.policies and costs.is_restricted:
-            found = _with_policy_filters(costs, pipeline.source.slot, pipeline.policies, found)
+            total = _with_policy_filters(costs, pipeline.source.slot, pipeline.policies, total)
         if pipeline.source is None:
             size = costs.calls[pipeline.instance].amounts.of(pipeline.read).size
-            found |= _lambdas(costs, pipeline, size, skipped=0)
-    return found
+            total |= _lambdas(costs, pipeline, size, skipped=0)
+    return total
 
 
 def _with_policy_filters(
@@ -468,34 +469,38 @@ def _is_flag(comparison: q.Comparison) -> bool:
 
 
 class _QueryCost:
-    """The cost of one case of a query."""
+    """The cost of one case of a query. Its cases share the costs of their `lambdas`."""
 
-    def __init__(self, costs: ProgramCosts, case: Case) -> None:
+    def __init__(self, costs: ProgramCosts, case: Case, lambdas: dict[object, Cost]) -> None:
+        self._lambdas = lambdas
         self._costs, self._case, self._slot = costs, case, case.source.slot
         self._plan: Plan = costs.plans.plan(case)
         self._route, self._read = self._plan.routes[0], case.pipeline.read
 
     def cost(self) -> Cost:
         pipeline, route = self._case.pipeline, self._route
-        found = self._reads()
+        total = self._reads()
         is_streamed = bool(pipeline.stages) and pipeline.stages[-1][1].method == "response"
-        if is_streamed and found.growth and (route.sorts or self._plan.order == ()):
+        if is_streamed and total.growth and (route.sorts or self._plan.order == ()):
             text = f"grows with the rows of {self._slot[1].name} that it streams"
-            found = _unbounded(Growth.KEY, text, self._read)
-        for symbol in () if found.growth else found.rows.open:
-            found += _unbounded(Growth.KEY, f"grows with {symbol.text}", self._read)
-        rows = ONE if found.growth else found.rows
+            total = _unbounded(Growth.KEY, text, self._read)
+        for symbol in () if total.growth else total.rows.open:
+            total += _unbounded(Growth.KEY, f"grows with {symbol.text}", self._read)
+        rows = ONE if total.growth else total.rows
         filters = [step.name for step in pipeline.steps[: self._plan.head]].count("filter")
         is_trusted = route.exact and all(one.index for one in route.accesses or ())
-        found += _lambdas(self._costs, pipeline, rows, filters * is_trusted)
+        key = id(pipeline), repr(rows), filters * is_trusted
+        if key not in self._lambdas:
+            self._lambdas[key] = _lambdas(self._costs, pipeline, rows, filters * is_trusted)
+        total += self._lambdas[key]
         if self._case.is_restricted:
-            found += self._costs.of_policies((one.policy for one in pipeline.policies), rows)
+            total += self._costs.of_policies((one.policy for one in pipeline.policies), rows)
         if self._plan.indexes and (scan := self._costs.missing_index(self._slot[1], self._read)):
             capacity = capacity_of(self._slot)
-            found += Cost(Bound.of(capacity)) if capacity else scan
-        found += self._counted_entries()
+            total += Cost(Bound.of(capacity)) if capacity else scan
+        total += self._counted_entries()
         is_log = self._case.source.part == "list"
-        return found + self._costs.reads(self._slot, ONE, ONE) if is_log else found
+        return total + self._costs.reads(self._slot, ONE, ONE) if is_log else total
 
     def _counted_entries(self) -> Cost:
         """Return the work of a count. The store knows only the size of a whole slot."""

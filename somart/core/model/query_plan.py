@@ -6,7 +6,8 @@ The compiler calls it to derive indexes and cost verdicts, and puts its choices 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from functools import lru_cache
 from typing import NamedTuple
 
 from .query import (
@@ -403,7 +404,8 @@ def _is_wider(route: Route, other: Route | None) -> bool:
     return any(one.merit < narrow.merit for one, narrow in pairs)
 
 
-def _fixed(clause: Clause) -> dict[str, int]:
+@lru_cache(maxsize=1024)  # A clause is compared with each index, in each order.
+def _fixed(clause: Clause) -> Mapping[str, int]:
     """Return the equalities that one index can serve together, in the order of its columns."""
     found: dict[str, int] = {}
     for at, (column, op) in sorted(enumerate(clause), key=lambda one: one[1][1] == IN):
@@ -452,13 +454,14 @@ def _table_access(key: Columns, clause: Clause, order: Columns | None) -> Access
 
 
 def _index_access(index: Index, clause: Clause, order: Columns | None) -> Access | None:
+    start = len(index.columns) - len(order or ())
+    if order is not None and (start < 0 or index.columns[start:] != order):
+        return None
     equal, bounds = _range(index.columns, clause)
     if any(has_items(column) or is_state(column) for column in index.columns[len(equal) :]):
         return None
-    if order is not None:
-        start = len(index.columns) - len(order)
-        if not 0 <= start <= len(equal) or index.columns[start:] != order:
-            return None
+    if order is not None and start > len(equal):
+        return None
     rest = _fallible(clause, equal + bounds)
     checked = []
     for column in index.checked:
