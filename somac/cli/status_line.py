@@ -10,12 +10,14 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout, suppress
 from typing import Any, Self, TextIO, cast
 
+from somart.core.base.system import IS_LINUX
+
 UPDATE_SECONDS = 0.2
 _ERASE = "\r\033[K"
 _DEFAULT_COLUMNS = 80
 _WRITING = threading.RLock()  # reentrant, because a signal handler may print
 
-if sys.platform != "win32":  # A process that is forked during a write would inherit locked streams.
+if IS_LINUX:  # A process that is forked during a write would inherit locked streams.
     os.register_at_fork(
         before=_WRITING.acquire, after_in_parent=_WRITING.release, after_in_child=_WRITING.release
     )

@@ -116,7 +116,7 @@ class Frozen(metaclass=FrozenType):
             raise TypeError(f"{cls.__name__}() got unexpected arguments: {', '.join(given)}")
 
     def __setstate__(self, state: tuple[None, dict[str, Any]]) -> None:
-        """Restore the fields of an instance that another process has pickled."""
+        """Restore the fields of an instance that another process has sent."""
         for name, value in state[1].items():
             object.__setattr__(self, name, value)
 

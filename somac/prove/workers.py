@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import io
 import multiprocessing
 import os
-import pickle
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
@@ -49,11 +47,10 @@ def in_parallel(work: Callable[[T], R], tasks: Sequence[T], lost: R) -> Iterator
 
 
 @contextmanager
-def in_background(work: Callable[[], R], shared: Sequence[object]) -> Iterator[Callable[[], R]]:
+def in_background(work: Callable[[], R]) -> Iterator[Callable[[], R]]:
     """Begin the work on another core, and yield a function that returns its result.
 
-    Without another core, or if that process dies, the function does the work itself. The result
-    refers to the `shared` objects, and to copies of all others.
+    Without another core, or if that process dies, the function does the work itself.
     """
     if _usable_cores() < 2:
         yield work
@@ -64,7 +61,7 @@ def in_background(work: Callable[[], R], shared: Sequence[object]) -> Iterator[C
             return worker.result()
         return work()
 
-    with closing(_Worker(lambda _: work(), shared)) as worker:
+    with closing(_Worker(lambda _: work())) as worker:
         worker.begin(0)
         yield result
 
@@ -82,8 +79,8 @@ def _usable_cores() -> int:
 class _Worker(Generic[R]):
     """A process that does one numbered task after another. A fork for each would cost more."""
 
-    def __init__(self, work: Callable[[int], R], shared: Sequence[object] = ()) -> None:
-        self._work, self._shared = work, {id(item): item for item in shared}
+    def __init__(self, work: Callable[[int], R]) -> None:
+        self._work = work
         forks = multiprocessing.get_context("fork")
         self.connection, other_end = forks.Pipe()
         self._process = forks.Process(target=self._serve, args=(other_end,), daemon=True)
@@ -94,39 +91,17 @@ class _Worker(Generic[R]):
         self.connection.close()  # so that this process ends if the parent is killed
         with suppress(KeyboardInterrupt, *_LOST):
             while True:
-                data = io.BytesIO()
-                _Pickler(data, self._shared).dump(self._work(parent.recv()))
-                parent.send_bytes(data.getvalue())
+                parent.send(self._work(parent.recv()))
 
     def begin(self, number: int) -> None:
         with suppress(*_LOST):  # `result` reports that
             self.connection.send(number)
 
     def result(self) -> R:
-        result: R = _Unpickler(self.connection.recv_bytes(), self._shared).load()
+        result: R = self.connection.recv()
         return result
 
     def close(self) -> None:
         self._process.kill()
         self._process.join()
         self.connection.close()
-
-
-class _Pickler(pickle.Pickler):
-    """Writes only the ids of the shared objects, which a fork has left unchanged."""
-
-    def __init__(self, file: io.BytesIO, shared: dict[int, object]) -> None:
-        super().__init__(file)
-        self._shared = shared
-
-    def persistent_id(self, item: object) -> int | None:
-        return id(item) if id(item) in self._shared else None
-
-
-class _Unpickler(pickle.Unpickler):
-    def __init__(self, data: bytes, shared: dict[int, object]) -> None:
-        super().__init__(io.BytesIO(data))
-        self._shared = shared
-
-    def persistent_load(self, key: int) -> object:
-        return self._shared[key]

@@ -184,13 +184,17 @@ def test_a_second_core_gives_the_same_report_and_cache(first_run, monkeypatch):
 
 
 @pytest.mark.usefixtures("two_cores")
-def test_background_work_keeps_shared_objects_and_survives_a_crash():
-    shared, parent = object(), os.getpid()
-    with StatusLine(60), workers.in_background(lambda: (shared, os.getpid()), [shared]) as result:
-        returned, process = result()
-    assert returned is shared
-    assert process != parent
-    with workers.in_background(lambda: os.getpid() == parent or os._exit(1), ()) as result:
+def test_a_required_policy_fails_on_a_second_core_too():
+    source = SHOP.replace('"own ban" [read]', '"own ban" [read, proved]')
+    assert '"required"' in verified(source.replace("has(req.user)", "has(id)"), None)[0]
+
+
+@pytest.mark.usefixtures("two_cores")
+def test_background_work_runs_beside_a_status_line_and_survives_a_crash():
+    parent = os.getpid()
+    with StatusLine(60), workers.in_background(os.getpid) as result:
+        assert result() != parent
+    with workers.in_background(lambda: os.getpid() == parent or os._exit(1)) as result:
         assert result() is True
 
 
