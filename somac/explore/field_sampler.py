@@ -20,7 +20,7 @@ from somart.core.values import Variant
 
 from .actions import ActionGenerator, EntryPoint, request_from
 from .input_values import MANY_IDS, NESTING_MAX, ValueGenerator
-from .program_state import State, is_bookkeeping
+from .program_state import State, is_bookkeeping, key_parts
 from .related_times import TIME_TYPES, RelatedTimes, is_time
 
 RELATED = 0.7
@@ -194,7 +194,7 @@ class FieldSampler:
             return rng.choice(self.leads)
         if needed:
             return rng.choice(columns[rng.choice(needed) if self._focus else needed[0]])
-        weights = [SAME_NAME if x[1] == path[-1] else OTHER if x[1] else KEY for x in columns]
+        weights = [_weight(column, path[-1]) for column in columns]
         [values] = rng.choices([[usual], *columns.values()], [1 + sum(weights) / 2, *weights])
         return rng.choice(values)
 
@@ -212,15 +212,23 @@ class FieldSampler:
 
     def _cells_of(self, number: int) -> Iterator[tuple[Column, object]]:
         """Yield the values in a stored row that a client could send."""
-        table, _, entry = self._world.facts[number]
+        table, key, entry = self._world.facts[number]
         if is_bookkeeping(table):
             return
-        found: list[tuple[str, Any]] = [("value", entry.value)]
+        cells: list[tuple[str, Any]] = [("value", entry.value)]
         for own in self._world.keys(frozenset({number})):
-            found += [] if self._actions.is_composite_key(own) else [("", own)]
-            found += [("", int(own))] if own.isdecimal() else []
-        for name, value in found:  # grows during iteration
+            cells += [] if self._actions.is_composite_key(own) else [("", own)]
+            cells += [("", int(own))] if own.isdecimal() else []
+        if len(parts := key_parts(key)) > 1:
+            cells += [(f"_key[{at}]", part) for at, part in enumerate(parts)]
+        for name, value in cells:  # grows during iteration
             if isinstance(value, dict | list):
-                found += value.items() if isinstance(value, dict) else [(name, x) for x in value]
+                cells += value.items() if isinstance(value, dict) else [(name, x) for x in value]
             elif not isinstance(value, bool | Variant) and str(value).isprintable():
                 yield (table.name, name), value
+
+
+def _weight(column: Column, name: str) -> float:
+    """Return how likely a column is to hold the values of the field `name`."""
+    field = column[1]
+    return SAME_NAME if field == name else KEY if not field or field.startswith("_key[") else OTHER

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from decimal import Decimal
 from functools import partial
 from random import Random
-from typing import Any
 
 from .actions import EntryPoint
 from .argument_sampler import ArgumentSampler, SuccessRate, has_large_number
+from .guard_search import GuardSearch
 from .input_values import IDS, LIMIT_MAX, MANY_IDS
 from .minimization import Minimizer
 from .program_state import ENDLESS, Action, State
@@ -27,6 +27,7 @@ from .slicing import Slice
 from .state_features import FeatureMap, bits_of
 from .trace_runner import NodeModel, Step, Trace
 from .trace_step import FAILURE, RESTART, Script, TraceEvent
+from .visits import Visit
 
 WALK = 24
 """Maximum number of attempted steps in a walk."""
@@ -80,33 +81,8 @@ LED = 0.3
 """The share of the walks that follow the lead of their property."""
 WEIGHT_MAX = 4
 """The largest factor by which a handler that rarely succeeds is tried more often."""
-
-
-@dataclass(eq=False, repr=False, slots=True)
-class Visit:
-    """A state with the step that led to it.
-
-    `width` is the number of ids in use, and `large` whether an argument was a large number. `picks`
-    counts the walks that have started from it.
-    """
-
-    state: Any
-    features: int = 0
-    parent: Visit | None = None
-    event: TraceEvent | None = None
-    depth: int = 0
-    invented: bool = False
-    width: int = 1
-    large: bool = False
-    picks: int = 0
-
-    def trace(self) -> Trace:
-        """Return the steps from the initial state."""
-        events, visit = [], self
-        while visit.parent is not None and visit.event is not None:
-            events.append(visit.event)
-            visit = visit.parent
-        return tuple(reversed(events))
+GUARDS, GUARDS_IDLE = 0.7, 0.15
+"""The work on guards relative to that on walks, while it has new paths to follow and otherwise."""
 
 
 class GuidedSearch:
@@ -143,10 +119,11 @@ class GuidedSearch:
         self._attempts = self._last_progress = self._epoch_end = 0
         self._width, self._large = 1, False
         self._checks = True  # whether the properties are checked after each step
-        self._endless: set[str] = set()
         self._inconclusive: set[str] = set()
         self._failed: set[object] = set()
         self._found = SearchResult()
+        self._guards = GuardSearch(model, self._sampler.fields, self._rng, self._visit)
+        self._guard_work = self._walk_work = 0
 
     def size(self, props: Iterable[StateProperty]) -> int:
         """Return the largest number of handlers that can influence one of `props`."""
@@ -171,7 +148,7 @@ class GuidedSearch:
         """
         model, names = self._model, {one.name for one in props}
         model.props = [one for one in model.props if one.name in names]
-        found = self._found = SearchResult(passed=self._world.passed)
+        result = self._found = SearchResult(passed=self._world.passed)
         end = self._world.meter.seconds() + budget.seconds
         most = budget.states * ATTEMPTS_PER_STATE
         stale_limit = STALE * (LIMIT_MAX if budget.thorough else 1)
@@ -182,12 +159,25 @@ class GuidedSearch:
                 break
             if self._attempts >= self._epoch_end:
                 self._begin_epoch()
-            self._explore_once()
-            for change, visit in list(self._contested.items()):
-                self._contests[change] += 1
-                self._with_rival_user(visit)
+            self._take_turn()
+        return result
+
+    def _take_turn(self) -> None:
+        """Take a walk or work on a guard, whichever is behind its share of the work."""
+        meter, model, guards = self._world.meter, self._model, self._guards
+        begin, share = meter.work, GUARDS if guards.has_news else GUARDS_IDLE
+        if len(model.nodes) == 1 and self._guard_work < share * self._walk_work:
+            names = {name for prop in model.props for name in self._slices[prop.name].handlers}
+            self._attempts += guards.advance(self._entries(names) or model.actions.entry_points)
+            self._guard_work += meter.work - begin + SAMPLE_COST
             self._contested.clear()
-        return found
+            return
+        self._explore_once()
+        for change, visit in list(self._contested.items()):
+            self._contests[change] += 1
+            self._with_rival_user(visit)
+        self._contested.clear()
+        self._walk_work += meter.work - begin
 
     def _begin_epoch(self) -> None:
         """Forget the starting points, because their early choices can rule out a bug for good."""
@@ -464,7 +454,7 @@ class GuidedSearch:
         return visit
 
     def _take(self, visit: Visit, node: int, action: Action) -> Visit | None:
-        if action.happening.handler in self._endless:
+        if action.happening.handler in self._world.endless:
             return None
         script = self._script() if self._world.stubs.simulated else ()
         return self._visit(visit, self._model.step(visit.state, node, action, script))
@@ -494,6 +484,8 @@ class GuidedSearch:
         visit = Visit(step.state, features, parent, event, parent.depth + 1, invented, self._width)
         visit.large = parent.large or has_large_number(event.args)
         self._found.longest = max(self._found.longest, visit.depth)
+        if len(model.nodes) == 1 and visit.depth <= WALK:
+            self._guards.note(visit)
         if self._checks:
             self._check(visit, step.node)
         changed = features & ~parent.features | change
@@ -528,7 +520,7 @@ class GuidedSearch:
     def _note_error(self, parent: Visit, step: Step) -> None:
         assert step.error is not None
         if step.error.message == ENDLESS:
-            self._endless.add(step.event.handler)
+            self._world.endless.add(step.event.handler)
         failure = self._failure(step)
         if failure is None or failure.key in self._failed or parent.invented:
             return

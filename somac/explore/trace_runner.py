@@ -63,6 +63,7 @@ class NodeModel:
     def step(self, state: Any, node: int, action: Action, script: Script = ()) -> Step:
         """Take an action on a node."""
         self.world.load_state(state)
+        self.world.guard_log.guards.clear()
         result = self.world.perform(action, script)
         return Step(result.state, self.world.event_of(action), result.error)
 

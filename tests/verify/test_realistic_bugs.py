@@ -52,8 +52,6 @@ BUGS = {
     ),
     "slug-without-id": ("C4", r" \{a.id\}", ""),
 }
-BUDGETS = {"pending-debits-ignored": SearchBudget(4)}
-"""The bugs that the default search misses, so that their rule is only reported as tested."""
 QUICK = ("expiry-after-posting", "attends-twice", "editor-becomes-author")
 PROGRAMS = {"L": "ledger", "R": "rooms", "C": "conduit"}
 
@@ -85,9 +83,7 @@ def test_a_seeded_bug_is_found_and_replays(tmp_path, bug):
     path, program, manifest = written(tmp_path, PROGRAMS[label[0]], *edit)
     names = [rule.name for cell in program.cells for rule in sections(cell, DataRule)]
     [name] = [one for one in names if one.startswith(label)]
-    findings = explore(
-        program, manifest, BUDGETS.get(bug), PriorResults({*names} - {name})
-    ).findings
+    findings = explore(program, manifest, None, PriorResults({*names} - {name})).findings
     [found] = [one for one in findings if one.prop == name]
     print("", f"{bug}: {name}: {found.sentence}", *found.calls, sep="\n  ")
     assert found.status == "fail"

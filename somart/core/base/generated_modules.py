@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from types import ModuleType
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
+
+if TYPE_CHECKING:
+    import ast
 
 
-def execute_module(module: ModuleType, python: str) -> None:
+def execute_module(module: ModuleType, python: str | ast.Module) -> None:
     """Run a module's generated code. Never pass it a string from anywhere else."""
     exec(compile(python, str(module.__file__), "exec"), vars(module))
 

@@ -1,0 +1,274 @@
+"""A search that works towards the conditions that no call has passed yet.
+
+A random call rarely passes several guards at once: the caller must be a manager of this team, but
+not the author of this claim. This search looks at the conditions that a rejected call evaluated
+last, and changes its caller, its arguments or the earlier calls until it gets further. From each
+new path through a handler, it then tries the other branches and the next calls on the same rows.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from itertools import islice
+from random import Random
+from typing import Any, NamedTuple
+
+from .actions import EntryPoint
+from .call_edits import CALLER, NUMBERS, Position, inputs_of, with_inputs
+from .field_sampler import FieldSampler
+from .guard_log import BRANCH, COMPARISON, LOOKUP, Guard
+from .guard_repairs import GuardRepairs, parts_of, table_of
+from .input_values import IDS
+from .program_state import State, is_bookkeeping, key_parts
+from .trace_runner import NodeModel, Step, Trace
+from .trace_step import TraceEvent
+from .visits import Visit
+
+STEPS_MAX = 60
+"""The number of steps after which the search gives up on one call."""
+SUSPECTS = 3
+"""How many of the last conditions of a rejected call may be the reason."""
+EDITS_MAX = 8
+"""Maximum number of edits that are tried for one condition."""
+HELPERS, NESTING = 3, 2
+"""The preparing calls that are tried for one condition, and how deep these are prepared in turn."""
+FLIPS_MAX = 4
+"""Maximum number of conditions of a path whose other outcome is tried at a time."""
+STEP_COST, GUARD_COST = 50, 1
+"""The nominal microseconds that it takes to propose a step, and to record one of its conditions."""
+
+
+class Attempt(NamedTuple):
+    """A call from `start`, its conditions by their numbers, and its result if it has committed."""
+
+    start: Visit
+    call: TraceEvent
+    guards: dict[int, Guard]
+    reached: Visit | None
+
+    @property
+    def progress(self) -> tuple[bool, int, int]:
+        branches = sum(guard.kind == BRANCH for guard in self.guards.values())
+        return self.reached is not None, branches, len(self.guards)
+
+
+@dataclass(eq=False, repr=False, slots=True)
+class _Path:
+    """The shortest trace to one combination of outcomes. A low `rank` is followed up first."""
+
+    attempt: Attempt
+    rank: int
+
+
+class GuardSearch:
+    """The paths through the handlers of one node.
+
+    `record` gets each step, and returns its visit if it has changed the state. It must pass that
+    visit to `note` before it runs anything else.
+    """
+
+    def __init__(
+        self,
+        model: NodeModel,
+        sampler: FieldSampler,
+        rng: Random,
+        record: Callable[[Visit, Step], Visit | None],
+    ) -> None:
+        self._model, self._world, self._sampler = model, model.world, sampler
+        self._rng, self._record = rng, record
+        self._paths: dict[Hashable, _Path] = {}
+        self._outcomes: set[Hashable] = set()
+        """The outcomes of conditions in the calls that have committed."""
+        self._writers: dict[object, dict[EntryPoint, TraceEvent]] = {}
+        """The handlers that have written each table, with their first such call."""
+        self._turns: Counter[str] = Counter()
+        self._root = Visit(model.start)
+        self._tasks: Iterator[object] = iter(())
+        self._entries: Sequence[EntryPoint] = ()
+        self._steps = 0
+
+    @property
+    def has_news(self) -> bool:
+        """Whether some path has not been followed up yet."""
+        return not self._paths or any(path.rank < 2 for path in self._paths.values())
+
+    def note(self, visit: Visit) -> None:
+        """Remember the path of the step that has just led to `visit`."""
+        call, start, guards = visit.event, visit.parent, self._world.guard_log.guards
+        assert call is not None and start is not None
+        if (entry := self._model.actions.entry_point_of(call)) is None:
+            return
+        self._world.meter.work += GUARD_COST * len(guards)
+        outcomes = frozenset((entry, *_outcome(site, *guard)) for site, guard in guards.items())
+        path = self._paths.get((entry, outcomes))
+        if path is None:
+            is_new = not outcomes or not outcomes <= self._outcomes
+            self._outcomes |= outcomes
+            attempt = Attempt(start, call, self._guards(), visit)
+            self._paths[entry, outcomes] = _Path(attempt, 0 if is_new else 1)
+            for number in sorted(visit.state ^ start.state):
+                table = self._world.facts[number].table
+                self._writers.setdefault(table, {}).setdefault(entry, call)
+        elif start.depth < path.attempt.start.depth:
+            path.attempt = Attempt(start, call, self._guards(), visit)
+
+    def advance(self, entries: Sequence[EntryPoint]) -> int:
+        """Work on one call of one of `entries`. Return the number of steps that this has taken."""
+        self._entries, self._steps = entries, 0
+        if next(self._tasks, self) is self:
+            self._tasks = self._follow_up()
+        return max(self._steps, 1)
+
+    def _guards(self) -> dict[int, Guard]:
+        return {site: Guard(*guard) for site, guard in self._world.guard_log.guards.items()}
+
+    # --- Paths that have committed ----------------------------------------------------------------
+
+    def _follow_up(self) -> Iterator[object]:
+        """Repeat the call of one path, try its other branches, and continue it. Yield in between."""
+        paths = [x for x in self._paths.values() if self._entry(x.attempt.call) in self._entries]
+        if not paths:
+            yield from (self._solve(self._root, self._sample(x, self._root)) for x in self._entries)
+            return
+        path = min(paths, key=self._priority)
+        path.rank += 2
+        start, call, guards, visit = path.attempt
+        assert visit is not None
+        self._turns[call.handler] += 1
+        yield self._solve(visit, call)
+        repairs = GuardRepairs(self._world, self._rng, start.state, (*start.trace(), call))
+        for site in self._unflipped(path.attempt):
+            for trace in islice(repairs.of(guards[site]), EDITS_MAX):
+                attempt = self._replay(start, trace)
+                if (
+                    attempt
+                    and site in attempt.guards
+                    and attempt.guards[site][1] != guards[site][1]
+                ):
+                    self._climb(attempt, NESTING)
+                yield None
+        for entry in self._rng.sample(self._entries, len(self._entries)):
+            yield self._solve(visit, self._sample(entry, visit, visit.state - start.state))
+
+    def _priority(self, path: _Path) -> tuple[int, int, int]:
+        return path.rank, self._turns[path.attempt.call.handler], path.attempt.start.depth
+
+    def _unflipped(self, attempt: Attempt) -> list[int]:
+        """Return some comparisons of a call whose other outcome no committed call has had."""
+        entry, sites = self._entry(attempt.call), []
+        for site, guard in attempt.guards.items():
+            others = [(entry, site, not guard.outcome, is_tie) for is_tie in (False, True)]
+            if guard.kind == COMPARISON and self._outcomes.isdisjoint(others):
+                sites.append(site)
+        return self._rng.sample(sites, min(len(sites), FLIPS_MAX))
+
+    # --- Calls that are rejected ------------------------------------------------------------------
+
+    def _solve(self, visit: Visit, call: TraceEvent, nesting: int = NESTING) -> Visit | None:
+        attempt = self._attempt(visit, call)
+        return attempt and self._climb(attempt, nesting)
+
+    def _climb(self, attempt: Attempt, nesting: int) -> Visit | None:
+        """Adopt each variation that gets further, until the call commits or the steps are spent."""
+        while attempt.reached is None:
+            for other in self._variations(attempt, nesting):
+                if other and other.progress > attempt.progress:
+                    attempt = other
+                    break
+                if self._steps > STEPS_MAX:
+                    return None
+            else:
+                return None
+        return attempt.reached
+
+    def _variations(self, attempt: Attempt, nesting: int) -> Iterator[Attempt | None]:
+        start, call, rng = attempt.start, attempt.call, self._rng
+        repairs = GuardRepairs(self._world, rng, start.state, (*start.trace(), call))
+        guards = [guard for guard in reversed(attempt.guards.values()) if guard.kind != BRANCH]
+        for guard in guards[:SUSPECTS]:
+            for trace in islice(repairs.of(guard), EDITS_MAX):
+                if nesting == NESTING or trace[-1] is not call:  # The outer call needs the rest.
+                    yield self._replay(start, trace)
+            if nesting and guard.kind == LOOKUP and (writers := self._writers.get(table_of(guard))):
+                yield from self._prepared(attempt, writers, parts_of(guard), nesting)
+        for user in self._other_users(start, call):
+            yield self._attempt(start, replace(call, user=user))
+        if nesting:
+            writers = {x: y for some in self._writers.values() for x, y in some.items()}
+            yield from self._prepared(attempt, writers, list(inputs_of(call).values()), nesting)
+
+    def _other_users(self, visit: Visit, call: TraceEvent) -> list[str]:
+        """Return the roles, the earlier callers and some stored names, if a call has a caller."""
+        if not call.user:
+            return []
+        earlier = (event.user for event in reversed(visit.trace()))
+        keys = (part for key in self._world.keys(visit.state) for part in key_parts(key))
+        names = [name for name in keys if type(name) is str and not name.isdecimal()]
+        stored = self._rng.sample(names, min(len(names), HELPERS))
+        users = dict.fromkeys((*earlier, *self._world.tested_roles, *stored))
+        return [user for user in users if user and user != call.user]
+
+    def _prepared(
+        self,
+        attempt: Attempt,
+        writers: dict[EntryPoint, TraceEvent],
+        values: list[Any],
+        nesting: int,
+    ) -> Iterator[Attempt | None]:
+        """Repeat a call after one of `writers` has been called with some of `values`."""
+        rng, start = self._rng, attempt.start
+        entries = rng.sample(list(writers), len(writers))
+        for entry in (entries * HELPERS)[: max(HELPERS, len(entries))]:
+            helper = writers[entry] if rng.random() < 1 / 2 else self._sample(entry, start)
+            visit = self._solve(start, self._aimed(helper, values), nesting - 1)
+            yield visit and self._attempt(visit, attempt.call)
+
+    def _aimed(self, call: TraceEvent, values: list[Any]) -> TraceEvent:
+        """Return a call with each value in place of a random input of its type, if that is valid."""
+        inputs, changes = inputs_of(call), dict[Position, Any]()
+        for value in values:
+            free = [at for at, old in inputs.items() if type(old) is type(value)]
+            if free := [at for at in free if at not in changes]:
+                weights = [1 if at == CALLER else 2 for at in free]
+                changes[self._rng.choices(free, weights)[0]] = value
+        aimed = with_inputs(call, changes)
+        return aimed if self._model.actions.call_of(aimed) else call
+
+    # --- Steps ------------------------------------------------------------------------------------
+
+    def _entry(self, call: TraceEvent) -> EntryPoint | None:
+        return self._model.actions.entry_point_of(call)
+
+    def _sample(self, entry: EntryPoint, visit: Visit, rows: State | None = None) -> TraceEvent:
+        args = self._sampler.arguments(entry, visit.state, IDS[:2], rows)
+        self._sampler.forget()
+        return entry.make_action(self._world, args).happening
+
+    def _attempt(self, start: Visit, call: TraceEvent) -> Attempt | None:
+        """Take a step. Return None if it is not valid or not enabled."""
+        self._steps += 1
+        self._world.meter.work += STEP_COST
+        if call.handler in self._world.endless:
+            return None
+        step = self._model.repeat(start.state, call)
+        return step and Attempt(start, step.event, self._guards(), self._record(start, step))
+
+    def _replay(self, last: Visit, trace: Trace) -> Attempt | None:
+        """Run an edited trace from its first step that differs from those that lead to `last`."""
+        visit, pairs = last, zip(last.trace(), trace, strict=False)
+        same = next((at for at, (old, new) in enumerate(pairs) if old is not new), last.depth)
+        while visit.parent is not None and visit.depth > same:
+            visit = visit.parent
+        for event in trace[same:-1]:
+            attempt = self._attempt(visit, event)
+            if attempt is None or attempt.reached is None:
+                return None
+            visit = attempt.reached
+        return self._attempt(visit, trace[-1])
+
+
+def _outcome(site: int, _: str, outcome: bool, left: Any, right: Any) -> tuple[int, bool, bool]:
+    """Return the outcome of a condition, and whether it has compared equal numbers."""
+    return site, outcome, type(left) in NUMBERS and left == right

@@ -1,0 +1,36 @@
+"""The states that a sampling search has reached, each linked to its predecessor."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+from .trace_runner import Trace
+from .trace_step import TraceEvent
+
+
+@dataclass(eq=False, repr=False, slots=True)
+class Visit:
+    """A state with the step that led to it.
+
+    `width` is the number of ids in use, and `large` whether an argument was a large number. `picks`
+    counts the walks that have started from it.
+    """
+
+    state: Any
+    features: int = 0
+    parent: Visit | None = None
+    event: TraceEvent | None = None
+    depth: int = 0
+    invented: bool = False
+    width: int = 1
+    large: bool = False
+    picks: int = 0
+
+    def trace(self) -> Trace:
+        """Return the steps from the initial state."""
+        events, visit = [], self
+        while visit.parent is not None and visit.event is not None:
+            events.append(visit.event)
+            visit = visit.parent
+        return tuple(reversed(events))
