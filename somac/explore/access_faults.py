@@ -121,7 +121,7 @@ class FaultDetector:
             return
         # A new account is the caller's too.
         keys = (str(self._facts[row].key) for row in written if row in step.after)
-        accounts = (x for x in keys if _is_generated(x) and x not in model.world.keys(step.before))
+        accounts = (x for x in keys if is_generated(x) and x not in model.world.keys(step.before))
         own = _own_rows(trace)
         for caller in (step.call.caller, *map(Identity, accounts)):
             for operation in policy.operations:
@@ -198,7 +198,7 @@ class FaultDetector:
         """Return whether nobody else has named the last caller or shares one of their claims."""
         user, _, claims = trace[-1].call.caller
         names = set(scalars_in([user, *(claims or {}).values()]))
-        is_unborn = _is_generated(user or "")
+        is_unborn = is_generated(user or "")
         for step in (one for one in trace if one.call.caller.user != user):
             other = step.call.caller
             if names & set(scalars_in([step.call.event.args, [*(other.claims or {}).values()]])):
@@ -209,7 +209,7 @@ class FaultDetector:
                     not is_unborn
                     or other is SYSTEM
                     or other.roles
-                    or _is_generated(other.user or "")
+                    or is_generated(other.user or "")
                 ):
                     return False
                 is_unborn = False
@@ -228,7 +228,7 @@ class FaultDetector:
         return (
             is_checked
             or is_named
-            or any(_is_generated(x) and not self._mentions(rows, x) for x in sent)
+            or any(is_generated(x) and not self._mentions(rows, x) for x in sent)
         )
 
 
@@ -267,5 +267,6 @@ def _secrets(value: object) -> set[str]:
     return {secret.lower() for secret in _SECRET.findall(repr(value))}
 
 
-def _is_generated(text: str) -> bool:
+def is_generated(text: str) -> bool:
+    """Return whether `text` contains a result of `uuid`."""
     return with_names(text) != text

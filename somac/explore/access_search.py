@@ -23,13 +23,15 @@ from ..resolve.absence_checks import AbsenceCheck
 from ..resolve.policy_gaps import PolicyGaps
 from .access_faults import SECRET_NUMBERS, SECRET_TEXT, Fault, FaultDetector
 from .access_model import AccessModel, Call, Step
-from .actions import ActionGenerator, EntryPoint, tested_roles
+from .access_paths import AccessPaths
+from .actions import EntryPoint, tested_roles
 from .explorer import ProgramExplorer
 from .field_sampler import FieldSampler
 from .program_state import State
 from .search import SearchBudget
 from .search_schedule import ALONE
 from .slicing import Slicer
+from .trace_runner import NodeModel
 from .trace_step import TraceEvent
 
 USERS = ("a", "b", "c")
@@ -51,6 +53,8 @@ _FOREIGN_NUMBER = 61
 """The Int claims of the stranger, which no generated argument or id equals."""
 OVERHEAD = 3
 """The work of judging a walk, which nothing counts, as a multiple of the work of its calls."""
+GUARD_COST = 20
+"""The nominal microseconds that it takes to choose the next call whose guards are worked on."""
 PATIENCE = 0.25
 """The nominal seconds for which the search goes on after its latest violation."""
 
@@ -81,7 +85,7 @@ def find_faults(
 ) -> AccessResults:
     """Search for calls that pass one of the `checks` wrongly, or use one of the `gaps`."""
     with closing(ProgramExplorer(program, manifest)) as explorer, explorer.model(ALONE, ()) as node:
-        search = _Search(program, node.actions, node.start, checks, gaps)
+        search = _Search(program, node, checks, gaps)
         search.run(budget)
         budget.pace.timed_out |= node.world.meter.timed_out
     return AccessResults(
@@ -109,15 +113,16 @@ class _Search:
     def __init__(
         self,
         program: Program,
-        actions: ActionGenerator,
-        start: State,
+        node: NodeModel,
         checks: Sequence[AbsenceCheck],
         gaps: PolicyGaps,
     ) -> None:
-        self._actions, self._world, self._start, self._gaps = actions, actions.world, start, gaps
+        actions = self._actions = node.actions
+        self._world, self._start, self._gaps = node.world, node.start, gaps
         self._model, self._rng = AccessModel(actions.world, program), Random(0)
         self._detector = FaultDetector(program, self._model, checks, gaps)
         self._sampler = FieldSampler(actions, self._rng)
+        self._paths = AccessPaths(node, self._model, Random(0))
         checking = {check.entry.name for check in checks}
         readers = (x for x in self._readers() if gaps.may_leak or x.info.name in checking)
         self._entries = [*actions.entry_points, *readers]
@@ -130,8 +135,14 @@ class _Search:
         foreign = {name: _FOREIGN_NUMBER for name, value in claims.items() if type(value) is int}
         self._stranger = Identity(STRANGER, (), claims | foreign)
         self._users: dict[str | None, Any] = {}
-        self.idle = set(actions.entry_points)
+        self._unwalked = set(actions.entry_points)
+        self._committed: set[EntryPoint] = set()
         self.found: dict[tuple[str, int, str], Counterexample] = {}
+
+    @property
+    def idle(self) -> set[EntryPoint]:
+        """The handlers that may write, but never have."""
+        return self._unwalked - self._committed
 
     def _readers(self) -> Iterator[EntryPoint]:
         app = self._world.app
@@ -158,15 +169,50 @@ class _Search:
         meter = self._world.meter
         focuses = cycle(self._focuses)
         end = limit = meter.seconds() + budget.seconds
+        lead = 0  # The work of the walks less that of the paths.
         while self._entries and meter.seconds() < end and not budget.pace.stopped:
             known, work = self._violations(), meter.work
-            self._walk(next(focuses))
-            meter.work += OVERHEAD * (meter.work - work)
+            if lead > 0 and self._paths.search.has_news:
+                for trace in self._paths.advance():
+                    self._try_as_others(trace)
+                meter.work += GUARD_COST
+                lead -= meter.work - work
+            else:
+                self._walk(next(focuses))
+                meter.work += OVERHEAD * (meter.work - work)
+                lead += meter.work - work
             if self._violations() > known and not budget.thorough:
                 end = min(limit, meter.seconds() + PATIENCE)
 
     def _violations(self) -> int:
         return sum(example.fault.is_violation for example in self.found.values())
+
+    def _judge(self, trace: list[Step]) -> None:
+        for fault in list(self._detector.faults(trace)):
+            self._record(Counterexample(tuple(step.call for step in trace), fault))
+
+    def _try_as_others(self, trace: list[Step]) -> None:
+        """Judge a new path, and its last call by other users and by a new account."""
+        *earlier, last = trace
+        entry, meter = last.call.entry, self._world.meter
+        assert entry is not None
+        self._judge(trace)
+        self._committed |= {entry} if last.after != last.before else set()
+        if not any(entry in focus.suspects for focus in self._focuses):
+            return
+        work = meter.work
+        self._users = {step.call.caller.user: step.call.caller.claims for step in trace}
+        for caller in self._callers(entry, last.before, [x for x in self._users if x]):
+            self._judge(
+                [*earlier, self._model.step(last.before, last.call._replace(caller=caller))]
+            )
+        access = entry.info.access
+        if self._gaps.grants and not (
+            entry.info.private or (access and (access.roles or access.signed))
+        ):
+            for other in self._paths.by_newcomer(trace):
+                self._judge(other)
+        meter.work += OVERHEAD * (meter.work - work)
 
     def _walk(self, focus: Focus) -> None:
         rng, trace = self._rng, list[Step]()
@@ -177,13 +223,12 @@ class _Search:
         for _ in range(TRIES_PER_WALK):
             steps = list(self._tries(focus, trace))
             for step in (*steps, *self._with_stored_values(focus, steps)):
-                for fault in list(self._detector.faults([*trace, step])):
-                    self._record(Counterexample(tuple(x.call for x in (*trace, step)), fault))
+                self._judge([*trace, step])
             if not (changes := [step for step in steps if step.after != step.before]):
                 continue
             step = rng.choice(changes)
-            is_first, grows = step.call.entry in self.idle, len(step.after) > len(step.before)
-            self.idle -= {step.call.entry}
+            is_first, grows = step.call.entry in self._unwalked, len(step.after) > len(step.before)
+            self._unwalked -= {step.call.entry}
             if len(trace) < most and (grows or rng.random() < OVERWRITES):
                 is_marked = has_secrets or (is_first and self._gaps.may_leak)
                 trace.append(self._with_secret(step, len(trace)) if is_marked else step)
@@ -230,8 +275,7 @@ class _Search:
 
     def _callers(self, entry: EntryPoint, state: State, sampled: list[str]) -> Iterator[Identity]:
         rng, info, access = self._rng, entry.info, entry.info.access
-        needs_user = access is not None and bool(access.user or access.roles)
-        if info.private or (access and access.signed and not needs_user):
+        if info.private or (access and access.signed and not entry.needs_user):
             yield SYSTEM if info.private else Identity()
             return
         keys = (x for x in self._world.keys(state) if not self._actions.is_composite_key(x))
@@ -244,7 +288,7 @@ class _Search:
             yield Identity(user, roles, self._users.setdefault(user, rng.choice(self._claims)))
         if (self._gaps.grants or self._gaps.may_leak) and not (access and access.roles):
             yield self._stranger
-        if is_personal and not needs_user:
+        if is_personal and not entry.needs_user:
             yield Identity()
 
     def _with_secret(self, step: Step, number: int) -> Step:

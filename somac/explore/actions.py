@@ -60,6 +60,12 @@ class EntryPoint:
         self.cut = False
         """Whether some argument combinations were skipped because of the limit."""
 
+    @property
+    def needs_user(self) -> bool:
+        """Whether only authenticated callers reach the handler."""
+        access = self.info.access
+        return access is not None and bool(access.user or access.roles)
+
     def actions(self, world: ModelWorld, ids: tuple[str, ...]) -> list[Action]:
         """Return the calls to try when `ids` are the known ids."""
         found = self._known.get(ids)

@@ -35,6 +35,8 @@ CONFORMING, DRAWS = 0.85, 4
 """The probability that a field follows what it has learned, and the values that it tries for it."""
 PRIVILEGED = 0.3
 """The probability that the caller has one of the `roles`."""
+STORED_LIST, GROUPED, ITEMS_MAX = 0.3, 0.6, 8
+"""The probabilities that a List has the values of a column, and only of related rows; its length."""
 FIELD_COST = 8
 """The nominal microseconds that it takes to choose a field."""
 _SIZES = (1, 1, 1, 2, 2, 3, 0)
@@ -145,10 +147,10 @@ class FieldSampler:
                 payload: Any = self._varied(path, kind.payloads[usual.name], None, None)
                 return usual.with_payload(payload)
             case t.ListType():
-                items = (
-                    example if example and type(example) is list else [None] * rng.choice(_SIZES)
-                )
-                return [self._value(path, kind.item, one) for one in items]
+                if example and type(example) is list:
+                    return [self._value(path, kind.item, item) for item in example]
+                stored = self._stored_list(path, kind.item) if rng.random() < STORED_LIST else []
+                return stored or [self._value(path, kind.item) for _ in range(rng.choice(_SIZES))]
             case t.MapType() if not usual and kind.item.name not in ("", "Any"):
                 keys = (self._value((*path, "id"), kind.key or _CALLER) for _ in self._ids)
                 return {str(key): self._value(path, kind.item) for key in keys}
@@ -159,6 +161,35 @@ class FieldSampler:
                     self._used.append((path, example, set()))
                     return example
         return self._scalar(path, kind, usual, example)
+
+    def _stored_list(self, path: Path, item: t.Type) -> list[object]:
+        """Return an item for each value of a stored column, such as all the members of a group.
+
+        An item that is a record gets the value in one of its fields.
+        """
+        first = self._value(path, item)
+        fields = first if isinstance(first, dict) else {path[-1]: first}
+        sources = [
+            (name, x) for name, own in fields.items() for x in self._columns.get(type(own), ())
+        ]
+        if not (sources := [(name, column) for name, column in sources if column != _UNUSED]):
+            return []
+        [(name, column)] = self._rng.choices(sources, [_weight(x, name) for name, x in sources])
+        values = [x for x in self._related_values(column) if type(x) is type(fields[name])]
+        if not isinstance(first, dict):
+            return values
+        records = (self._value(path, item) for _ in values)
+        return [{**x, name: y} for x, y in zip(records, values, strict=True) if isinstance(x, dict)]
+
+    def _related_values(self, column: Column) -> list[object]:
+        """Return the distinct values of a column, in all rows or those that agree in some field."""
+        rng, rows = self._rng, [self._cells[number] for number in sorted(self._state or ())]
+        rows = [row for row in rows if any(own == column for own, _ in row)]
+        if rng.random() < GROUPED:
+            shared = rng.choice(rng.choice(rows))
+            rows = [row for row in rows if shared in row]
+        values = list(dict.fromkeys(value for row in rows for own, value in row if own == column))
+        return rng.sample(values, min(len(values), ITEMS_MAX))
 
     def _related_time(self, type_name: str) -> str | None:
         stored = list(filter(is_time, map(self._rng.choice, self._columns[str].values())))

@@ -23,7 +23,7 @@ from .guard_repairs import GuardRepairs, parts_of, table_of
 from .input_values import IDS
 from .program_state import State, is_bookkeeping, key_parts
 from .trace_runner import NodeModel, Step, Trace
-from .trace_step import TraceEvent
+from .trace_step import TraceEvent, uuid_numbers
 from .visits import Visit
 
 STEPS_MAX = 60
@@ -36,6 +36,10 @@ HELPERS, NESTING = 3, 2
 """The preparing calls that are tried for one condition, and how deep these are prepared in turn."""
 FLIPS_MAX = 4
 """Maximum number of conditions of a path whose other outcome is tried at a time."""
+REPEATS = 3
+"""How often the call of a path is repeated, which suffices for most quorums."""
+DETOURS = 2
+"""How many of the edits for one condition are pursued although an earlier guard rejects them."""
 STEP_COST, GUARD_COST = 50, 1
 """The nominal microseconds that it takes to propose a step, and to record one of its conditions."""
 
@@ -53,11 +57,19 @@ class Attempt(NamedTuple):
         branches = sum(guard.kind == BRANCH for guard in self.guards.values())
         return self.reached is not None, branches, len(self.guards)
 
+    @property
+    def suspects(self) -> list[Guard]:
+        """The conditions that may be the reason for a rejection, latest first."""
+        return [guard for guard in reversed(self.guards.values()) if guard.kind != BRANCH][
+            :SUSPECTS
+        ]
+
 
 @dataclass(eq=False, repr=False, slots=True)
 class _Path:
     """The shortest trace to one combination of outcomes. A low `rank` is followed up first."""
 
+    entry: EntryPoint
     attempt: Attempt
     rank: int
 
@@ -83,7 +95,9 @@ class GuardSearch:
         """The outcomes of conditions in the calls that have committed."""
         self._writers: dict[object, dict[EntryPoint, TraceEvent]] = {}
         """The handlers that have written each table, with their first such call."""
-        self._turns: Counter[str] = Counter()
+        self._turns: Counter[EntryPoint] = Counter()
+        self._failures: Counter[Hashable] = Counter()
+        """How often the search has given up at each guard."""
         self._root = Visit(model.start)
         self._tasks: Iterator[object] = iter(())
         self._entries: Sequence[EntryPoint] = ()
@@ -94,12 +108,12 @@ class GuardSearch:
         """Whether some path has not been followed up yet."""
         return not self._paths or any(path.rank < 2 for path in self._paths.values())
 
-    def note(self, visit: Visit) -> None:
-        """Remember the path of the step that has just led to `visit`."""
+    def note(self, visit: Visit) -> bool:
+        """Remember the path of the step that has just led to `visit`. Return whether it is new."""
         call, start, guards = visit.event, visit.parent, self._world.guard_log.guards
         assert call is not None and start is not None
         if (entry := self._model.actions.entry_point_of(call)) is None:
-            return
+            return False
         self._world.meter.work += GUARD_COST * len(guards)
         outcomes = frozenset((entry, *_outcome(site, *guard)) for site, guard in guards.items())
         path = self._paths.get((entry, outcomes))
@@ -107,12 +121,13 @@ class GuardSearch:
             is_new = not outcomes or not outcomes <= self._outcomes
             self._outcomes |= outcomes
             attempt = Attempt(start, call, self._guards(), visit)
-            self._paths[entry, outcomes] = _Path(attempt, 0 if is_new else 1)
+            self._paths[entry, outcomes] = _Path(entry, attempt, 0 if is_new else 1)
             for number in sorted(visit.state ^ start.state):
                 table = self._world.facts[number].table
                 self._writers.setdefault(table, {}).setdefault(entry, call)
         elif start.depth < path.attempt.start.depth:
             path.attempt = Attempt(start, call, self._guards(), visit)
+        return path is None
 
     def advance(self, entries: Sequence[EntryPoint]) -> int:
         """Work on one call of one of `entries`. Return the number of steps that this has taken."""
@@ -128,7 +143,7 @@ class GuardSearch:
 
     def _follow_up(self) -> Iterator[object]:
         """Repeat the call of one path, try its other branches, and continue it. Yield in between."""
-        paths = [x for x in self._paths.values() if self._entry(x.attempt.call) in self._entries]
+        paths = [x for x in self._paths.values() if x.entry in self._entries]
         if not paths:
             yield from (self._solve(self._root, self._sample(x, self._root)) for x in self._entries)
             return
@@ -136,10 +151,10 @@ class GuardSearch:
         path.rank += 2
         start, call, guards, visit = path.attempt
         assert visit is not None
-        self._turns[call.handler] += 1
-        yield self._solve(visit, call)
+        self._turns[path.entry] += 1
+        yield from self._repeated(visit)
         repairs = GuardRepairs(self._world, self._rng, start.state, (*start.trace(), call))
-        for site in self._unflipped(path.attempt):
+        for site in self._unflipped(path):
             for trace in islice(repairs.of(guards[site]), EDITS_MAX):
                 attempt = self._replay(start, trace)
                 if (
@@ -149,17 +164,40 @@ class GuardSearch:
                 ):
                     self._climb(attempt, NESTING)
                 yield None
-        for entry in self._rng.sample(self._entries, len(self._entries)):
+        for trace in self._recast(visit):
+            attempt = self._replay(start, trace)
+            yield attempt and self._climb(attempt, NESTING)
+        committed = {other.entry for other in self._paths.values()}
+        entries = self._rng.sample(self._entries, len(self._entries))
+        for entry in sorted(entries, key=committed.__contains__):
             yield self._solve(visit, self._sample(entry, visit, visit.state - start.state))
 
-    def _priority(self, path: _Path) -> tuple[int, int, int]:
-        return path.rank, self._turns[path.attempt.call.handler], path.attempt.start.depth
+    def _repeated(self, visit: Visit | None) -> Iterator[object]:
+        """Repeat a call while it can be made to commit, as another user or for another key."""
+        for _ in range(REPEATS):
+            if visit is None or visit.event is None:
+                return
+            yield (visit := self._solve(visit, visit.event))
 
-    def _unflipped(self, attempt: Attempt) -> list[int]:
+    def _recast(self, visit: Visit) -> Iterator[Trace]:
+        """Yield a trace with all the calls of its last caller made by others, such as a role."""
+        trace = visit.trace()
+        last = trace[-1]
+        users = self._other_users(visit, last) if trace[1:] else []
+        for user in self._rng.sample(users, min(len(users), HELPERS)):
+            yield tuple(replace(x, user=user) if x.user == last.user else x for x in trace)
+
+    def _priority(self, path: _Path) -> tuple[int, int, int]:
+        """Give each handler its turn. New rows enable more calls than changed ones."""
+        start, _, _, visit = path.attempt
+        assert visit is not None
+        return path.rank, self._turns[path.entry], len(start.state) - len(visit.state)
+
+    def _unflipped(self, path: _Path) -> list[int]:
         """Return some comparisons of a call whose other outcome no committed call has had."""
-        entry, sites = self._entry(attempt.call), []
-        for site, guard in attempt.guards.items():
-            others = [(entry, site, not guard.outcome, is_tie) for is_tie in (False, True)]
+        sites = []
+        for site, guard in path.attempt.guards.items():
+            others = [(path.entry, site, not guard.outcome, is_tie) for is_tie in (False, True)]
             if guard.kind == COMPARISON and self._outcomes.isdisjoint(others):
                 sites.append(site)
         return self._rng.sample(sites, min(len(sites), FLIPS_MAX))
@@ -173,31 +211,70 @@ class GuardSearch:
     def _climb(self, attempt: Attempt, nesting: int) -> Visit | None:
         """Adopt each variation that gets further, until the call commits or the steps are spent."""
         while attempt.reached is None:
-            for other in self._variations(attempt, nesting):
-                if other and other.progress > attempt.progress:
-                    attempt = other
-                    break
-                if self._steps > STEPS_MAX:
-                    return None
-            else:
+            further = self._further(attempt, nesting)
+            if further is None:
                 return None
+            attempt = further
         return attempt.reached
+
+    def _further(self, attempt: Attempt, nesting: int) -> Attempt | None:
+        """Return a variation that gets further. Guards that have resisted are tried less often."""
+        tables = frozenset(self._world.facts[number].table for number in attempt.start.state)
+        obstacle = attempt.call.cell, attempt.call.handler, frozenset(attempt.guards), tables
+        if self._steps > STEPS_MAX or self._rng.randint(0, self._failures[obstacle]):
+            return None
+        for other in self._variations(attempt, nesting):
+            if other and other.progress > attempt.progress:
+                return other
+            if self._steps > STEPS_MAX:
+                break
+        self._failures[obstacle] += nesting == NESTING
+        return None
 
     def _variations(self, attempt: Attempt, nesting: int) -> Iterator[Attempt | None]:
         start, call, rng = attempt.start, attempt.call, self._rng
         repairs = GuardRepairs(self._world, rng, start.state, (*start.trace(), call))
-        guards = [guard for guard in reversed(attempt.guards.values()) if guard.kind != BRANCH]
-        for guard in guards[:SUSPECTS]:
+        for guard in attempt.suspects:
+            detours = []
             for trace in islice(repairs.of(guard), EDITS_MAX):
                 if nesting == NESTING or trace[-1] is not call:  # The outer call needs the rest.
-                    yield self._replay(start, trace)
-            if nesting and guard.kind == LOOKUP and (writers := self._writers.get(table_of(guard))):
-                yield from self._prepared(attempt, writers, parts_of(guard), nesting)
+                    yield (other := self._replay(start, trace))
+                    detours += [other] if other and other.progress < attempt.progress else []
+            yield from self._with_row(attempt, guard, nesting)
+            for other in detours[:DETOURS] if nesting == NESTING else ():
+                yield self._enabled(other)
         for user in self._other_users(start, call):
             yield self._attempt(start, replace(call, user=user))
+        for other in self._resampled(start, call):
+            yield self._attempt(start, other)
         if nesting:
             writers = {x: y for some in self._writers.values() for x, y in some.items()}
             yield from self._prepared(attempt, writers, list(inputs_of(call).values()), nesting)
+
+    def _with_row(self, attempt: Attempt, guard: Guard, nesting: int) -> Iterator[Attempt | None]:
+        """Repeat a call after a handler has written the row that `guard` looks up."""
+        if nesting and guard.kind == LOOKUP and (writers := self._writers.get(table_of(guard))):
+            yield from self._prepared(attempt, writers, parts_of(guard), nesting)
+
+    def _enabled(self, attempt: Attempt) -> Attempt:
+        """Advance a call only by preparing rows. A second voter must first become a member."""
+        while attempt.reached is None and self._steps <= STEPS_MAX:
+            others = (x for guard in attempt.suspects for x in self._with_row(attempt, guard, 1))
+            further = next((x for x in others if x and x.progress > attempt.progress), None)
+            if further is None:
+                break
+            attempt = further
+        return attempt
+
+    def _resampled(self, visit: Visit, call: TraceEvent) -> Iterator[TraceEvent]:
+        """Yield the call with one new argument, for the operands that are computed from it."""
+        entry = self._model.actions.entry_point_of(call)
+        for _ in range(HELPERS if call.args else 0):
+            assert entry is not None
+            args = self._sample(entry, visit).args
+            if changed := [at for at, old in enumerate(call.args) if args[at] != old]:
+                at = self._rng.choice(changed)
+                yield replace(call, args=(*call.args[:at], args[at], *call.args[at + 1 :]))
 
     def _other_users(self, visit: Visit, call: TraceEvent) -> list[str]:
         """Return the roles, the earlier callers and some stored names, if a call has a caller."""
@@ -238,9 +315,6 @@ class GuardSearch:
 
     # --- Steps ------------------------------------------------------------------------------------
 
-    def _entry(self, call: TraceEvent) -> EntryPoint | None:
-        return self._model.actions.entry_point_of(call)
-
     def _sample(self, entry: EntryPoint, visit: Visit, rows: State | None = None) -> TraceEvent:
         args = self._sampler.arguments(entry, visit.state, IDS[:2], rows)
         self._sampler.forget()
@@ -250,10 +324,18 @@ class GuardSearch:
         """Take a step. Return None if it is not valid or not enabled."""
         self._steps += 1
         self._world.meter.work += STEP_COST
-        if call.handler in self._world.endless:
+        if call.handler in self._world.endless or self._guesses_uuid(start, call):
             return None
         step = self._model.repeat(start.state, call)
         return step and Attempt(start, step.event, self._guards(), self._record(start, step))
+
+    def _guesses_uuid(self, start: Visit, call: TraceEvent) -> bool:
+        """Return whether a call has a UUID that is yet to be generated, which no client knows."""
+        if not (numbers := uuid_numbers(f"{call.args} {call.user}")):
+            return False
+        self._world.load_state(start.state)
+        generated = self._world.names.entry("given")
+        return generated is None or bool(max(numbers) > generated.value)
 
     def _replay(self, last: Visit, trace: Trace) -> Attempt | None:
         """Run an edited trace from its first step that differs from those that lead to `last`."""

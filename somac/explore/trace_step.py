@@ -171,6 +171,12 @@ def nth_uuid(number: int) -> str:
     return f"{text[:8]}-{text[8:12]}-4{text[12:15]}-8{text[15:18]}-{number:012}"
 
 
+def uuid_numbers(text: str) -> list[int]:
+    """Return the argument of `nth_uuid` for each of its results in `text`."""
+    matches = _UUID.finditer(text)
+    return [int(match[1]) for match in matches if match[0] == nth_uuid(int(match[1]))]
+
+
 def with_names(text: str) -> str:
     """Return `text` with the short name of each of these UUIDs."""
     return _UUID.sub(lambda found: f"new-{int(found[1])}", text)

@@ -155,6 +155,4 @@ def test_a_check_that_a_policy_switches_off_is_reported(name, tmp_path):
 def test_an_open_membership_is_reported(name, tmp_path):
     path = seeded(tmp_path, name, SUBJECTS[name].open_membership)
     assert "W123" in codes(path)
-    # The help desk has twenty suspects, and its counterexample takes seven steps.
-    budget = SearchBudget(30) if name == "helpdesk" else SearchBudget()
-    assert any("grant themselves" in finding for finding in findings(path, budget))
+    assert any("grant themselves" in finding for finding in findings(path, SearchBudget()))
