@@ -169,18 +169,18 @@ class _Search:
         meter = self._world.meter
         focuses = cycle(self._focuses)
         end = limit = meter.seconds() + budget.seconds
-        lead = 0  # The work of the walks less that of the paths.
+        credit = 0.0  # The work that is due to the paths.
         while self._entries and meter.seconds() < end and not budget.pace.stopped:
             known, work = self._violations(), meter.work
-            if lead > 0 and self._paths.search.has_news:
+            if credit > 0:
                 for trace in self._paths.advance():
                     self._try_as_others(trace)
                 meter.work += GUARD_COST
-                lead -= meter.work - work
+                credit -= meter.work - work
             else:
                 self._walk(next(focuses))
                 meter.work += OVERHEAD * (meter.work - work)
-                lead += meter.work - work
+                credit += min(self._paths.search.share, 1) * (meter.work - work)
             if self._violations() > known and not budget.thorough:
                 end = min(limit, meter.seconds() + PATIENCE)
 

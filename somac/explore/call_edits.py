@@ -1,4 +1,4 @@
-"""Reads and replaces the strings and numbers in a call, including the name of its caller."""
+"""Reads and replaces the scalars in a call, including the name of its caller."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ CALLER: Position = ("caller",)
 
 
 def inputs_of(call: TraceEvent) -> dict[Position, Any]:
-    """Return the strings, numbers and variants without fields that a client chooses in a call."""
+    """Return the scalars and the variants without fields that a client chooses in a call."""
     if not call.handler:
         return {}
     return dict(_inputs((), list(call.args))) | ({CALLER: call.user} if call.user else {})
@@ -36,7 +36,14 @@ def is_input(value: object) -> bool:
     """Return whether `inputs_of` lists values of this kind."""
     if isinstance(value, Variant):
         return not (value.items or value.fields)
-    return type(value) is str or type(value) in NUMBERS
+    return type(value) in (str, bool) or type(value) in NUMBERS
+
+
+def distance(left: Any, right: Any) -> Any:
+    """Return `right - left`, or None unless both are numbers of a size that clients send."""
+    if not all(type(x) in NUMBERS and abs(x) < 10**15 for x in (left, right)):  # NaN fails too.
+        return None
+    return float(right) - float(left) if float in (type(left), type(right)) else right - left
 
 
 def with_inputs(call: TraceEvent, values: Mapping[Position, Any]) -> TraceEvent:

@@ -7,10 +7,11 @@ so replacing the input by the other operand passes an equality or a limit at onc
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from decimal import Decimal
 from random import Random
 from typing import Any
 
-from .call_edits import NUMBERS, Position, inputs_of, is_input, with_inputs
+from .call_edits import NUMBERS, Position, distance, inputs_of, is_input, with_inputs
 from .guard_log import LOOKUP, Guard
 from .input_values import MANY_IDS
 from .program_state import ModelWorld, State, key_parts
@@ -43,8 +44,8 @@ class GuardRepairs:
         left, right = guard.left, guard.right
         if guard.kind == LOOKUP:
             yield from self._other_keys(guard)
-        elif type(left) in NUMBERS and type(right) in NUMBERS:
-            yield from self._other_numbers(left, right)
+        elif (gap := distance(left, right)) is not None:
+            yield from self._other_numbers(left, right, gap)
         elif type(left) is list and is_input(right):
             items = [item for item in left if type(item) is type(right)]
             for new in self._others(right) if right in items else self._some(items):
@@ -60,7 +61,14 @@ class GuardRepairs:
             for old, new in (left, right), (right, left):
                 yield from self._in_earlier_calls(old, new)
 
-    def stored_keys(self, lookup: Guard) -> list[list[Any]]:
+    def toggled(self) -> Iterator[Trace]:
+        """Yield the trace with one Bool input negated. Conditions test those without comparing."""
+        inputs = enumerate(self._inputs)
+        flags = [(at, x) for at, own in inputs for x, value in own.items() if type(value) is bool]
+        for at, position in self._some(flags):
+            yield self._edited(at, {position: not self._inputs[at][position]})
+
+    def _stored_keys(self, lookup: Guard) -> list[list[Any]]:
         """Return the keys of the slot of a lookup, as components of the same types as its own."""
         table, own = table_of(lookup), parts_of(lookup)
         rows = (self._world.facts[number] for number in sorted(self._state))
@@ -70,19 +78,16 @@ class GuardRepairs:
         return [key for key in keys if len(key) == len(own)]
 
     def _other_keys(self, lookup: Guard) -> Iterator[Trace]:
-        own, stored = parts_of(lookup), self.stored_keys(lookup)
+        own, stored = parts_of(lookup), self._stored_keys(lookup)
         for key in self._some([key for key in stored if key != own]):
             yield from self._in_last_call([x for x in zip(own, key, strict=True) if x[0] != x[1]])
         for part in own if own in stored else ():
             for new in self._others(part)[:2]:
                 yield from self._in_last_call([(part, new)])
 
-    def _other_numbers(self, left: Any, right: Any) -> Iterator[Trace]:
+    def _other_numbers(self, left: Any, right: Any, gap: Any) -> Iterator[Trace]:
         """Move an input by the distance between the operands, which may be sums of inputs."""
-        distance = type(left)(right) - left if type(left) is not int else right - left
-        if not abs(distance) < 10**15:  # This excludes NaN too.
-            return
-        step = -1 if distance < 0 else 1
+        step = -1 if gap < 0 else 1
         inputs = [
             (at, position, value)
             for at, own in enumerate(self._inputs)
@@ -92,11 +97,11 @@ class GuardRepairs:
         self._rng.shuffle(inputs)
         # Those of the same type and value are the likeliest sources. Small Ints are often ids.
         inputs.sort(key=lambda x: (type(x[2]) is not type(left), x[2] not in (left, right)))
-        for beyond in self._rng.sample((0, step), 2) if distance else (1, -1):
+        for beyond in self._rng.sample((0, step), 2) if gap else (1, -1):
             for at, position, value in inputs[: CHOICES + 1]:
                 signs = (1,) if value == left else (-1,) if value == right else (1, -1)
                 for sign in signs:
-                    moved = value + type(value)(sign * (distance + beyond))
+                    moved = value + _like(value, sign * (gap + beyond))
                     yield self._edited(at, {position: moved})
 
     def _others(self, value: object) -> list[Any]:
@@ -137,3 +142,8 @@ class GuardRepairs:
 
 def _positions(inputs: dict[Position, Any], value: object) -> list[Position]:
     return [at for at, own in inputs.items() if type(own) is type(value) and own == value]
+
+
+def _like(model: Any, number: Any) -> Any:
+    """Return `number` with the type of `model`."""
+    return Decimal(str(number)) if type(model) is Decimal else type(model)(number)

@@ -13,12 +13,13 @@ from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
 from random import Random
-from typing import Any, NamedTuple
+from typing import Any
 
 from .actions import EntryPoint
+from .attempts import Attempt
 from .call_edits import CALLER, NUMBERS, Position, inputs_of, with_inputs
 from .field_sampler import FieldSampler
-from .guard_log import BRANCH, COMPARISON, LOOKUP, Guard
+from .guard_log import COMPARISON, LOOKUP, Guard
 from .guard_repairs import GuardRepairs, parts_of, table_of
 from .input_values import IDS
 from .program_state import State, is_bookkeeping, key_parts
@@ -28,8 +29,6 @@ from .visits import Visit
 
 STEPS_MAX = 60
 """The number of steps after which the search gives up on one call."""
-SUSPECTS = 3
-"""How many of the last conditions of a rejected call may be the reason."""
 EDITS_MAX = 8
 """Maximum number of edits that are tried for one condition."""
 HELPERS, NESTING = 3, 2
@@ -40,34 +39,18 @@ REPEATS = 3
 """How often the call of a path is repeated, which suffices for most quorums."""
 DETOURS = 2
 """How many of the edits for one condition are pursued although an earlier guard rejects them."""
+SHARES = (2.5, 1.0, 0.3, 0.3, 0.1)
+"""The work relative to that of random walks, by the rank of the most promising path."""
 STEP_COST, GUARD_COST = 50, 1
 """The nominal microseconds that it takes to propose a step, and to record one of its conditions."""
 
 
-class Attempt(NamedTuple):
-    """A call from `start`, its conditions by their numbers, and its result if it has committed."""
-
-    start: Visit
-    call: TraceEvent
-    guards: dict[int, Guard]
-    reached: Visit | None
-
-    @property
-    def progress(self) -> tuple[bool, int, int]:
-        branches = sum(guard.kind == BRANCH for guard in self.guards.values())
-        return self.reached is not None, branches, len(self.guards)
-
-    @property
-    def suspects(self) -> list[Guard]:
-        """The conditions that may be the reason for a rejection, latest first."""
-        return [guard for guard in reversed(self.guards.values()) if guard.kind != BRANCH][
-            :SUSPECTS
-        ]
-
-
 @dataclass(eq=False, repr=False, slots=True)
 class _Path:
-    """The shortest trace to one combination of outcomes. A low `rank` is followed up first."""
+    """The shortest trace to one combination of outcomes.
+
+    `rank` starts at 0 if one of the outcomes is new and else at 1. Each follow-up adds 2.
+    """
 
     entry: EntryPoint
     attempt: Attempt
@@ -98,15 +81,26 @@ class GuardSearch:
         self._turns: Counter[EntryPoint] = Counter()
         self._failures: Counter[Hashable] = Counter()
         """How often the search has given up at each guard."""
+        self._flips: Counter[int] = Counter()
+        self._furthest: dict[EntryPoint, Attempt] = {}
+        """The rejected call that has got furthest in each handler."""
         self._root = Visit(model.start)
         self._tasks: Iterator[object] = iter(())
         self._entries: Sequence[EntryPoint] = ()
         self._steps = 0
+        self._rank = 0
+        """The rank of the path that is being followed up."""
+        self._rounds = 0
+        """How often the handlers have been tried while none had committed."""
 
     @property
-    def has_news(self) -> bool:
-        """Whether some path has not been followed up yet."""
-        return not self._paths or any(path.rank < 2 for path in self._paths.values())
+    def share(self) -> float:
+        """The work that this search deserves, as a multiple of that of random walks."""
+        rank = min(
+            (path.rank for path in self._paths.values() if path.entry in self._entries),
+            default=self._rounds,
+        )
+        return SHARES[min(rank, self._rank, len(SHARES) - 1)]
 
     def note(self, visit: Visit) -> bool:
         """Remember the path of the step that has just led to `visit`. Return whether it is new."""
@@ -145,32 +139,38 @@ class GuardSearch:
         """Repeat the call of one path, try its other branches, and continue it. Yield in between."""
         paths = [x for x in self._paths.values() if x.entry in self._entries]
         if not paths:
+            self._rank = self._rounds
+            self._rounds += 1
             yield from (self._solve(self._root, self._sample(x, self._root)) for x in self._entries)
             return
         path = min(paths, key=self._priority)
+        self._rank = path.rank
         path.rank += 2
-        start, call, guards, visit = path.attempt
+        self._shorten(path)
+        start, _, _, visit = path.attempt
         assert visit is not None
         self._turns[path.entry] += 1
         yield from self._repeated(visit)
-        repairs = GuardRepairs(self._world, self._rng, start.state, (*start.trace(), call))
         for site in self._unflipped(path):
-            for trace in islice(repairs.of(guards[site]), EDITS_MAX):
-                attempt = self._replay(start, trace)
-                if (
-                    attempt
-                    and site in attempt.guards
-                    and attempt.guards[site][1] != guards[site][1]
-                ):
-                    self._climb(attempt, NESTING)
-                yield None
-        for trace in self._recast(visit):
+            yield self._flip(path.attempt, site)
+        repairs = GuardRepairs(self._world, self._rng, start.state, visit.trace())
+        for trace in (*self._recast(visit), *repairs.toggled()):
             attempt = self._replay(start, trace)
             yield attempt and self._climb(attempt, NESTING)
         committed = {other.entry for other in self._paths.values()}
         entries = self._rng.sample(self._entries, len(self._entries))
         for entry in sorted(entries, key=committed.__contains__):
             yield self._solve(visit, self._sample(entry, visit, visit.state - start.state))
+            if entry not in committed and entry in self._furthest:
+                yield self._climb(self._furthest[entry], NESTING)
+
+    def _shorten(self, path: _Path) -> None:
+        """Drop the steps that a path does not need. `note` adopts each shorter trace to it."""
+        for at in reversed(range(path.attempt.start.depth) if path.rank < 4 else ()):
+            start, call = path.attempt[:2]
+            if at < start.depth:
+                trace = start.trace()
+                self._replay(start, (*trace[:at], *trace[at + 1 :], call))
 
     def _repeated(self, visit: Visit | None) -> Iterator[object]:
         """Repeat a call while it can be made to commit, as another user or for another key."""
@@ -178,6 +178,20 @@ class GuardSearch:
             if visit is None or visit.event is None:
                 return
             yield (visit := self._solve(visit, visit.event))
+
+    def _flip(self, attempt: Attempt, site: int) -> Visit | None:
+        """Make a call commit with the other outcome of one of its comparisons."""
+        start, guard = attempt.start, attempt.guards[site]
+        repairs = GuardRepairs(self._world, self._rng, start.state, (*start.trace(), attempt.call))
+        self._flips[site] += 1
+        for trace in islice(repairs.of(guard), 2 * EDITS_MAX):
+            other = self._replay(start, trace)
+            if other and other.guards.get(site, guard).outcome != guard.outcome:
+                if other.reached or other.suspects[0] is not other.guards[site]:
+                    return self._climb(other, NESTING)
+                self._flips[site] += FLIPS_MAX  # It is a guard, whose other outcome rejects.
+                break
+        return None
 
     def _recast(self, visit: Visit) -> Iterator[Trace]:
         """Yield a trace with all the calls of its last caller made by others, such as a role."""
@@ -200,7 +214,9 @@ class GuardSearch:
             others = [(path.entry, site, not guard.outcome, is_tie) for is_tie in (False, True)]
             if guard.kind == COMPARISON and self._outcomes.isdisjoint(others):
                 sites.append(site)
-        return self._rng.sample(sites, min(len(sites), FLIPS_MAX))
+        self._rng.shuffle(sites)
+        sites = [site for site in sites if self._rng.randint(0, self._flips[site]) <= 1]
+        return sorted(sites, key=self._flips.__getitem__)[:FLIPS_MAX]
 
     # --- Calls that are rejected ------------------------------------------------------------------
 
@@ -213,6 +229,9 @@ class GuardSearch:
         while attempt.reached is None:
             further = self._further(attempt, nesting)
             if further is None:
+                entry = self._model.actions.entry_point_of(attempt.call)
+                if entry and attempt.progress >= self._furthest.get(entry, attempt).progress:
+                    self._furthest[entry] = attempt
                 return None
             attempt = further
         return attempt.reached
@@ -225,6 +244,7 @@ class GuardSearch:
             return None
         for other in self._variations(attempt, nesting):
             if other and other.progress > attempt.progress:
+                del self._failures[obstacle]
                 return other
             if self._steps > STEPS_MAX:
                 break
@@ -243,6 +263,8 @@ class GuardSearch:
             yield from self._with_row(attempt, guard, nesting)
             for other in detours[:DETOURS] if nesting == NESTING else ():
                 yield self._enabled(other)
+        for trace in repairs.toggled() if nesting == NESTING else ():
+            yield self._replay(start, trace)
         for user in self._other_users(start, call):
             yield self._attempt(start, replace(call, user=user))
         for other in self._resampled(start, call):
@@ -339,8 +361,8 @@ class GuardSearch:
 
     def _replay(self, last: Visit, trace: Trace) -> Attempt | None:
         """Run an edited trace from its first step that differs from those that lead to `last`."""
-        visit, pairs = last, zip(last.trace(), trace, strict=False)
-        same = next((at for at, (old, new) in enumerate(pairs) if old is not new), last.depth)
+        visit, pairs = last, enumerate(zip(last.trace(), trace[:-1], strict=False))
+        same = next((at for at, (x, y) in pairs if x is not y), min(last.depth, len(trace) - 1))
         while visit.parent is not None and visit.depth > same:
             visit = visit.parent
         for event in trace[same:-1]:

@@ -81,8 +81,6 @@ LED = 0.3
 """The share of the walks that follow the lead of their property."""
 WEIGHT_MAX = 4
 """The largest factor by which a handler that rarely succeeds is tried more often."""
-GUARDS, GUARDS_IDLE = 0.7, 0.15
-"""The work on guards relative to that on walks, while it has new paths to follow and otherwise."""
 
 
 class GuidedSearch:
@@ -123,7 +121,8 @@ class GuidedSearch:
         self._failed: set[object] = set()
         self._found = SearchResult()
         self._guards = GuardSearch(model, self._sampler.fields, self._rng, self._visit)
-        self._guard_work = self._walk_work = 0
+        self._credit = 0.0
+        """The work that is due to `_guards`."""
 
     def size(self, props: Iterable[StateProperty]) -> int:
         """Return the largest number of handlers that can influence one of `props`."""
@@ -165,11 +164,11 @@ class GuidedSearch:
     def _take_turn(self) -> None:
         """Take a walk or work on a guard, whichever is behind its share of the work."""
         meter, model, guards = self._world.meter, self._model, self._guards
-        begin, share = meter.work, GUARDS if guards.has_news else GUARDS_IDLE
-        if len(model.nodes) == 1 and self._guard_work < share * self._walk_work:
+        begin = meter.work
+        if self._credit > 0:
             names = {name for prop in model.props for name in self._slices[prop.name].handlers}
             self._attempts += guards.advance(self._entries(names) or model.actions.entry_points)
-            self._guard_work += meter.work - begin + SAMPLE_COST
+            self._credit -= meter.work - begin + SAMPLE_COST
             self._contested.clear()
             return
         self._explore_once()
@@ -177,7 +176,7 @@ class GuidedSearch:
             self._contests[change] += 1
             self._with_rival_user(visit)
         self._contested.clear()
-        self._walk_work += meter.work - begin
+        self._credit += guards.share * (meter.work - begin) if len(model.nodes) == 1 else 0
 
     def _begin_epoch(self) -> None:
         """Forget the starting points, because their early choices can rule out a bug for good."""
