@@ -35,7 +35,7 @@ class AccessPaths:
         """The handlers that need no user and have created a row with a generated key."""
 
     def advance(self) -> Iterator[list[Step]]:
-        """Work on one call, and yield a trace to each path that has committed for the first time."""
+        """Work on one call, and yield a trace to each path that commits for the first time."""
         self.search.advance(self._node.actions.entry_points)
         while self._new:
             trace: list[Step] = []

@@ -53,8 +53,6 @@ _FOREIGN_NUMBER = 61
 """The Int claims of the stranger, which no generated argument or id equals."""
 OVERHEAD = 3
 """The work of judging a walk, which nothing counts, as a multiple of the work of its calls."""
-GUARD_COST = 20
-"""The nominal microseconds that it takes to choose the next call whose guards are worked on."""
 PATIENCE = 0.25
 """The nominal seconds for which the search goes on after its latest violation."""
 
@@ -175,7 +173,6 @@ class _Search:
             if credit > 0:
                 for trace in self._paths.advance():
                     self._try_as_others(trace)
-                meter.work += GUARD_COST
                 credit -= meter.work - work
             else:
                 self._walk(next(focuses))

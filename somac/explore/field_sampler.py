@@ -36,7 +36,7 @@ CONFORMING, DRAWS = 0.85, 4
 PRIVILEGED = 0.3
 """The probability that the caller has one of the `roles`."""
 STORED_LIST, GROUPED, ITEMS_MAX = 0.3, 0.6, 8
-"""The probabilities that a List has the values of a column, and only of related rows; its length."""
+"""The probabilities that a List has the values of a column, and of related rows; its length."""
 FIELD_COST = 8
 """The nominal microseconds that it takes to choose a field."""
 _SIZES = (1, 1, 1, 2, 2, 3, 0)

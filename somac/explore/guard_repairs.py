@@ -104,9 +104,11 @@ class GuardRepairs:
                     moved = value + _like(value, sign * (gap + beyond))
                     yield self._edited(at, {position: moved})
 
-    def _others(self, value: object) -> list[Any]:
+    def _others(self, value: Any) -> list[Any]:
         """Return an unused value of the same type, then some of the other inputs."""
-        used = [x for own in self._inputs for x in own.values() if type(x) is type(value)]
+        used: list[Any] = [
+            x for own in self._inputs for x in own.values() if type(x) is type(value)
+        ]
         others = self._some([x for x in used if x != value])
         if type(value) is str:
             return [next((name for name in MANY_IDS if name not in used), value + "x"), *others]

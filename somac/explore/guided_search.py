@@ -167,8 +167,8 @@ class GuidedSearch:
         begin = meter.work
         if self._credit > 0:
             names = {name for prop in model.props for name in self._slices[prop.name].handlers}
-            self._attempts += guards.advance(self._entries(names) or model.actions.entry_points)
-            self._credit -= meter.work - begin + SAMPLE_COST
+            guards.advance(self._entries(names) or model.actions.entry_points)
+            self._credit -= meter.work - begin
             self._contested.clear()
             return
         self._explore_once()

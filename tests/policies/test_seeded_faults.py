@@ -156,3 +156,37 @@ def test_an_open_membership_is_reported(name, tmp_path):
     path = seeded(tmp_path, name, SUBJECTS[name].open_membership)
     assert "W123" in codes(path)
     assert any("grant themselves" in finding for finding in findings(path, SearchBudget()))
+
+
+ACCOUNTS = """
+cell Teams {
+    memory {
+        accounts: Map<String, String> [persistent]
+        members: Map<(Int, String), Bool> [persistent]
+        plans: Map<Int, String> [persistent]
+    }
+    policy "for members" for (id, plan) in plans { members.has((id, caller.user)) }
+    on signup(name: String) [POST "/signup", public] {
+        require !contains(accounts.values, name) else 409 "taken"
+        accounts.set(uuid(), name)
+    }
+    on start(req: Request) [POST "/plans", user] {
+        require accounts.has(req.user) else 403 "no account"
+        let id = next_id()
+        members.set((id, req.user), true)
+        plans.set(id, "Plan")
+    }
+    on add(req: Request, id: Int, name: String) [POST "/members", user] {
+        require accounts.has(req.user) else 403 "no account"
+        let user = (accounts.keys |> find(k => accounts[k] == name)) ?? fail(404, "no account")
+        members.set((id, user), true)
+    }
+}
+"""
+
+
+def test_a_new_account_names_itself_to_gain_access(tmp_path):
+    (tmp_path / "soma.toml").write_text('[package]\nname = "teams"\nedition = "2028"\n')
+    (tmp_path / "main.cell").write_text(ACCOUNTS)
+    reported = findings(tmp_path / "main.cell")
+    assert any(re.search("`add` lets user .* grant themselves", finding) for finding in reported)

@@ -65,9 +65,7 @@ TOKEN = """
 cell Vault {
     memory { opened: Map<String, Bool> [persistent] }
     rule "r" opened.len == 0
-    on open(guess: String) { if guess == uuid() { opened.set("k", true) } }
-    on try_again(guess: String) { if guess != uuid() { opened.delete("k") } }
-    on other() { opened.delete(uuid()) }
+    on open(guess: String) { require guess == uuid() else 403 "no"  opened.set("k", true) }
 }"""
 
 

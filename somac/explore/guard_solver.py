@@ -1,0 +1,217 @@
+"""Turns a rejected call into one that commits, by hill climbing.
+
+A random call rarely passes several guards at once: the caller must be a manager of this team, but
+not the author of this claim. The solver looks at the conditions that a call evaluated last, and
+changes its caller, its arguments or the earlier calls, or inserts a call, until it gets further.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterator
+from dataclasses import replace
+from itertools import islice
+from random import Random
+from typing import Any
+
+from .actions import EntryPoint
+from .attempts import Attempt
+from .call_edits import CALLER, Position, inputs_of, with_inputs
+from .field_sampler import FieldSampler
+from .guard_log import LOOKUP, Guard
+from .guard_repairs import GuardRepairs, parts_of, table_of
+from .input_values import IDS
+from .program_state import State, key_parts
+from .trace_runner import NodeModel, Step, Trace
+from .trace_step import TraceEvent, uuid_numbers
+from .visits import Visit
+
+STEPS_MAX = 60
+"""The number of steps after which the solver gives up on one call."""
+EDITS_MAX = 8
+"""Maximum number of edits that are tried for one condition."""
+HELPERS, NESTING = 3, 2
+"""The preparing calls that are tried for one condition, and how deep these are prepared in turn."""
+DETOURS = 2
+"""How many of the edits for one condition are pursued although an earlier guard rejects them."""
+STEP_COST = 50
+"""The nominal microseconds that it takes to propose a step."""
+
+Recorder = Callable[[Visit, Step], Visit | None]
+"""Gets each step with its start, and returns its visit if it has changed the state."""
+
+
+class GuardSolver:
+    """Runs the variations of calls on one node."""
+
+    def __init__(
+        self, model: NodeModel, sampler: FieldSampler, rng: Random, record: Recorder
+    ) -> None:
+        self._model, self._world, self._sampler = model, model.world, sampler
+        self._rng, self._record = rng, record
+        self.steps = 0
+        """The steps taken for the current call. The solver's owner resets it."""
+        self.writers: dict[object, dict[EntryPoint, TraceEvent]] = {}
+        """The handlers that have written each table, with their first such call."""
+        self.furthest: dict[EntryPoint, Attempt] = {}
+        """The rejected call that has got furthest in each handler."""
+        self._failures: Counter[Hashable] = Counter()
+        """How often in a row the solver has given up at each guard."""
+
+    def guards(self) -> dict[int, Guard]:
+        """Return the conditions of the last step."""
+        return {site: Guard(*guard) for site, guard in self._world.guard_log.guards.items()}
+
+    def solve(self, visit: Visit, call: TraceEvent, nesting: int = NESTING) -> Visit | None:
+        """Return the result of `call` or of a variation, or None if none commits."""
+        attempt = self._attempt(visit, call)
+        return attempt and self.climb(attempt, nesting)
+
+    def climb(self, attempt: Attempt, nesting: int = NESTING) -> Visit | None:
+        """Adopt each variation that gets further, until the call commits or the steps are spent."""
+        while attempt.reached is None:
+            further = self._further(attempt, nesting)
+            if further is None:
+                entry = self._model.actions.entry_point_of(attempt.call)
+                if entry and attempt.progress >= self.furthest.get(entry, attempt).progress:
+                    self.furthest[entry] = attempt
+                return None
+            attempt = further
+        return attempt.reached
+
+    def _further(self, attempt: Attempt, nesting: int) -> Attempt | None:
+        """Return a variation that gets further. Guards that have resisted are tried less often."""
+        tables = frozenset(self._world.facts[number].table for number in attempt.start.state)
+        obstacle = attempt.call.cell, attempt.call.handler, frozenset(attempt.guards), tables
+        if self.steps > STEPS_MAX or self._rng.randint(0, self._failures[obstacle]):
+            return None
+        for other in self._variations(attempt, nesting):
+            if other and other.progress > attempt.progress:
+                del self._failures[obstacle]
+                return other
+            if self.steps > STEPS_MAX:
+                break
+        self._failures[obstacle] += nesting == NESTING
+        return None
+
+    def _variations(self, attempt: Attempt, nesting: int) -> Iterator[Attempt | None]:
+        start, call, rng = attempt.start, attempt.call, self._rng
+        repairs = GuardRepairs(self._world, rng, start.state, (*start.trace(), call))
+        for guard in attempt.suspects:
+            detours = []
+            for trace in islice(repairs.of(guard), EDITS_MAX):
+                if nesting == NESTING or trace[-1] is not call:  # The outer call needs the rest.
+                    yield (other := self.replay(start, trace))
+                    detours += [other] if other and other.progress < attempt.progress else []
+            yield from self._with_row(attempt, guard, nesting)
+            for other in detours[:DETOURS] if nesting == NESTING else ():
+                yield self._enabled(other)
+        for trace in repairs.toggled() if nesting == NESTING else ():
+            yield self.replay(start, trace)
+        for user in self.other_users(start, call):
+            yield self._attempt(start, replace(call, user=user))
+        for resampled in self._resampled(start, call):
+            yield self._attempt(start, resampled)
+        if nesting:
+            writers = {x: y for some in self.writers.values() for x, y in some.items()}
+            yield from self._prepared(attempt, writers, list(inputs_of(call).values()), nesting)
+
+    def _with_row(self, attempt: Attempt, guard: Guard, nesting: int) -> Iterator[Attempt | None]:
+        """Repeat a call after a handler has written the row that `guard` looks up."""
+        if nesting and guard.kind == LOOKUP and (writers := self.writers.get(table_of(guard))):
+            yield from self._prepared(attempt, writers, parts_of(guard), nesting)
+
+    def _enabled(self, attempt: Attempt) -> Attempt:
+        """Advance a call only by preparing rows. A second voter must first become a member."""
+        while attempt.reached is None and self.steps <= STEPS_MAX:
+            others = (x for guard in attempt.suspects for x in self._with_row(attempt, guard, 1))
+            further = next((x for x in others if x and x.progress > attempt.progress), None)
+            if further is None:
+                break
+            attempt = further
+        return attempt
+
+    def _resampled(self, visit: Visit, call: TraceEvent) -> Iterator[TraceEvent]:
+        """Yield the call with one new argument, for the operands that are computed from it."""
+        entry = self._model.actions.entry_point_of(call)
+        for _ in range(HELPERS if call.args else 0):
+            assert entry is not None
+            args = self.sample(entry, visit).args
+            if changed := [at for at, old in enumerate(call.args) if args[at] != old]:
+                at = self._rng.choice(changed)
+                yield replace(call, args=(*call.args[:at], args[at], *call.args[at + 1 :]))
+
+    def other_users(self, visit: Visit, call: TraceEvent) -> list[str]:
+        """Return the roles, the earlier callers and some stored names, if a call has a caller."""
+        if not call.user:
+            return []
+        earlier = (event.user for event in reversed(visit.trace()))
+        keys = (part for key in self._world.keys(visit.state) for part in key_parts(key))
+        names = [name for name in keys if type(name) is str and not name.isdecimal()]
+        stored = self._rng.sample(names, min(len(names), HELPERS))
+        users = dict.fromkeys((*earlier, *self._world.tested_roles, *stored))
+        return [user for user in users if user and user != call.user]
+
+    def _prepared(
+        self,
+        attempt: Attempt,
+        writers: dict[EntryPoint, TraceEvent],
+        values: list[Any],
+        nesting: int,
+    ) -> Iterator[Attempt | None]:
+        """Repeat a call after one of `writers` has been called with some of `values`."""
+        rng, start = self._rng, attempt.start
+        entries = rng.sample(list(writers), len(writers))
+        for entry in (entries * HELPERS)[: max(HELPERS, len(entries))]:
+            helper = writers[entry] if rng.random() < 1 / 2 else self.sample(entry, start)
+            visit = self.solve(start, self._aimed(helper, values), nesting - 1)
+            yield self._attempt(visit, attempt.call) if visit else None
+
+    def _aimed(self, call: TraceEvent, values: list[Any]) -> TraceEvent:
+        """Return a call with each value in place of a random input of its type, if valid."""
+        inputs, changes = inputs_of(call), dict[Position, Any]()
+        for value in values:
+            free = [at for at, old in inputs.items() if type(old) is type(value)]
+            if free := [at for at in free if at not in changes]:
+                weights = [1 if at == CALLER else 2 for at in free]
+                changes[self._rng.choices(free, weights)[0]] = value
+        aimed = with_inputs(call, changes)
+        return aimed if self._model.actions.call_of(aimed) else call
+
+    # --- Steps ------------------------------------------------------------------------------------
+
+    def sample(self, entry: EntryPoint, visit: Visit, rows: State | None = None) -> TraceEvent:
+        """Return a random call, preferably with values from `rows`."""
+        args = self._sampler.arguments(entry, visit.state, IDS[:2], rows)
+        self._sampler.forget()
+        return entry.make_action(self._world, args).happening
+
+    def _attempt(self, start: Visit, call: TraceEvent) -> Attempt | None:
+        """Take a step. Return None if it is not valid or not enabled."""
+        self.steps += 1
+        self._world.meter.work += STEP_COST
+        if call.handler in self._world.endless or self._guesses_uuid(start, call):
+            return None
+        step = self._model.repeat(start.state, call)
+        return step and Attempt(start, step.event, self.guards(), self._record(start, step))
+
+    def _guesses_uuid(self, start: Visit, call: TraceEvent) -> bool:
+        """Return whether a call has a UUID that is yet to be generated, which no client knows."""
+        if not (numbers := uuid_numbers(f"{call.args} {call.user}")):
+            return False
+        self._world.load_state(start.state)
+        generated = self._world.names.entry("given")
+        return generated is None or bool(max(numbers) > generated.value)
+
+    def replay(self, last: Visit, trace: Trace) -> Attempt | None:
+        """Run an edited trace from its first step that differs from those that lead to `last`."""
+        visit, pairs = last, enumerate(zip(last.trace(), trace[:-1], strict=False))
+        same = next((at for at, (x, y) in pairs if x is not y), min(last.depth, len(trace) - 1))
+        while visit.parent is not None and visit.depth > same:
+            visit = visit.parent
+        for event in trace[same:-1]:
+            attempt = self._attempt(visit, event)
+            if attempt is None or attempt.reached is None:
+                return None
+            visit = attempt.reached
+        return self._attempt(visit, trace[-1])
