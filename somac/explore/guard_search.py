@@ -131,7 +131,10 @@ class GuardSearch:
         for site in self._unflipped(path):
             yield self._flip(path.attempt, site)
         repairs = GuardRepairs(self._world, self._rng, start.state, visit.trace())
-        for trace in (*self._recast(visit), *repairs.toggled()):
+        for trace in self._recast(visit):  # `climb` would change the caller back.
+            attempt = self._solver.replay(start, trace)
+            yield attempt and self._solver.enable(attempt)
+        for trace in repairs.toggled():
             attempt = self._solver.replay(start, trace)
             yield attempt and self._solver.climb(attempt)
         committed = {other.entry for other in self._paths.values()}
@@ -177,7 +180,7 @@ class GuardSearch:
         trace = visit.trace()
         last = trace[-1]
         users = self._solver.other_users(visit, last) if trace[1:] else []
-        for user in self._rng.sample(users, min(len(users), RECAST)):
+        for user in users[:RECAST]:
             yield tuple(replace(x, user=user) if x.user == last.user else x for x in trace)
 
     def _priority(self, path: _Path) -> tuple[int, int, int]:

@@ -105,7 +105,7 @@ class GuardSolver:
                     detours += [other] if other and other.progress < attempt.progress else []
             yield from self._with_row(attempt, guard, nesting)
             for other in detours[:DETOURS] if nesting == NESTING else ():
-                yield self._enabled(other)
+                yield self.enable(other)
         for trace in repairs.toggled() if nesting == NESTING else ():
             yield self.replay(start, trace)
         for user in self.other_users(start, call):
@@ -121,7 +121,7 @@ class GuardSolver:
         if nesting and guard.kind == LOOKUP and (writers := self.writers.get(table_of(guard))):
             yield from self._prepared(attempt, writers, parts_of(guard), nesting)
 
-    def _enabled(self, attempt: Attempt) -> Attempt:
+    def enable(self, attempt: Attempt) -> Attempt:
         """Advance a call only by preparing rows. A second voter must first become a member."""
         while attempt.reached is None and self.steps <= STEPS_MAX:
             others = (x for guard in attempt.suspects for x in self._with_row(attempt, guard, 1))
@@ -142,7 +142,7 @@ class GuardSolver:
                 yield replace(call, args=(*call.args[:at], args[at], *call.args[at + 1 :]))
 
     def other_users(self, visit: Visit, call: TraceEvent) -> list[str]:
-        """Return the roles, the earlier callers and some stored names, if a call has a caller."""
+        """Return the earlier callers, the roles and some stored names, if a call has a caller."""
         if not call.user:
             return []
         earlier = (event.user for event in reversed(visit.trace()))

@@ -178,6 +178,7 @@ cell Teams {
     }
     on add(req: Request, id: Int, name: String) [POST "/members", user] {
         require accounts.has(req.user) else 403 "no account"
+        require members.keys |> any(k => k[0] == id) else 404 "no team"
         let user = (accounts.keys |> find(k => accounts[k] == name)) ?? fail(404, "no account")
         members.set((id, user), true)
     }
@@ -188,5 +189,5 @@ cell Teams {
 def test_a_new_account_names_itself_to_gain_access(tmp_path):
     (tmp_path / "soma.toml").write_text('[package]\nname = "teams"\nedition = "2028"\n')
     (tmp_path / "main.cell").write_text(ACCOUNTS)
-    reported = findings(tmp_path / "main.cell")
+    reported = findings(tmp_path / "main.cell", SearchBudget(0.6))
     assert any(re.search("`add` lets user .* grant themselves", finding) for finding in reported)
