@@ -11,7 +11,7 @@ from test_verified_policies import findings, loaded
 
 from somac.check import check
 from somac.cli.commands import invoke
-from somac.explore import SearchBudget
+from somac.explore import SearchBudget, access_search
 
 pytestmark = pytest.mark.slow
 
@@ -186,8 +186,12 @@ cell Teams {
 """
 
 
-def test_a_new_account_names_itself_to_gain_access(tmp_path):
+def test_a_new_account_names_itself_to_gain_access(tmp_path, monkeypatch):
+    def idle(search, _):
+        search._world.meter.work += 1_000
+
+    monkeypatch.setattr(access_search._Search, "_walk", idle)  # Luck would suffice here.
     (tmp_path / "soma.toml").write_text('[package]\nname = "teams"\nedition = "2028"\n')
     (tmp_path / "main.cell").write_text(ACCOUNTS)
-    reported = findings(tmp_path / "main.cell", SearchBudget(0.6))
+    reported = findings(tmp_path / "main.cell")
     assert any(re.search("`add` lets user .* grant themselves", finding) for finding in reported)
