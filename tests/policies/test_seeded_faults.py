@@ -180,7 +180,7 @@ cell Teams {
         require accounts.has(req.user) else 403 "no account"
         require members.keys |> any(k => k[0] == id) else 404 "no team"
         let user = (accounts.keys |> find(k => accounts[k] == name)) ?? fail(404, "no account")
-        members.set((id, user), true)
+        members.set((id, user), false)
     }
 }
 """
