@@ -11,7 +11,7 @@ from test_verified_policies import findings, loaded
 
 from somac.check import check
 from somac.cli.commands import invoke
-from somac.explore import SearchBudget
+from somac.explore import SearchBudget, access_search
 
 pytestmark = pytest.mark.slow
 
@@ -155,6 +155,43 @@ def test_a_check_that_a_policy_switches_off_is_reported(name, tmp_path):
 def test_an_open_membership_is_reported(name, tmp_path):
     path = seeded(tmp_path, name, SUBJECTS[name].open_membership)
     assert "W123" in codes(path)
-    # The help desk has twenty suspects, and its counterexample takes seven steps.
-    budget = SearchBudget(30) if name == "helpdesk" else SearchBudget()
-    assert any("grant themselves" in finding for finding in findings(path, budget))
+    assert any("grant themselves" in finding for finding in findings(path, SearchBudget()))
+
+
+ACCOUNTS = """
+cell Teams {
+    memory {
+        accounts: Map<String, String> [persistent]
+        members: Map<(Int, String), Bool> [persistent]
+        plans: Map<Int, String> [persistent]
+    }
+    policy "for members" for (id, plan) in plans { members.has((id, caller.user)) }
+    on signup(name: String) [POST "/signup", public] {
+        require !contains(accounts.values, name) else 409 "taken"
+        accounts.set(uuid(), name)
+    }
+    on start(req: Request) [POST "/plans", user] {
+        require accounts.has(req.user) else 403 "no account"
+        let id = next_id()
+        members.set((id, req.user), true)
+        plans.set(id, "Plan")
+    }
+    on add(req: Request, id: Int, name: String) [POST "/members", user] {
+        require accounts.has(req.user) else 403 "no account"
+        require members.keys |> any(k => k[0] == id) else 404 "no team"
+        let user = (accounts.keys |> find(k => accounts[k] == name)) ?? fail(404, "no account")
+        members.set((id, user), false)
+    }
+}
+"""
+
+
+def test_a_new_account_names_itself_to_gain_access(tmp_path, monkeypatch):
+    def idle(search, _):
+        search._world.meter.work += 1_000
+
+    monkeypatch.setattr(access_search._Search, "_walk", idle)  # Luck would suffice here.
+    (tmp_path / "soma.toml").write_text('[package]\nname = "teams"\nedition = "2028"\n')
+    (tmp_path / "main.cell").write_text(ACCOUNTS)
+    reported = findings(tmp_path / "main.cell")
+    assert any(re.search("`add` lets user .* grant themselves", finding) for finding in reported)

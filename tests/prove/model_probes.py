@@ -33,13 +33,13 @@ from somac.prove import values as v
 from somac.prove.execution import Execution, Progress, Unmodelled, stored_row
 from somac.prove.failures import FallibleExecution, FallibleInterpreter
 from somac.prove.interpreter import Interpreter
+from somac.prove.program_model import ProgramModel
 from somac.prove.queries import script_of
 from somac.prove.solver import Solver
 from somac.prove.state import BEFORE
 from somac.prove.steps import transactions_of
 from somac.prove.terms import Term
 from somac.prove.times import SCALES
-from somac.prove.verdicts import ProgramModel
 from somac.resolve.effects import effects_of
 from somart import SomaError
 from somart.core.values import Variant

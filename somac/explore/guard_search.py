@@ -1,0 +1,206 @@
+"""A search that works towards the conditions that no call has passed yet.
+
+A *path* is a combination of outcomes of the conditions in a handler. From each new path, the search
+repeats the call, tries its other branches, and calls the other handlers for the same rows.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Hashable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from itertools import islice
+from random import Random
+from typing import Any
+
+from .actions import EntryPoint
+from .attempts import Attempt
+from .call_edits import NUMBERS
+from .field_sampler import FieldSampler
+from .guard_log import COMPARISON
+from .guard_repairs import GuardRepairs
+from .guard_solver import GuardSolver, Recorder
+from .trace_runner import NodeModel, Trace
+from .visits import Visit
+
+FLIPS_MAX, EDITS_MAX = 4, 16
+"""The comparisons of a path whose other outcome is tried at a time, and the edits for each."""
+REPEATS = 3
+"""How often the call of a path is repeated, which suffices for most quorums."""
+RECAST = 3
+"""The number of other users who take the place of the last caller of a path."""
+SHARES = (2.5, 1.0, 0.3, 0.3, 0.1)
+"""The work relative to that of random walks, by the rank of the most promising path."""
+GUARD_COST, TURN_COST = 1, 20
+"""The nominal microseconds that it takes to record one condition, and to choose the next call."""
+
+
+@dataclass(eq=False, repr=False, slots=True)
+class _Path:
+    """The shortest trace to one combination of outcomes.
+
+    `rank` starts at 0 if one of the outcomes is new and else at 1. Each follow-up adds 2.
+    """
+
+    entry: EntryPoint
+    attempt: Attempt
+    rank: int
+
+
+class GuardSearch:
+    """The paths through the handlers of one node.
+
+    `record` must pass each visit to `note` before it runs anything else.
+    """
+
+    def __init__(
+        self, model: NodeModel, sampler: FieldSampler, rng: Random, record: Recorder
+    ) -> None:
+        self._model, self._world, self._rng = model, model.world, rng
+        self._solver = GuardSolver(model, sampler, rng, record)
+        self._paths: dict[Hashable, _Path] = {}
+        self._outcomes: set[Hashable] = set()
+        """The outcomes of conditions in the calls that have committed."""
+        self._turns: Counter[EntryPoint] = Counter()
+        self._flips: Counter[int] = Counter()
+        self._root = Visit(model.start)
+        self._tasks: Iterator[object] = iter(())
+        self._entries: Sequence[EntryPoint] = ()
+        self._rank = 0
+        """The rank of the path that is being followed up."""
+        self._rounds = 0
+        """How often the handlers have been tried while none had committed."""
+
+    @property
+    def share(self) -> float:
+        """The work that this search deserves, as a multiple of that of random walks."""
+        rank = min(
+            (path.rank for path in self._paths.values() if path.entry in self._entries),
+            default=self._rounds,
+        )
+        return SHARES[min(rank, self._rank, len(SHARES) - 1)]
+
+    def note(self, visit: Visit) -> bool:
+        """Remember the path of the step that has just led to `visit`. Return whether it is new."""
+        call, start, guards = visit.event, visit.parent, self._world.guard_log.guards
+        assert call is not None
+        assert start is not None
+        if (entry := self._model.actions.entry_point_of(call)) is None:
+            return False
+        self._world.meter.work += GUARD_COST * len(guards)
+        outcomes = frozenset((entry, *_outcome(site, *guard)) for site, guard in guards.items())
+        path = self._paths.get((entry, outcomes))
+        if path is None:
+            is_new = not outcomes or not outcomes <= self._outcomes
+            self._outcomes |= outcomes
+            attempt = Attempt(start, call, self._solver.guards(), visit)
+            self._paths[entry, outcomes] = _Path(entry, attempt, 0 if is_new else 1)
+            for number in sorted(visit.state ^ start.state):
+                table = self._world.facts[number].table
+                self._solver.writers.setdefault(table, {}).setdefault(entry, call)
+        elif start.depth < path.attempt.start.depth:
+            path.attempt = Attempt(start, call, self._solver.guards(), visit)
+        return path is None
+
+    def advance(self, entries: Sequence[EntryPoint]) -> None:
+        """Work on one call of one of `entries`."""
+        self._entries, self._solver.steps = entries, 0
+        self._world.meter.work += TURN_COST
+        if next(self._tasks, self) is self:
+            self._tasks = self._follow_up()
+
+    def _follow_up(self) -> Iterator[object]:
+        """Repeat the call of one path, try its other branches, and continue it, in turns."""
+        paths = [x for x in self._paths.values() if x.entry in self._entries]
+        if not paths:
+            self._rank = self._rounds
+            self._rounds += 1
+            yield from (
+                self._solver.solve(self._root, self._solver.sample(x, self._root))
+                for x in self._entries
+            )
+            return
+        path = min(paths, key=self._priority)
+        self._rank = path.rank
+        path.rank += 2
+        self._shorten(path)
+        start, _, _, visit = path.attempt
+        assert visit is not None
+        self._turns[path.entry] += 1
+        yield from self._repeated(visit)
+        for site in self._unflipped(path):
+            yield self._flip(path.attempt, site)
+        repairs = GuardRepairs(self._world, self._rng, start.state, visit.trace())
+        for trace in self._recast(visit):  # `climb` would change the caller back.
+            attempt = self._solver.replay(start, trace)
+            yield attempt and self._solver.enable(attempt)
+        for trace in repairs.toggled():
+            attempt = self._solver.replay(start, trace)
+            yield attempt and self._solver.climb(attempt)
+        committed = {other.entry for other in self._paths.values()}
+        entries = self._rng.sample(self._entries, len(self._entries))
+        for entry in sorted(entries, key=committed.__contains__):
+            yield self._solver.solve(
+                visit, self._solver.sample(entry, visit, visit.state - start.state)
+            )
+            if entry not in committed and entry in self._solver.furthest:
+                yield self._solver.climb(self._solver.furthest[entry])
+
+    def _shorten(self, path: _Path) -> None:
+        """Drop the steps that a path does not need. `note` adopts each shorter trace to it."""
+        for at in reversed(range(path.attempt.start.depth) if path.rank < 4 else ()):
+            start, call = path.attempt[:2]
+            if at < start.depth:
+                trace = start.trace()
+                self._solver.replay(start, (*trace[:at], *trace[at + 1 :], call))
+
+    def _repeated(self, visit: Visit | None) -> Iterator[object]:
+        """Repeat a call while it can be made to commit, as another user or for another key."""
+        for _ in range(REPEATS):
+            if visit is None or visit.event is None:
+                return
+            yield (visit := self._solver.solve(visit, visit.event))
+
+    def _flip(self, attempt: Attempt, site: int) -> Visit | None:
+        """Make a call commit with the other outcome of one of its comparisons."""
+        start, guard = attempt.start, attempt.guards[site]
+        repairs = GuardRepairs(self._world, self._rng, start.state, (*start.trace(), attempt.call))
+        self._flips[site] += 1
+        for trace in islice(repairs.of(guard), EDITS_MAX):
+            other = self._solver.replay(start, trace)
+            if other and other.guards.get(site, guard).outcome != guard.outcome:
+                if other.reached or other.suspects[0] is not other.guards[site]:
+                    return self._solver.climb(other)
+                self._flips[site] += FLIPS_MAX  # It is a guard, whose other outcome rejects.
+                break
+        return None
+
+    def _recast(self, visit: Visit) -> Iterator[Trace]:
+        """Yield a trace with all the calls of its last caller made by others, such as a role."""
+        trace = visit.trace()
+        last = trace[-1]
+        users = self._solver.other_users(visit, last) if trace[1:] else []
+        for user in users[:RECAST]:
+            yield tuple(replace(x, user=user) if x.user == last.user else x for x in trace)
+
+    def _priority(self, path: _Path) -> tuple[int, int, int]:
+        """Give each handler its turn. New rows enable more calls than changed ones."""
+        start, _, _, visit = path.attempt
+        assert visit is not None
+        return path.rank, self._turns[path.entry], len(start.state) - len(visit.state)
+
+    def _unflipped(self, path: _Path) -> list[int]:
+        """Return some comparisons of a call whose other outcome no committed call has had."""
+        sites = []
+        for site, guard in path.attempt.guards.items():
+            others = [(path.entry, site, not guard.outcome, is_tie) for is_tie in (False, True)]
+            if guard.kind == COMPARISON and self._outcomes.isdisjoint(others):
+                sites.append(site)
+        self._rng.shuffle(sites)
+        sites = [site for site in sites if self._rng.randint(0, self._flips[site]) <= 1]
+        return sorted(sites, key=self._flips.__getitem__)[:FLIPS_MAX]
+
+
+def _outcome(site: int, _: str, outcome: bool, left: Any, right: Any) -> tuple[int, bool, bool]:
+    """Return the outcome of a condition, and whether it has compared equal numbers."""
+    return site, outcome, type(left) in NUMBERS and left == right
