@@ -264,9 +264,9 @@ class ActionGenerator:
     def entry_point_of(self, call: TraceEvent, or_query: bool = False) -> EntryPoint | None:
         """Return the public handler that `call` names. Only with `or_query` may it be read-only."""
         for entrance in self.entry_points + self._queries if or_query else self.entry_points:
-            fits = len(entrance.info.given.params) == len(call.args)
-            if fits and (entrance.cell.soma_path, entrance.info.name) == (call.cell, call.handler):
-                return entrance
+            info = entrance.info
+            if info.name == call.handler and entrance.cell.soma_path == call.cell:
+                return entrance if len(info.params) - len(info.requests) == len(call.args) else None
         return None
 
     def call_of(self, call: TraceEvent, or_query: bool = False) -> Action | None:

@@ -147,8 +147,7 @@ def test_job_results_and_absent_fields_leak_nothing_and_events_are_reported(name
 def test_a_check_that_a_policy_switches_off_is_reported(name, tmp_path):
     path = seeded(tmp_path, name, SUBJECTS[name].hidden_check)
     assert "W129" in codes(path)
-    deep = SearchBudget(30)  # The search ends soon after its first violation.
-    assert any("is hidden" in finding for finding in findings(path, deep))
+    assert any("is hidden" in finding for finding in findings(path, SearchBudget()))
 
 
 @each_subject
