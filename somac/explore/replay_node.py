@@ -19,7 +19,7 @@ from somart.core.context.call_context import SYSTEM, Identity, call_scope, field
 from somart.core.context.external_effects import begin_effect
 from somart.core.errors import SomaError
 from somart.core.executor.app import App
-from somart.core.executor.job_binding import find_handler
+from somart.core.executor.job_binding import find_handler, is_outside
 from somart.core.jobs.outbox_feed import JobRef
 from somart.core.jobs.timers import RUN, apply_decision, schedule_of
 from somart.core.jobs.transactions import transact
@@ -194,9 +194,10 @@ class ReplayNode:
     async def _run_job(self, expected: Job, step: PlannedStep) -> None:
         """Run one stage of a job. The search has run only its last attempt."""
         ref, job = await self._claim(job_description(self.app, expected))
+        is_lost = any(draw.kind == JOB and draw.value == NO_RESPONSE for draw in step.event.draws)
         while True:
             self._stubs.begin_step(step.event.script, step.generated)
-            await self._attempt(ref, job, step.event)
+            await self._attempt(ref, job, step.event, is_lost)
             retry = dict(self.jobs.pending()).get(ref)
             if retry is None or retry.stage != job.stage or not retry.policy.tries:
                 return
@@ -211,15 +212,30 @@ class ReplayNode:
             is_early = self._depends_on_time and job.due > self._stubs.wall() and not job.tried
             if not is_early and await self._may_start(ref):
                 return ref, job
-        reason = "its due time, order or limits forbid that" if alike else "it has no such job"
+        reason = (
+            "it is not due, or a job ahead of it must end first" if alike else "it has no such job"
+        )
         raise Divergence(f"a node cannot take the step `{description}`: {reason}")
 
     async def _may_start(self, ref: JobRef) -> bool:
         while not isinstance(verdict := await self.jobs.claim(ref), bool):
-            self._stubs.advance(verdict)  # a rate limit only delays a job
+            if isinstance(verdict, int):  # a rate limit only delays a job
+                self._stubs.advance(verdict)
+            elif not await self._fails_once(verdict):
+                return False
         return verdict
 
-    async def _attempt(self, ref: JobRef, job: Job, event: TraceEvent) -> None:
+    async def _fails_once(self, ref: JobRef) -> bool:
+        """Try to make the first attempt of a job fail, so that later jobs overtake its retry."""
+        job = dict(self.jobs.pending()).get(ref)
+        if job is None or job.tried or not await self._may_start(ref):
+            return False
+        self._stubs.begin_step((), ())
+        await self._attempt(ref, job, TraceEvent(), is_outside(self.app, job))
+        retry = dict(self.jobs.pending()).get(ref)
+        return retry is not None and retry.stage == job.stage and retry.tried > 0
+
+    async def _attempt(self, ref: JobRef, job: Job, event: TraceEvent, is_lost: bool) -> None:
         def lose_response(_: object) -> dict[str, str]:
             begin_effect()
             return {"error": NO_RESPONSE}
@@ -228,7 +244,7 @@ class ReplayNode:
             if handler := find_handler(self.app, job, job.runs):
                 cell, method = handler[1].__self__, handler[0].method  # type: ignore[attr-defined]
                 changes.enter_context(self._interrupting(cell, method, event))
-                if any(draw.kind == JOB and draw.value == NO_RESPONSE for draw in event.draws):
+                if is_lost:
                     changes.enter_context(_changing_result(cell, method, lose_response))
             await self.jobs.attempt(ref)
 

@@ -35,10 +35,10 @@ class SteppedJobs(JobDispatcher):
         jobs = [(ref, decode_job(row.value)) for ref, row in rows]
         return sorted((x for x in jobs if not x[1].stopped), key=lambda x: x[1].made)
 
-    async def claim(self, ref: JobRef) -> bool | int:
-        """Start a job if it may start, or return the time until which a rate limit blocks it.
+    async def claim(self, ref: JobRef) -> bool | int | JobRef:
+        """Start a job if it may start, or return the time or the job that it has to wait for.
 
-        The jobs that are ahead of it start first, and end when the replay asks for them.
+        If several may run at once, those ahead of it start first, and end when they are asked to.
         """
         if ref in self._claims:
             return True
@@ -54,8 +54,9 @@ class SteppedJobs(JobDispatcher):
             self._claims[ref] = verdict
             return True
         if isinstance(verdict, Behind):
-            can_overlap = schedule.at_once != 1 and verdict.ahead not in self._claims
-            return can_overlap and await self.claim(verdict.ahead) is True and await self.claim(ref)
+            if schedule.at_once == 1 or verdict.ahead in self._claims:
+                return verdict.ahead
+            return await self.claim(verdict.ahead) is True and await self.claim(ref)
         return verdict or False
 
     async def attempt(self, ref: JobRef) -> None:

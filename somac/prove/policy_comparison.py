@@ -12,6 +12,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
+from somart.core.values.response_marker import STATUS
+
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.builtins import Effect
@@ -47,6 +49,16 @@ def gains_of(context: Context, step: Step, slots: Sequence[n.Slot]) -> Iterator[
         yield code.gain(hidden, hidden | {_REVEALS_ANY: TRUE, flag: TRUE})
 
 
+def _has_content(response: Value) -> Term:
+    """Return whether a response is neither empty, nor an error or a redirect."""
+    is_empty = t.and_(response.is_(v.LIST), t.le(response.size, t.ZERO))
+    is_blank = t.and_(response.is_(v.STRING), t.eq(response.atom, t.EMPTY))
+    status, error = (v.field_of(response, name) for name in (STATUS, "error"))
+    has_failed = t.and_(status.is_(v.INT), t.le(t.number(300), status.number))
+    is_error = t.and_(response.is_(v.MAP), t.or_(has_failed, error.is_(v.STRING)))
+    return t.not_(t.or_(response.is_(v.UNIT), is_empty, is_blank, is_error))
+
+
 @dataclass
 class _Execution(Execution):
     """With revealed rows, only checks reject a call. A denied write of such a row is no check."""
@@ -74,7 +86,8 @@ class _Recorder(Interpreter):
         self._policies = {id(policy.body.root) for policy in policies_of(context.program)}
         self._reads: list[Term] = []
         self._actions: list[Term] = []
-        self._has_content = FALSE
+        self._contents: list[Term] = []
+        self._list_fields: dict[str, None] = {}  # of the Maps that the call builds
 
     def call(self, body: Body, args: Sequence[Value], node: n.Node) -> Value:
         outer = self.run.is_in_policy
@@ -82,9 +95,9 @@ class _Recorder(Interpreter):
         result = super().call(body, args, node)
         self.run.is_in_policy = outer
         if not (self._stack or self.run.is_job):
-            is_empty = t.and_(result.is_(v.LIST), t.le(result.size, t.ZERO))
-            is_blank = t.and_(result.is_(v.STRING), t.eq(result.atom, t.EMPTY))
-            self._has_content = t.not_(t.or_(result.is_(v.UNIT), is_empty, is_blank))
+            lists = (v.field_of(result, name) for name in self._list_fields)
+            self._contents = [_has_content(result)]
+            self._contents += (t.and_(x.is_(v.LIST), t.lt(t.ZERO, x.size)) for x in lists)
         return result
 
     def value(self, node: n.Node) -> Value:
@@ -100,6 +113,12 @@ class _Recorder(Interpreter):
         run.nodes.append(node)
         result = super().value(node)
         run.nodes.pop()
+        match node:
+            case n.Call("response", (n.Int(status), *_)):
+                return v.of_map({STATUS: v.of_int(status), "error": v.NULL}, result.size, result)
+            case n.Call() if result.may_be(v.MAP):
+                names = (x for x in result.names or () if result.field(x).may_be(v.LIST))
+                self._list_fields |= dict.fromkeys(names)
         return result
 
     def gain(self, hidden: dict[Term, Term], revealed: dict[Term, Term]) -> Term:
@@ -107,7 +126,7 @@ class _Recorder(Interpreter):
         actual = t.rewriter(lambda term, _: hidden.get(term))
         other = t.rewriter(lambda term, _: revealed.get(term))
         commits = self.run.alive
-        events = (*self._reads, *(t.and_(x, commits) for x in (*self._actions, self._has_content)))
+        events = (*self._reads, *(t.and_(x, commits) for x in (*self._actions, *self._contents)))
         extra = (t.and_(actual(x), t.not_(other(x))) for x in events if actual(x) is not other(x))
         gain = t.and_(actual(commits), t.or_(*extra))
         for position in sorted(gain.free, key=lambda variable: variable.data):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import sys
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
@@ -9,8 +10,11 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
+from ..explore.actions import tested_roles
 from ..explore.counterexample_report import TracedFinding
+from ..explore.drawn_settings import compared_words
 from ..explore.explorer import ExplorationResult
+from ..explore.input_values import hints_of
 from ..explore.results import Candidates
 from ..explore.trace_step import parse_call
 from ..frontend.program import Program
@@ -106,9 +110,18 @@ class SearchCache:
 
 
 def search_inputs(program: Program, manifest: Manifest) -> str:
-    """Return a digest of what a search depends on, apart from the code that it runs."""
+    """Return a digest of what a search depends on, apart from the code that it runs.
+
+    It takes its arguments and its callers from the literals of all handlers.
+    """
     tests = [body.root for body in call_graph(program).bodies if body.is_test]
-    return digest_of(tests, replace(manifest, source=None), _python_code(program))
+    hints = json.dumps(vars(hints_of(program, inside=True)), default=_in_order)
+    words = sorted(tested_roles(program)), compared_words(program)
+    return digest_of(tests, hints, words, replace(manifest, source=None), _python_code(program))
+
+
+def _in_order(value: object) -> object:
+    return sorted(value) if isinstance(value, set) else repr(value)
 
 
 def _python_code(program: Program) -> list[object]:

@@ -63,6 +63,19 @@ def test_true_bounds_pass():
     assert not failures(CORRECT)
 
 
+def test_the_length_of_a_list_slot_is_counted():
+    text = """cell Log {
+        memory { log: List<Int> [persistent] }
+        on add(n: Int) [POST "/add"] { log.push(n) }
+        on size() [GET "/size", bounded] { [len(log.list), log.values |> map(n => n) |> len] }
+        on large() [GET "/large", scan] { log.values |> count(n => n > 6) }
+    }"""
+    with TestApp(spec_of(text), None) as app:
+        for number in range(10):
+            app.Log.add(number)
+        assert (app.Log.size(), app.Log.large()) == ([10, 10], 3)
+
+
 @pytest.mark.usefixtures("negative_counts_trusted")
 def test_a_false_bound_fails_a_test_app():
     with TestApp(spec_of(PROGRAM), None) as app:

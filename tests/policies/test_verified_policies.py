@@ -228,6 +228,23 @@ def test_a_proof_does_not_rest_on_finding_no_check(tmp_path, monkeypatch, body):
     assert [finding.verdict for finding, _ in results] == ["enforced", "proved", "proved"]
 
 
+@pytest.mark.parametrize(
+    ("rejection", "verdict"),
+    [
+        ('response(403, "banned")', "enforced"),
+        ('redirect("/banned")', "enforced"),
+        ('{ error: "banned" }', "enforced"),
+        ("{ items: [] }", "enforced"),
+        ("{ items: items, is_noted: true }", "proved"),
+    ],
+)
+def test_a_response_may_reject_a_call_after_its_reads(tmp_path, rejection, verdict):
+    body = f"let items = totals.values |> take(5)\n if notes.has(id) {{ return {rejection} }}"
+    program, manifest = loaded(write(tmp_path, {"it": body + "\n return { items: items }"}))
+    finding, _ = policy_verdicts(program, manifest, SearchBudget(0.01)).results[0]
+    assert finding.verdict.replace("violated", "enforced") == verdict
+
+
 def test_a_fallback_has_no_proof_but_fails_nothing(verify):
     required = 'policy "required" [read, proved] for note in notes { note.owner == caller.user }'
     code, report = verify("notes[id]?.id ?? totals[name]", required)

@@ -64,6 +64,18 @@ VIOLATED = {
         on _put(id: String) { n.set(id, 1) }""",
         "",
     ),
+    "past a retry": (
+        """rule "r" n.len < 2  on go() { later _a() [by "k"]  later _b() [by "k"] }
+        on _a() { require n.has("b") else 503 "not yet"  n.set("a", 1) }
+        on _b() { n.set("b", 1) }""",
+        "",
+    ),
+    "past an outside job that fails once": (
+        """rule "r" !n.has("b") || n.has("a")  on go() { later a() [by "k"]  later _b() [by "k"] }
+        on a() [outside] { 1 }  on a_done(result: Any) { n.set("a", 1) }
+        on _b() { n.set("b", 1) }""",
+        "",
+    ),
     "once": (
         f"{MACHINE} on go(id: String, to: Bool) "
         '{ if to { transition(id, "open") } else { transition(id, "new") } }',

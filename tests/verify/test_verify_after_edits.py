@@ -146,7 +146,7 @@ def test_an_edit_of_a_query_needs_no_solver_and_no_search(warm, first_run, monke
     monkeypatch.delattr(Solver, "_send")
     monkeypatch.delattr(GuidedSearch, "run")
     monkeypatch.delattr("somac.reports.policy_verdicts.find_faults")
-    assert verified(SHOP.replace("{ 1 }", "{ 2 }"), warm)[0] == first_run[0]
+    assert verified(SHOP.replace("{ 1 }", "{ [1] }"), warm)[0] == first_run[0]
 
 
 def test_the_solver_sees_only_the_edited_handler(warm, monkeypatch):
@@ -203,3 +203,15 @@ def test_a_full_cache_drops_its_oldest_results(monkeypatch, tmp_path):
     monkeypatch.setattr(result_cache, "ENTRY_BYTES_MAX", 100)
     result_cache.store_model_results(dict.fromkeys("abc", "x" * 40))
     assert list(result_cache.load_model_results()) == ["b", "c"]
+
+
+def test_a_search_depends_on_the_literals_of_other_handlers():
+    source = """cell Words {
+        memory { kept: Map<Int, String> [persistent]  other: Map<Int, String> [persistent] }
+        rule "r" for word in kept { !starts_with(uppercase(word), "CAD") }
+        on keep(word: String) [POST "/a"] { kept.set(1, replace(word, "b", "c")) }
+        on store(word: String) [POST "/b"] { if word == "WORD" { other.set(1, word) } }
+    }"""
+    before, _ = verified(source, cache := ModelCache(), "")
+    edited = source.replace("WORD", "bad")
+    assert before != verified(edited, cache, "")[0] == verified(edited, ModelCache(), "")[0]

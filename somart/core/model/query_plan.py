@@ -267,6 +267,12 @@ class Plan:
             return self.counts_entries(route)
         return tail in ([], ["exists"]) or (tail == ["take"] and route.order is not None)
 
+    @property
+    def log_route(self) -> Route:
+        """The route over appended records. They have no index, but the store knows their number."""
+        is_size = self.counts_entries(self.routes[0]) and [*self.clauses] == [()]
+        return Route(None, (), exact=is_size)
+
     def counts_entries(self, route: Route) -> bool:
         """Return whether the store can count the rows of a route without sending them."""
         if self.goal != "count" or not route.exact or route.accesses is None:

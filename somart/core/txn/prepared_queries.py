@@ -83,7 +83,7 @@ class PreparedQuery:
         self.table = slot.log if part == "log" else slot.table
         self.routes = [
             PreparedRoute(self.table, plan, route, selectors.of_route(route, template))
-            for route in ([Route(None, ())] if part == "log" else plan.routes)
+            for route in ([plan.log_route] if part == "log" else plan.routes)
         ]
         self.is_direct = plan.is_direct
         self.has_limit = plan.goal in ("page", "exists")

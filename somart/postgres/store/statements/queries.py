@@ -63,14 +63,14 @@ class QueryFetch:
     def keys(self, steps: tuple[q.Step, ...], clauses: q.Clauses, demand: Demand) -> Iterator[Keys]:
         """Fetch what the plan reads, and yield the keys of the rows that it needs."""
         plan = self._bound.slot.queries.plan(steps, shape_of(clauses))
-        routes = [Route(None, ())] if self._bound.table.log else plan.routes
+        routes = [plan.log_route] if self._bound.table.log else plan.routes
         uses_entries = not (demand.hides_rows or self._bound.table.log)
         if plan.groups is not None and uses_entries:
             yield from self._groups(plan, plan.groups, clauses[0])
         elif plan.fold is not None and uses_entries:
             access = plan.fold.access
             self._facts(access).totals(self._ranges(access, clauses[0]), len(access.equal))
-        elif plan.counts_entries(routes[0]) and uses_entries:
+        elif plan.counts_entries(routes[0]) and not demand.hides_rows:
             for access, clause in _accesses(routes[0], clauses):
                 if access.index is None:
                     self._facts(access).size()
