@@ -15,7 +15,7 @@ from types import MethodType
 from typing import Any
 
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.context.call_context import SYSTEM, Identity, call_scope, fields_of
+from somart.core.context.call_context import SYSTEM, call_scope, fields_of
 from somart.core.context.external_effects import begin_effect
 from somart.core.errors import SomaError
 from somart.core.executor.app import App
@@ -145,15 +145,13 @@ class ReplayNode:
 
     async def _call(self, step: PlannedStep) -> None:
         event, cell = step.event, self.app.cells[step.event.cell]
-        info, given, caller = cell.soma_handlers[event.handler], iter(event.args), step.caller
-        request = request_value(VIA, {"method": "POST", **fields_of(caller or Identity())})
+        info, given = cell.soma_handlers[event.handler], iter(event.args)
+        request = request_value(VIA, {"method": "POST", **fields_of(step.caller)})
         args = [request if name in info.requests else next(given) for name in info.params]
-        error = None
+        caller, error = SYSTEM if info.runs_as == "system" else step.caller, None
         with (
             self._interrupting(cell, info.method, event),
-            call_scope(
-                cell.soma_path, info.name, VIA, SYSTEM if info.runs_as == "system" else caller
-            ),
+            call_scope(cell.soma_path, info.name, VIA, caller),
         ):
             try:
                 await self.app.run(cell, info.is_async, getattr(cell, info.method), args)
@@ -195,15 +193,15 @@ class ReplayNode:
         """Run one stage of a job. The search has run only its last attempt."""
         ref, job = await self._claim(job_description(self.app, expected))
         is_lost = any(draw.kind == JOB and draw.value == NO_RESPONSE for draw in step.event.draws)
-        while True:
+        self._stubs.begin_step(step.event.script, step.generated)
+        await self._attempt(ref, job, step.event, is_lost)
+        retry = dict(self.jobs.pending()).get(ref)
+        if retry and retry.stage == job.stage and retry.policy.tries:
+            await self._prepare_last_attempt(ref, retry, step.event)
+            if not await self._may_start(ref):
+                raise Divergence(f"{step.event.short}, but its retry cannot")
             self._stubs.begin_step(step.event.script, step.generated)
             await self._attempt(ref, job, step.event, is_lost)
-            retry = dict(self.jobs.pending()).get(ref)
-            if retry is None or retry.stage != job.stage or not retry.policy.tries:
-                return
-            await self._prepare_last_attempt(ref, retry, step.event)
-            if await self._may_start(ref) is False:
-                raise Divergence(f"{step.event.short}, but its retry cannot")
 
     async def _claim(self, description: str) -> tuple[JobRef, Job]:
         jobs = self.jobs.pending()
