@@ -18,7 +18,11 @@ from . import declared_types as t
 from .constraints import ConstrainedType
 from .sum_types import SumType
 
-_DAY = r"[1-9]\d{3}-(?:(?:0[1-9]|1[012])-(?:0[1-9]|1\d|2[0-8])|(?:0[13-9]|1[012])-(?:29|30))"
+_MONTH_AND_DAY = (
+    r"(?:0[1-9]|1[012])-(?:0[1-9]|1\d|2[0-8])|(?:0[13-9]|1[012])-(?:29|30)|(?:0[13578]|1[02])-31"
+)
+_LEAP_YEAR = r"[1-9]\d(?:0[48]|[2468][048]|[13579][26])"  # except for centuries
+_DAY = rf"(?:[1-9]\d{{3}}-(?:{_MONTH_AND_DAY})|{_LEAP_YEAR}-02-29)"
 _CANONICAL = {
     "UUID": r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}",
     "Date": _DAY,
