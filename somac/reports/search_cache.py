@@ -43,7 +43,7 @@ class SearchCache:
         cache: ModelCache | None,
     ) -> None:
         self._cache = ModelCache() if cache is None else cache
-        inputs = search_inputs(program, manifest)
+        inputs, self._literals = search_inputs(program, manifest), search_literals(program)
         self._slices = {name: part for part in slices for name in sorted(part.names)}
         self._keys = {x: f"search {part.digest} {inputs} {x}" for x, part in self._slices.items()}
         entries = {name: self._cache.results.get(key) for name, key in self._keys.items()}
@@ -51,6 +51,7 @@ class SearchCache:
             name: entry
             for name, entry in entries.items()
             if entry is not None
+            and entry.get("literals", self._literals) == self._literals
             and ("layout" not in entry or entry["layout"] == self._layout(name))
         }
         self.unviolated = {name for name, entry in self._entries.items() if "calls" not in entry}
@@ -97,6 +98,7 @@ class SearchCache:
         if is_proved:
             return {}
         entry = {name: getattr(finding, name) for name in (*_FIELDS, "steps")}
+        entry["literals"] = self._literals  # Other arguments might violate the property.
         if finding.location != finding.declared:  # Its sentence has line numbers.
             entry["layout"] = self._layout(finding.prop)
             entry["span"] = self._slices[finding.prop].index_of(finding.location)
@@ -110,14 +112,15 @@ class SearchCache:
 
 
 def search_inputs(program: Program, manifest: Manifest) -> str:
-    """Return a digest of what a search depends on, apart from the code that it runs.
-
-    It takes its arguments and its callers from the literals of all handlers.
-    """
+    """Return a digest of what a search depends on, apart from its code and its literals."""
     tests = [body.root for body in call_graph(program).bodies if body.is_test]
+    return digest_of(tests, replace(manifest, source=None), _python_code(program))
+
+
+def search_literals(program: Program) -> str:
+    """Return a digest of the arguments and callers that a search takes from all handlers."""
     hints = json.dumps(vars(hints_of(program, inside=True)), default=_in_order)
-    words = sorted(tested_roles(program)), compared_words(program)
-    return digest_of(tests, hints, words, replace(manifest, source=None), _python_code(program))
+    return digest_of(hints, sorted(tested_roles(program)), compared_words(program))
 
 
 def _in_order(value: object) -> object:

@@ -71,7 +71,9 @@ def test_each_verdict_outlasts_an_edit_of_other_code(body, verdict, monkeypatch)
     with monkeypatch.context() as patch:
         patch.delattr(Solver, "load")
         patch.delattr(GuidedSearch, "run")
-        second = verdict_on(body + " on size() { n.len }", cache)
+        # Without a proof or a violation, the verdict also depends on all literals and fields.
+        other = "n.len" if verdict in ("proved", "violated") else "len(to_string(x))"
+        second = verdict_on(f"{body} on size(x: Int) {{ {other} }}", cache)
     for finding in (first, second):
         assert (finding.verdict, finding.location.line) == (verdict, first.location.line)
     assert (first.sentence, first.remarks) == (second.sentence, second.remarks)
@@ -79,18 +81,18 @@ def test_each_verdict_outlasts_an_edit_of_other_code(body, verdict, monkeypatch)
 
 
 def test_a_failing_call_is_replayed_when_its_search_is_cached(monkeypatch):
-    def sentences(divisor):
-        body = COPY % "floor(sqrt(x))" + f' on share() {{ 6 / ((n["a"] ?? 1) + {divisor}) }}'
+    def sentences(sign):
+        body = COPY % "floor(sqrt(x))" + f' on share() {{ 6 / ((n["a"] ?? 2) {sign} 1) }}'
         report = with_verdicts(VerifyReport(), program_of(body), Manifest(), cache=cache)
         return [(finding.sentence, finding.calls) for finding in report.findings]
 
     cache = ModelCache()
-    rule, failure = sentences(0)
+    rule, failure = sentences("-")
     cache = ModelCache(json.loads(json.dumps(cache.results)))
     monkeypatch.delattr(GuidedSearch, "run")
     monkeypatch.setattr("somac.explore.search.StateSearch._add_failure", lambda *_: None)
-    assert sentences(0) == [rule, failure]
-    assert sentences(1) == [rule]
+    assert sentences("-") == [rule, failure]
+    assert sentences("+") == [rule]
 
 
 def test_a_search_is_cached_until_its_python_code_changes(monkeypatch, tmp_path):
