@@ -95,7 +95,7 @@ def test_the_search_follows_the_current_test_files(program, capsys) -> None:
     program.write_text("""cell A {
         memory { seen: Map<String, Int> [persistent] }
         rule "none" seen.len == 0
-        on add(digest: String) { if digest == sha256("tea") { seen.set("a", 1) } }
+        on add(word: String) { if sha256(word) == sha256(sha256("tea")) { seen.set("a", 1) } }
     }""")
     Path("soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\nentry = "app.cell"')
     assert verify_files(["app.cell"], Wanted()) == 0
