@@ -173,7 +173,7 @@ AROUND_RUNS = {
 def test_whatever_a_job_stores_of_a_secret_is_encrypted(name):
     other, body = AROUND_RUNS[name]
     spec = spec_of(shop(body, CARDS, others=f"cell Other {{ {other} }}"), "2028")
-    with TestApp(spec, None, settings={"KEY": "swordfish"}) as running:
+    with TestApp(spec, None, settings={"KEY": "sailfish"}) as running:
         tables = running.portal.value.engine.tables
     stored = [x for x in tables if x.name.endswith(("#outbox", "#job_status", "#progress"))]
     assert {table.rules.encrypted for table in stored if table.name.startswith("Other")} == {True}
@@ -192,19 +192,19 @@ def test_the_job_of_another_cell_leaves_no_secret_on_disk(tmp_path):
     body = 'cards.set(id, note)  step a: Relay.queue(uppercase(cards[id] ?? ""))'
     text = shop(body, CARDS, others=RELAY)
     with TestApp(spec_of(text, "2028"), tmp_path / "data") as running:
-        running.Shop.pay("run", "swordfish")
+        running.Shop.pay("run", "sailfish")
         running.clock.move(seconds=1)
         node = running.portal.value
         outbox = node.outboxes[node.cells["Mail"]]
-        assert [job.value["args"] for _, job in node.hints().stream(outbox)] == [["SWORDFISH"]]
+        assert [job.value["args"] for _, job in node.hints().stream(outbox)] == [["SAILFISH"]]
         assert needs_encryption([outbox])
-        assert b"SWORDFISH" not in b"".join(map(Path.read_bytes, tmp_path.glob("data/soma.db*")))
+        assert b"SAILFISH" not in b"".join(map(Path.read_bytes, tmp_path.glob("data/soma.db*")))
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("memory", ["", CARDS])
 def test_operators_see_no_secret(memory, monkeypatch, capsys):
-    monkeypatch.setenv("KEY", "swordfish")
+    monkeypatch.setenv("KEY", "sailfish")
     body = """later send(note) [in 1d]
         Relay.queue(note)
         step a: bad(note) [tries 1] else { }
@@ -229,4 +229,4 @@ def test_operators_see_no_secret(memory, monkeypatch, capsys):
         node.send(Call("POST", "/go", "{}"))
         wait_until(lambda: "pay.b" in calls() and "may hold" in calls(), "the second step fails")
         wait_until(lambda: calls().count("may hold") == 2, "the job of Mail fails")
-        assert "SWORDFISH" not in calls() + page("entity/run") + page("state")
+        assert "SAILFISH" not in calls() + page("entity/run") + page("state")
