@@ -191,23 +191,27 @@ class ReplayNode:
 
     async def _run_job(self, expected: Job, step: PlannedStep) -> None:
         """Run one stage of a job. The search has run only its last attempt."""
-        ref, job = await self._claim(job_description(self.app, expected))
-        is_lost = any(draw.kind == JOB and draw.value == NO_RESPONSE for draw in step.event.draws)
+        outcomes = [draw.value for draw in step.event.draws if draw.kind == JOB]
+        is_lost, was_interrupted = NO_RESPONSE in outcomes, False in outcomes
+        ref, job = await self._claim(job_description(self.app, expected), was_interrupted)
         self._stubs.begin_step(step.event.script, step.generated)
         await self._attempt(ref, job, step.event, is_lost)
         retry = dict(self.jobs.pending()).get(ref)
         if retry and retry.stage == job.stage and retry.policy.tries:
-            await self._prepare_last_attempt(ref, retry, step.event)
+            # The attempts in between would fail like the first.
+            await self._replace(ref, replace(retry, tried=retry.policy.tries - 1))
             if not await self._may_start(ref):
                 raise Divergence(f"{step.event.short}, but its retry cannot")
             self._stubs.begin_step(step.event.script, step.generated)
             await self._attempt(ref, job, step.event, is_lost)
 
-    async def _claim(self, description: str) -> tuple[JobRef, Job]:
+    async def _claim(self, description: str, was_interrupted: bool) -> tuple[JobRef, Job]:
         jobs = self.jobs.pending()
         alike = [x for x in jobs if job_description(self.app, x[1]) == description]
         for ref, job in alike:
             is_early = self._depends_on_time and job.due > self._stubs.wall() and not job.tried
+            if was_interrupted and not is_early:  # the node of an earlier attempt has stopped
+                await self._replace(ref, job.interrupted())
             if not is_early and await self._may_start(ref):
                 return ref, job
         reason = (
@@ -246,15 +250,9 @@ class ReplayNode:
                     changes.enter_context(_changing_result(cell, method, lose_response))
             await self.jobs.attempt(ref)
 
-    async def _prepare_last_attempt(self, ref: JobRef, retry: Job, event: TraceEvent) -> None:
-        """Skip the attempts that would fail like the first, and note one that has crashed."""
-        has_crashed = any(draw.kind == JOB and draw.value is False for draw in event.draws)
-        last = replace(
-            retry, tried=retry.policy.tries - 1, rejected=retry.rejected and not has_crashed
-        )
-
+    async def _replace(self, ref: JobRef, job: Job) -> None:
         def write() -> None:
-            CURRENT.get().write(*ref, job_entry(ref.key, last))
+            CURRENT.get().write(*ref, job_entry(ref.key, job))
 
         await transact(self.app, self.app.top_level[0], write)
 
