@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from fractions import Fraction
 
+from somart.core.model.path_template import REMAINDER, VARIABLE
 from somart.core.validation.constraints import is_email
 from somart.core.values.dates import parse_uuid
 
@@ -38,6 +39,17 @@ def passes_checks(program: Program, declared: n.TypeRef, value: Value) -> Term:
         yield from (_check(x, part_type.name, part) for x in part_type.constraints)
 
     return t.and_(*guarantees(program, declared, value, checks=checks))
+
+
+def fits_path(handler: n.Handler, name: str, value: Value) -> Term:
+    """Return the condition that a route can carry an argument: no path has an empty variable."""
+
+    def is_in_path(route: n.Route) -> bool:
+        return name in VARIABLE.findall(route.path.partition(REMAINDER)[0])
+
+    if not (handler.routes and all(map(is_in_path, handler.routes))):
+        return t.TRUE
+    return t.implies(value.is_(STRING), t.not_(t.eq(value.atom, t.EMPTY)))
 
 
 def parts_are_valid(program: Program, arguments: Mapping[str, n.TypeRef], formula: Term) -> Term:
@@ -145,9 +157,9 @@ def is_uuid(atom: Term) -> Term:
     return t.pure(_UUID, "Bool", atom)
 
 
-def with_pattern(checks: Term) -> set[Term]:
-    """Return the Strings whose `pattern` a formula checks."""
-    return {term.args[0] for term in t.subterms([checks]) if t.is_call(term, _PATTERN)}
+def with_format(checks: Term) -> set[Term]:
+    """Return the Strings whose format a formula checks."""
+    return {term.args[0] for term in t.subterms([checks]) if t.is_call(term, *FORMATS)}
 
 
 def formats_in(formulas: Iterable[Term], atom: Term) -> list[Term]:

@@ -22,7 +22,7 @@ from .declared_types import argument, within_bounds
 from .execution import Checkpoint, Execution, Gap, Obligation, Progress, Unmodelled, gap_of
 from .failures import FallibleInterpreter, WorkflowExecution
 from .functions import is_time
-from .input_checks import passes_checks
+from .input_checks import fits_path, passes_checks
 from .interpreter import Interpreter
 from .memory import status
 from .processes import on_other_process
@@ -239,6 +239,7 @@ def _call(body: Body, is_typed: bool, code: Interpreter) -> list[Value]:
             run.assume(within_bounds(program, param.type, value))
             run.arguments[name] = param.type
             run.checked.append(passes_checks(program, param.type, value))
+            run.paths.append(fits_path(body.handler, param.name, value))
         if scale := SCALES.get(value.declared):
             run.assume(t.implies(value.is_(v.STRING), scale.contains(scale.number(value.atom))))
         elif is_typed and param.type.name == "DateTime" in formatted_types(program):

@@ -14,7 +14,7 @@ from fractions import Fraction
 
 from . import terms as t
 from .execution import Execution
-from .input_checks import with_pattern
+from .input_checks import with_format
 from .state import HAS
 from .terms import Term
 
@@ -50,7 +50,7 @@ class Witnesses:
         self, success: Term, choices: Collection[Term], ids: Sequence[Term], checks: Term
     ) -> None:
         self._success, self._choices, self._ids = success, choices, ids
-        self._patterned = with_pattern(checks)
+        self._formatted = with_format(checks)
         self._checks = {term for term in t.subterms([checks]) if term.sort == "Bool"}
         self._leaves: dict[Term, frozenset[Term]] = {}
         closed = [term for term in t.subterms([*ids, success]) if not term.free]
@@ -93,16 +93,16 @@ class Witnesses:
             is_lookup = term.op == "=" or (t.has_role(term, "column") and term.data.part == HAS)
             # Every state leaves some string, and some result of `next_id`, unused.
             is_miss = is_lookup and not values[term] and not unused.isdisjoint(term.args)
-            if is_miss or (leaves and leaves <= fixed and not self._depends_on_pattern(term)):
+            if is_miss or (leaves and leaves <= fixed and not self._depends_on_format(term)):
                 witness[term] = _constant(term.sort, values[term])
         return t.replace(self._success, witness)
 
-    def _depends_on_pattern(self, term: Term) -> bool:
-        """Return whether a `pattern` may rule out a model's result of a function, such as `len`."""
-        if term in self._checks or self._patterned.isdisjoint(self._leaves_of(term)):
+    def _depends_on_format(self, term: Term) -> bool:
+        """Return whether a format may rule out a model's result of a function, such as `len`."""
+        if term in self._checks or self._formatted.isdisjoint(self._leaves_of(term)):
             return False
         calls = (x for x in t.subterms([term]) if t.has_role(x, "pure"))
-        return any(not self._patterned.isdisjoint(self._leaves_of(call)) for call in calls)
+        return any(not self._formatted.isdisjoint(self._leaves_of(call)) for call in calls)
 
 
 def _constant(sort: t.Sort, value: Fraction) -> Term:

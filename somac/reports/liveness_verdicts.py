@@ -33,7 +33,8 @@ ASSUMPTIONS = (
     "only this version's handlers, timers and jobs have put entities into their states",
     "this version could have written every stored row, so none violates a field constraint",
 )
-_FILLED_PATHS = "no call that is needed has an empty String in its path"
+_FILLED_PATHS = 'no call of {routes} needs an empty String in its path, such as the id ""'
+_FILLED_PATHS_FIX = "declare ids as `String [min_length(1)]` in the routes that store them"
 _NO_DEADLOCK = TemporalProperty("deadlock_free")
 
 
@@ -110,7 +111,7 @@ class _Judge:
             else MachineLiveness(model, declared)
         )
         self._exits = cache(self._prover.exits)
-        self._blocked = cache(lambda x: self._prover.blocked_routes(x, self._exits(x).routes))
+        self._blocked = cache(self._why_blocked)
         self._entity, self._is_fair = with_article(entity_noun(results.machine)), results.is_fair
         self._has_liveness = any(x.prop and x.prop.kind in LIVENESS for x in results.verdicts)
         self.notes: list[Diagnostic] = []
@@ -163,12 +164,16 @@ class _Judge:
             if own.reasons and not (own.routes and prop.kind == _NO_DEADLOCK.kind)
         }
 
+    def _why_blocked(self, state: str) -> Reason | None:
+        routes = self._exits(state).routes
+        return self._prover.blocked_routes(state, routes) if routes else None
+
     def _without_call(
         self, verdict: PropertyVerdict, states: Sequence[str]
     ) -> PropertyVerdict | None:
         """Return an inconclusive verdict if an entity may wait for a call that cannot succeed."""
         for state in states:
-            if self._exits(state).routes and (reason := self._blocked(state)):
+            if (reason := self._blocked(state)) and not reason.is_about_paths:
                 message = f"{self._entity} may remain in '{state}' forever: {reason.text}"
                 open_ = PropertyVerdict(verdict.property, True, message, inconclusive=True)
                 return replace(open_, prop=verdict.prop, is_about_graph=False, location=reason.span)
@@ -182,10 +187,12 @@ class _Judge:
         jobs = dict.fromkeys(name for own in exits.values() for name in own.retried)
         needs = [f"an attempt of `{name}` succeeds in the end" for name in jobs]
         needs += ["the transitions in `fair` are taken"] * self._is_fair
-        clients = clients_remark(self._machine, routes)
-        remarks = (*clients, *([("assumes", "; ".join(needs))] if needs else ()))
-        assumptions = (*ASSUMPTIONS, _FILLED_PATHS) if clients else ASSUMPTIONS
-        remarks += (("assumptions", "; ".join(assumptions)),)
+        by_path = [body for state in states if self._blocked(state) for body in exits[state].routes]
+        needs += [_FILLED_PATHS.format(routes=route_names(by_path))] if by_path else []
+        remarks = clients_remark(self._machine, routes)
+        remarks += (("assumes", "; ".join(needs)),) if needs else ()
+        remarks += (("fix", _FILLED_PATHS_FIX),) if by_path else ()
+        remarks += (("assumptions", "; ".join(ASSUMPTIONS)),)
         return replace(verdict, is_about_graph=False, remarks=remarks)
 
     def _violated(

@@ -254,13 +254,53 @@ def test_no_policy_restricts_the_jobs_of_an_init_that_a_route_also_calls():
     assert not is_proved(source.replace("ENQUEUE", "later grant(5) [public]"))
 
 
-def test_a_proof_names_its_assumptions_about_old_rows_and_paths(termination):
-    def assumptions(body):
-        return dict(termination(source_of(body)).remarks)["assumptions"]
+def test_a_proof_names_its_assumption_about_old_rows(termination):
+    assert "field constraint" in dict(termination(source_of(PAY)).remarks)["assumptions"]
 
-    assert "field constraint" in assumptions(PAY)
-    assert "path" not in assumptions(PAY)
-    assert "empty String in its path" in assumptions("step a: until approvals.has(id)")
+
+BUY = 'on buy(id: String, cents: Int) [POST "/orders"] { order(id, cents) }'
+DRAFT = """on draft(id: String) [POST "PATH"] { charges.set(id, 1) }
+    on buy(id: String) [POST "/orders"] { order(id, charges[id] ?? fail(404, "no draft")) }"""
+
+
+@pytest.mark.parametrize(
+    ("start", "may_be_empty"),
+    [
+        (BUY, True),
+        (BUY.replace("/orders", "/orders/{...id}"), True),
+        (BUY.replace("/orders", "/orders/{id}").replace("order(id", "order(trim(id)"), True),
+        (DRAFT.replace("PATH", "/drafts"), True),
+        (DRAFT.replace("PATH", "/drafts/{id}"), False),
+        (BUY.replace("/orders", "/orders/{id}"), False),
+        (BUY.replace("String", "String [min_length(1)]"), False),
+        (BUY.replace("String", "String [email]"), False),
+        (BUY.replace("{ order", '{ require id != "" else 422 "no id"\n order'), False),
+        (BUY.replace("order(id", 'order("o-{id}"'), False),
+        (BUY.replace("order(id", 'order("{next_id()}"'), False),
+        (BUY.replace("order(id", "order(to_string(uuid())"), False),
+    ],
+)
+def test_a_route_with_the_id_in_its_path_needs_ids_that_are_not_empty(
+    termination, start, may_be_empty
+):
+    source = source_of("step a: until approvals.has(id)").replace(BUY, start)
+    assert "assumes" not in dict(termination(source).remarks)
+    remarks = dict(termination(source.replace("/approvals", "/approvals/{id}")).remarks)
+    assert "needs" in remarks
+    assert ("(POST /approvals/{id}) needs an empty" in remarks.get("assumes", "")) == may_be_empty
+    assert ("min_length(1)" in remarks.get("fix", "")) == may_be_empty
+
+
+@pytest.mark.parametrize("declared", ["UUID", "String [email]", DIGITS])
+def test_a_wait_may_not_need_a_result_of_a_function_of_a_formatted_argument(termination, declared):
+    route = f"""on decide(id: String, x: {declared}) [POST "/decisions"] {{
+        if CONDITION {{ refunds.set(id, 1) }} }}"""
+    source = source_of("step a: until refunds.has(id)", route)
+    assert verdict_of(termination(source.replace("CONDITION", "true"))) == "proved"
+    impossible = source.replace("CONDITION", 'len("{x}") == 0')
+    assert verdict_of(termination(impossible)) == "inconclusive"
+    impossible = source.replace("CONDITION", 'starts_with("{x}", " ")')
+    assert verdict_of(termination(impossible)) == "inconclusive"
 
 
 DOCUMENTS = """cell type Scan { file: File }
