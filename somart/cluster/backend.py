@@ -103,7 +103,7 @@ class ClusterBackend:
         hello = member.hello(host.addresses)
         assert member.driver is not None
         guard = self._own_data.guard(hello)
-        self._links = MemberLinks(member.driver, guard.objection, self._log.line)
+        self._links = MemberLinks(member.driver, member.engine.log, guard.objection, self._log.line)
         host.open(
             app,
             OperatorServices(member.status, partial(self._run_command, app), backup),

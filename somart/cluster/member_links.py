@@ -1,52 +1,62 @@
-"""What a server process adds to the links of its driver: session secrets, and a schema check."""
+"""What a server process adds to its driver's links: a schema check, and what precedes all data."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
-from ..core.protocols.wire.handshake import SESSION_KEYS, Hello
+from ..core.protocols.wire.handshake import ENCRYPTED_TABLES, SESSION_KEYS, Hello
 from ..core.protocols.wire.io_actions import Output, Send
-from ..core.protocols.wire.messages import Message, SessionKeys
+from ..core.protocols.wire.messages import EncryptedTables, Message, SessionKeys
 
 if TYPE_CHECKING:
     from ..core.bus.server import BusDriver
     from ..core.http.auth.session_keys import SessionKeyRing
+    from .strong.raft_driver import RaftSequencer
 
 
 class MemberLinks:
     """A `BusDriver` around `driver`. `objection` returns why a peer is rejected, or "".
 
-    Secrets go only to admitted members, and before any data, so a ready node has them.
+    Secrets go only to admitted members, and before any data, so a ready node has them. So do the
+    names of the tables that `raft` keeps encrypted, which a joining node cannot tell from the rows.
     """
 
     def __init__(
-        self, driver: BusDriver, objection: Callable[[Hello], str], log: Callable[[str], None]
+        self,
+        driver: BusDriver,
+        raft: RaftSequencer,
+        objection: Callable[[Hello], str],
+        log: Callable[[str], None],
     ) -> None:
-        self._driver, self._objection, self._log = driver, objection, log
+        self._driver, self._raft, self._objection, self._log = driver, raft, objection, log
         self.session_keys: SessionKeyRing | None = None
         """None if the secret is configured, or the program has no sessions."""
-        self._recipients: set[str] = set()
+        self._features: dict[str, tuple[str, ...]] = {}
+        """Those of each connected peer."""
         self._outputs: list[Output] = []
 
     def admit(self, hello: Hello) -> str:
         return self._objection(hello) or self._driver.admit(hello)
 
     def connected(self, hello: Hello, dialled: str) -> None:
-        if SESSION_KEYS in hello.features:
-            self._recipients.add(hello.id)
-            self._send_keys([hello.id])
+        self._features[hello.id] = hello.features
+        self._send_keys([hello.id])
+        self._send_encrypted_tables([hello.id])
         self._driver.connected(hello, dialled)
 
     def disconnected(self, peer: str) -> None:
-        self._recipients.discard(peer)
+        self._features.pop(peer, None)
         self._driver.disconnected(peer)
 
     def receive(self, peer: str, message: Message) -> None:
-        if not isinstance(message, SessionKeys):
+        if isinstance(message, EncryptedTables):
+            if self._raft.keep_encrypted(message.names):
+                self._send_encrypted_tables(self._features.keys() - {peer})
+        elif not isinstance(message, SessionKeys):
             self._driver.receive(peer, message)
         elif self.session_keys is not None and self.session_keys.learn(message.keys):
-            self._send_keys(self._recipients - {peer})
+            self._send_keys(self._features.keys() - {peer})
             try:
                 self.session_keys.store()
             except OSError as error:  # after a restart, it learns them again
@@ -54,8 +64,14 @@ class MemberLinks:
 
     def _send_keys(self, peers: Iterable[str]) -> None:
         if self.session_keys is not None:
-            message = SessionKeys(self.session_keys.keys)
-            self._outputs += [Send(peer, message) for peer in peers]
+            self._send(peers, SESSION_KEYS, SessionKeys(self.session_keys.keys))
+
+    def _send_encrypted_tables(self, peers: Iterable[str]) -> None:
+        if names := sorted(self._raft.kept_encrypted):
+            self._send(peers, ENCRYPTED_TABLES, EncryptedTables(names))
+
+    def _send(self, peers: Iterable[str], feature: str, message: Message) -> None:
+        self._outputs += [Send(peer, message) for peer in peers if feature in self._features[peer]]
 
     def tick(self) -> None:
         self._driver.tick()

@@ -12,7 +12,7 @@ from somart.core.bus.program_fingerprint import digests_of
 from somart.core.http.auth.session_keys import SessionKeyRing
 from somart.core.http.auth.sessions import SessionSigner
 from somart.core.protocols.wire.handshake import FEATURES, Hello
-from somart.core.protocols.wire.messages import SessionKey, SessionKeys
+from somart.core.protocols.wire.messages import EncryptedTables, SessionKey, SessionKeys
 from somart.core.protocols.wire.traffic_tap import summarise
 from somart.core.txn.sessions import Session
 
@@ -57,13 +57,26 @@ def test_replacing_the_own_secret_forgets_the_others(tmp_path):
 
 
 def test_new_secrets_are_passed_on_but_not_to_older_releases(tmp_path):
-    links = MemberLinks(Mock(take=list), lambda _peer: "", print)
+    links = MemberLinks(Mock(take=list), Mock(kept_encrypted=()), lambda _peer: "", print)
     links.session_keys, _ = ring_of("a", tmp_path)
     for name, features in (("b", FEATURES), ("old", ()), ("c", FEATURES)):
         links.connected(Hello("node", name, features=features), "")
     assert [send.to for send in links.take()] == ["b", "c"]
     for recipients in (["c"], []):
         links.receive("b", SessionKeys([SessionKey(1, secret("b"))]))
+        assert [send.to for send in links.take()] == recipients
+
+
+def test_the_names_of_encrypted_tables_precede_all_data_and_are_passed_on():
+    raft, data = Mock(kept_encrypted={"Shop.cards"}), Mock(to="b", message="rows")
+    links = MemberLinks(Mock(take=lambda: [data]), raft, lambda _peer: "", print)
+    for name, features in (("b", FEATURES), ("old", ()), ("c", FEATURES)):
+        links.connected(Hello("node", name, features=features), "")
+    names = EncryptedTables(["Shop.cards"])
+    assert [(x.to, x.message) for x in links.take()] == [("b", names), ("c", names), ("b", "rows")]
+    for is_new, recipients in ((True, ["c", "b"]), (False, ["b"])):
+        raft.keep_encrypted.return_value = is_new
+        links.receive("b", names)
         assert [send.to for send in links.take()] == recipients
 
 

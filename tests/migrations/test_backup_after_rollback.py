@@ -74,6 +74,21 @@ def backed_up(port, file):
     return described
 
 
+def test_a_member_that_joins_after_a_rollback_encrypts_the_newer_rows(deployment, tmp_path):
+    old, new = (compiled(MANIFEST + source) for source in (OLD, NEW))
+    port, joiner, last = deployment.ports
+    assert not deployment.replace(old, [0])
+    assert not deployment.replace(new, [0])
+    wait_for(lambda: request(port, "/claim", b"tea")[0] == 200, deployment.logs)
+    assert not deployment.replace(old, [0])
+    for number, own_port in ((1, joiner), (2, last)):
+        assert not deployment.start(old, [number])
+        rows = backed_up(own_port, tmp_path / f"{number}.json")
+        assert [is_sealed for name, _, _, is_sealed, _ in rows if name == "Shop.accounts"] == [True]
+    assert not deployment.replace(new, [0, 1, 2])
+    assert request(last, "/show")[1] == ["a secret", "waiting"]
+
+
 def test_a_members_backup_keeps_what_only_the_newer_version_declares(deployment, tmp_path):
     old, new = (compiled(MANIFEST + source) for source in (OLD, NEW))
     port, joiner = deployment.ports[:2]

@@ -15,6 +15,10 @@ from ..raft.log_storage import LOG, Changes, DamagedLog
 
 _SEALED = "sealed2/"
 """Precedes the type tag of an encrypted entry."""
+PLAIN_LOG = (
+    "warning: the Raft log holds recent writes to encrypted slots in plain text until it is"
+    " compacted: keep the data directory on an encrypted volume"
+)
 
 
 def needs_encryption(tables: Iterable[TableHandle]) -> bool:
@@ -24,12 +28,8 @@ def needs_encryption(tables: Iterable[TableHandle]) -> bool:
 
 def exposure_warning(tables: Collection[TableHandle]) -> str:
     """Return a warning if the log holds the rows of encrypted tables in plain text, or else ""."""
-    if needs_encryption(tables) or not any(table.rules.encrypted for table in tables):
-        return ""
-    return (
-        "warning: the Raft log holds recent writes to encrypted slots in plain text until it is"
-        " compacted: keep the data directory on an encrypted volume"
-    )
+    is_exposed = any(table.rules.encrypted for table in tables) and not needs_encryption(tables)
+    return PLAIN_LOG if is_exposed else ""
 
 
 def seal_entries(changes: Changes, cipher: Cipher) -> None:

@@ -23,7 +23,14 @@ from ..raft.log_storage import TABLES, is_slow_write
 from ..raft.proposal import Key, Row, TurnRequest
 from ..raft.replicated_state import RevisionChange
 from ..raft.service import ConsensusService, Done, Ready
-from .log_encryption import exposure_warning, is_sealed, needs_encryption, opened, seal_entries
+from .log_encryption import (
+    PLAIN_LOG,
+    exposure_warning,
+    is_sealed,
+    needs_encryption,
+    opened,
+    seal_entries,
+)
 from .order_interface import EngineHost, Make, ScheduleFence
 from .tables import StrongTables
 from .tickets import too_many_rows
@@ -74,6 +81,9 @@ class RaftSequencer:
         self.tables = StrongTables(self)
         self.stores = False
         self._cipher: Cipher | None = None
+        self.kept_encrypted: set[str] = set()
+        """The encrypted tables that only another version of the program declares."""
+        self._kept: dict[str, Table] = {}
         self.service: ConsensusService | None = None
         self._standing: QuorumStatus | None = None
         self._halted = ""
@@ -233,13 +243,36 @@ class RaftSequencer:
 
     def _register_table(self, name: str, log: bool) -> Table:
         table = self._local.table(name, SlotRules(persistent=True), log, ahead=self)
+        self._kept[name] = table
         self.tables.add(table)
         self._local.open_late(table)
         # Only after opening it, because this version must start without the key.
         with suppress(SomaError):  # the database reports corruption
             if (database := self._local.database) and database.has_encrypted_rows(table):
-                table.rules = replace(table.rules, encrypted=True)
+                self.kept_encrypted.add(name)
+        table.rules = replace(table.rules, encrypted=name in self.kept_encrypted)
         return table
+
+    def keep_encrypted(self, names: Iterable[str]) -> bool:
+        """Encrypt the rows of tables that a peer keeps encrypted, and return whether any is new.
+
+        A table that has plain rows stays so: a new key could lock the next version out of them.
+        """
+        tables, database = self.tables.tables, self._local.database
+        new = {x for x in names if x not in tables or (x in self._kept and not tables[x].total())}
+        new -= self.kept_encrypted
+        if not new or database is None:
+            return False
+        try:
+            database.cipher()
+        except SomaError as error:
+            self._local.notify(f"warning: {min(new)} cannot be encrypted on this node: {error}")
+            return False
+        self.kept_encrypted |= new
+        for table in (self._kept[name] for name in new & self._kept.keys()):
+            table.rules = replace(table.rules, encrypted=True)
+        self._local.notify(PLAIN_LOG)
+        return True
 
     def successor(self, table: Table) -> RowStore | None:
         """See `StrongTableStorage.successor`."""

@@ -34,8 +34,11 @@ FRAGMENTATION = True
 version do not, and omit the flag from their hello.
 """
 
-SESSION_KEYS, GUARDS_OWN_ROWS = FEATURES = ("session keys", "guards own rows")
-"""What members do since 0.5.0: read `SessionKeys`, and reject a peer that shares their own rows."""
+FEATURES = ("session keys", "encrypted tables", "guards own rows")
+"""What members do since 0.5.0: read `SessionKeys` and `EncryptedTables`, and reject a peer that
+shares their own rows.
+"""
+SESSION_KEYS, ENCRYPTED_TABLES, GUARDS_OWN_ROWS = FEATURES
 
 NONCE_BYTES = 32
 HANDSHAKE_BYTES = 64 * 1024

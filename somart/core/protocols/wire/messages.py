@@ -479,6 +479,15 @@ class SessionKeys(_Message, frozen=True, tag="SESSION KEYS"):
     keys: Annotated[list[SessionKey], Meta(max_length=SESSION_KEYS_MAX)]
 
 
+class EncryptedTables(_Message, frozen=True, tag="ENCRYPTED TABLES"):
+    """The encrypted strong tables that a member stores although its program does not declare them.
+
+    Only peers with that feature can decode it.
+    """
+
+    names: list[Text]
+
+
 class Status(_Message, frozen=True, tag="CLUSTER STATUS"):
     """A node's cluster status (JSON), for links with the role `status`. Also the response to
     commands that request a list.
@@ -571,6 +580,7 @@ Message = (
     | Handled
     | TimerRan
     | SessionKeys
+    | EncryptedTables
     | Traffic
     | Status
     | Command
