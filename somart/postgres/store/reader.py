@@ -59,8 +59,8 @@ _WIDER_PAGES = 32, 256
 _NEIGHBORS, _FETCHES_WITH_NEIGHBORS = 128, 4
 """A writer's first misses also get the next positions, since it loses hot rows by waiting.
 
-A lone miss of a whole range does not, because no other call is about to need them. For the same
-reason, a lone lookup by value gets only further positions with that value.
+A lone miss of a whole range does not, because no other call is about to need them. Nor does one of
+a run that has no hot rows to lose. A lookup by value then gets only positions with that value.
 """
 _PREVIEWED_ROWS = 100
 """The number of cached rows among which a rehearsal expects a run to share its risk."""
@@ -461,7 +461,8 @@ class PostgresReader:
         index = self._cached_index(request, wanted) if fills and self.pending is not None else None
         is_short = request.limit is not None and request.limit < _NEIGHBORS
         is_lookup = wanted is not None and wanted.fixed == len(wanted.index.columns)
-        is_shared = index is not None and index.note_miss(request.low)
+        is_contended = bool(self.depends or (self.plan and self.plan.conflicts))
+        is_shared = index is not None and index.note_miss(request.low) and is_contended
         expects_more = is_shared or (index is not None and is_short)
         if expects_more and self._neighborhoods and not is_whole_count:
             self._neighborhoods -= 1
