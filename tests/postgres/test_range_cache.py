@@ -7,6 +7,7 @@ import msgspec
 import psycopg
 import pytest
 import trio
+import trio.testing
 from sharded_nodes import Node, compiled, node, run, sql
 from test_postgres_store import counted, together
 
@@ -96,6 +97,7 @@ cell Bank {
         numbers.get(key)
     }
     on only_put(id: String, g: Int, n: Any) { rows.set(id, { id, g, n }) }
+    on add_and_note(query: String, g: Int) { [add("hot"), note(query, g)] }
     on note(query: String, g: Int) { numbers.set("{g}", len(to_json(look(query, g)))) }
 }
 """.replace("QUERIES", "\n".join(f'"{name}" -> {text}' for name, text in QUERIES.items()))
@@ -359,16 +361,41 @@ def test_random_calls_are_serializable_whatever_the_hints_say(setup, monkeypatch
     run(test)
 
 
-def test_only_repeated_misses_fetch_the_neighbours_of_a_range(database_url, monkeypatch):
-    monkeypatch.setattr(range_cache, "_BUSY_SECONDS", 3600)
+@asynccontextmanager
+async def pending_commit(one, monkeypatch, *call):
+    """Run a call, and hold its commit until the block ends."""
+    send, has_arrived, may_go = Committer._send, trio.Event(), trio.Event()
+
+    async def held(*args):
+        has_arrived.set()
+        await may_go.wait()
+        return await send(*args)
+
+    monkeypatch.setattr(Committer, "_send", held)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(one, *call)
+        await has_arrived.wait()
+        yield nursery
+        may_go.set()
+
+
+@pytest.mark.parametrize(("busy_seconds", "expected"), [(0, 0), (3600, 1)])
+def test_only_repeated_misses_with_hot_rows_fetch_the_neighbours_of_a_range(
+    database_url, monkeypatch, busy_seconds, expected
+):
+    monkeypatch.setattr(range_cache, "_BUSY_SECONDS", busy_seconds)
 
     async def test():
         async with node([database_url], SINGLE) as one:
             await one("fill", 5)
             widened = counted(monkeypatch, reader, "_neighborhood")
-            await one("note", "count", 0)
+            await one("add", "hot")
+            for group in (0, 1):
+                await one("note", "count", group)
             assert not widened
-            await one("note", "count", 1)
-            assert len(widened) == 1
+            async with pending_commit(one, monkeypatch, "add", "hot") as nursery:
+                nursery.start_soon(one, "add_and_note", "count", 2)
+                await trio.testing.wait_all_tasks_blocked()
+                assert len(widened) == expected
 
     run(test)
