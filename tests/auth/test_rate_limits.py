@@ -33,6 +33,7 @@ cell Api {
     on by_user(n: Int) [GET "/user/{n}", rate_limit(2, "1h", user)] { n }
     on admin() [GET "/admin", role(admin), rate_limit(1, "1h", user)] { 1 }
     on login(form: Login) [POST "/login", rate_limit(2, "1h", "form.email")] { fail(401, "no") }
+    on weigh(grams: Float) [GET "/weigh", rate_limit(1, "1h", grams)] { 1 }
     on price(amount: Decimal) [GET "/price", rate_limit(1, "1h", amount)] { 1 }
     on upload(file: File) [PUT "/file", max_body(99), rate_limit(1, "1h", user)] { 1 }
     on ws(message: String) [rate_limit(2, "1h", user), rate_limit(5, "1h", ip)] { message }
@@ -91,6 +92,11 @@ def test_equal_decimals_are_one_key(api):
     amounts = ("1.0", "1.00", "1", "1.01", "0.0", "-0")
     targets = (f"/price?amount={amount}" for amount in amounts)
     assert statuses(api, *targets) == [200, 429, 429, 200, 200, 429]
+
+
+def test_both_zeros_are_one_key(api):
+    targets = (f"/weigh?grams={grams}" for grams in ("0.0", "-0.0", "0.5"))
+    assert statuses(api, *targets) == [200, 429, 200]
 
 
 def test_the_routes_of_a_cell_share_its_limit_and_an_ipv6_network_is_one_client(api):

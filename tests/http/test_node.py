@@ -300,7 +300,7 @@ def test_a_port_in_use_is_an_error(capsys: pytest.CaptureFixture[str], tmp_path:
 @pytest.mark.slow
 def test_a_program_without_handlers_is_an_error(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(ProgramSpec("empty", ()), ["-p", "0"]) == 1
-    assert capsys.readouterr().err.endswith(" error: no cell found\n")
+    assert " error: no cell found that has a handler: add one" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

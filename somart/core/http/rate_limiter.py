@@ -175,6 +175,8 @@ def _argument_key(value: Value, path: str) -> str | None:
         value = value.get(name) if type(value) is dict else None
     if isinstance(value, Decimal):
         return str(Fraction(value))  # 1.0 and 1.00 are one value
+    if type(value) is float:
+        value += 0.0  # which turns -0.0 into 0.0
     return None if value is None else described_text(value).strip().casefold()
 
 

@@ -225,7 +225,9 @@ class ServerNode:
     ) -> None:
         cell = served_cell(spec)
         if cell is None:
-            raise StartupError("no cell found")
+            raise StartupError(
+                "no cell found that has a handler: add one, such as `on ping() { 1 }`"
+            )
         self._spec = spec
         self._cell: type[Cell] = cell
         self._options = options
