@@ -167,6 +167,17 @@ def expected(bodies):
         return trio.run(outcomes, app, bodies)
 
 
+def without_unneeded_errors(body, call):
+    """Return the naive results if the rows for which a test fails pass it, and if they do not.
+
+    A planned query may end before such a row, but only if that row cannot change its result.
+    """
+    (test,) = (test for test in OTHERS if test in body and ("idiv" in test or "_buyer" in test))
+    total = (f"((try {{ {test} }}).value ?? {outcome})" for outcome in ("true", "false"))
+    results = expected(tuple(body.replace(test, replacement) for replacement in total))
+    return [result for *_, result in results[call :: len(CALLS)]]
+
+
 async def planned(backend, bodies):
     source = program(bodies)
     if backend.name == "postgres":  # with `shard`, it would have no statements
@@ -180,8 +191,12 @@ async def planned(backend, bodies):
 @pytest.mark.parametrize("backend", BACKENDS, indirect=True)
 def test_joins_equal_naive_evaluation(backend, seed):
     bodies = generated(seed)
-    for actual, wanted in zip(trio.run(planned, backend, bodies), expected(bodies), strict=True):
-        assert actual == wanted
+    pairs = zip(trio.run(planned, backend, bodies), expected(bodies), strict=True)
+    for at, ((body, args, actual), (*_, wanted)) in enumerate(pairs):
+        if type(wanted) is tuple and type(actual) is not tuple:  # only the naive one has failed
+            assert without_unneeded_errors(body, at % len(CALLS)) == [actual] * 2, (body, args)
+        else:
+            assert actual == wanted, (body, args)
 
 
 @pytest.mark.slow
