@@ -541,7 +541,8 @@ class Database:
 
     def cipher(self) -> Cipher:
         """Return the cipher of encrypted rows. Raises SomaError if the key cannot be used."""
-        return self._unlock(create=True)
+        with self._lock:  # or the key check would join the writer's transaction, which may fail
+            return self._unlock(create=True)
 
     def _unlock(self, create: bool) -> Cipher:
         if self._cipher is None:
