@@ -113,7 +113,8 @@ class Execution:
     Nothing expires while an `instant` execution runs. `gaps` explains unknown symbols by name.
     With `counts_ids`, which no proof may use, `next_id` returns 1, 2, 3 as it does on one node.
     Only liveness uses the validated `arguments`, what a node has `checked` of them, what `paths`
-    can carry, and the `id_formats` that static types guarantee (see `input_checks.py`).
+    guarantee, when they are `sendable`, and the `id_formats` that static types guarantee (see
+    `input_checks.py` and `request_values.py`).
     """
 
     name: str
@@ -130,6 +131,7 @@ class Execution:
     arguments: dict[str, n.TypeRef] = field(default_factory=dict)  # by the name of their symbols
     checked: list[Term] = field(default_factory=list)
     paths: list[Term] = field(default_factory=list)
+    sendable: list[Term] = field(default_factory=list)
     id_formats: list[Term] = field(default_factory=list)
     bound: tuple[Term, ...] = ()
     caller: Caller | None = None

@@ -42,7 +42,7 @@ def passes_checks(program: Program, declared: n.TypeRef, value: Value) -> Term:
 
 
 def fits_path(handler: n.Handler, name: str, value: Value) -> Term:
-    """Return the condition that a route can carry an argument: no path has an empty variable."""
+    """Return what holds for each argument that a route receives: no path variable is empty."""
 
     def is_in_path(route: n.Route) -> bool:
         return name in VARIABLE.findall(route.path.partition(REMAINDER)[0])
@@ -139,8 +139,7 @@ def _check(constraint: n.Property, type_name: str, value: Value) -> Term:
         case _, "email", _:
             return t.implies(value.is_(STRING), t.pure(_EMAIL, "Bool", value.atom))
         case _, "pattern", (n.Str(pattern),):
-            matches = t.pure(_PATTERN, "Bool", value.atom, t.string(pattern))
-            return t.implies(value.is_(STRING), matches)
+            return t.implies(value.is_(STRING), matches_pattern(value.atom, pattern))
         case "Float" | "Map", word, (n.Int(amount) | n.Float(amount),):
             measure = value.number if type_name == FLOAT else value.size
             holds = is_within(word, measure, t.number(Fraction(amount)))
@@ -151,6 +150,10 @@ def _check(constraint: n.Property, type_name: str, value: Value) -> Term:
                 value.is_(STRING, LIST, MAP), is_within(word, measure, t.number(amount))
             )
     return t.TRUE
+
+
+def matches_pattern(atom: Term, pattern: str) -> Term:
+    return t.pure(_PATTERN, "Bool", atom, t.string(pattern))
 
 
 def is_uuid(atom: Term) -> Term:

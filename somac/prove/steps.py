@@ -26,6 +26,7 @@ from .input_checks import fits_path, passes_checks
 from .interpreter import Interpreter
 from .memory import status
 from .processes import on_other_process
+from .request_values import can_be_sent
 from .state import BEFORE
 from .tables import Table, states_of
 from .times import SCALES
@@ -246,6 +247,7 @@ def _call(body: Body, is_typed: bool, code: Interpreter) -> list[Value]:
             run.assume(is_time(value.atom))
         if param.default is not None:
             value = v.choice(run.fresh("Bool"), code.default(param), value)
+        run.sendable.append(can_be_sent(program, body.handler, param, value))
         args.append(value)
     run.caller = caller_of(run, program, body)
     code.call(body, args, body.root)

@@ -43,15 +43,21 @@ def choices_in(formula: Term, run: Execution) -> set[Term]:
 class Witnesses:
     """Instances of `success` without its `choices`. They need a model's values of `terms`.
 
-    `checks` is the part of `success` that validates the arguments.
+    `checks` is the part of `success` that validates the arguments, and `sendable` the part that
+    says whether a request can carry them.
     """
 
     def __init__(
-        self, success: Term, choices: Collection[Term], ids: Sequence[Term], checks: Term
+        self,
+        success: Term,
+        choices: Collection[Term],
+        ids: Sequence[Term],
+        checks: Term,
+        sendable: Term,
     ) -> None:
         self._success, self._choices, self._ids = success, choices, ids
         self._formatted = with_format(checks)
-        self._checks = {term for term in t.subterms([checks]) if term.sort == "Bool"}
+        self._checks = {term for term in t.subterms([checks, sendable]) if term.sort == "Bool"}
         self._leaves: dict[Term, frozenset[Term]] = {}
         closed = [term for term in t.subterms([*ids, success]) if not term.free]
         self.terms = [term for term in closed if term.op not in ("and", "or", "not")]

@@ -33,8 +33,20 @@ ASSUMPTIONS = (
     "only this version's handlers, timers and jobs have put entities into their states",
     "this version could have written every stored row, so none violates a field constraint",
 )
-_FILLED_PATHS = 'no call of {routes} needs an empty String in its path, such as the id ""'
-_FILLED_PATHS_FIX = "declare ids as `String [min_length(1)]` in the routes that store them"
+_SHORT_REQUESTS = "no call that is needed exceeds a limit on the size of its URL, headers or body"
+_UNSENDABLE = {
+    "empty": (
+        'no call of {routes} needs an empty String in its path, such as the id ""',
+        "declare ids as `String [min_length(1)]` in the routes that store them, and take other"
+        " values that may be empty from the body",
+    ),
+    "other": (
+        "no call of {routes} needs a value that its path, headers or cookies cannot carry, or that"
+        " selects a more specific route",
+        "take ids and other stored values from the body or the query",
+    ),
+}
+"""The assumption and the fix for each `Reason.unsendable`."""
 _NO_DEADLOCK = TemporalProperty("deadlock_free")
 
 
@@ -173,7 +185,7 @@ class _Judge:
     ) -> PropertyVerdict | None:
         """Return an inconclusive verdict if an entity may wait for a call that cannot succeed."""
         for state in states:
-            if (reason := self._blocked(state)) and not reason.is_about_paths:
+            if (reason := self._blocked(state)) and not reason.unsendable:
                 message = f"{self._entity} may remain in '{state}' forever: {reason.text}"
                 open_ = PropertyVerdict(verdict.property, True, message, inconclusive=True)
                 return replace(open_, prop=verdict.prop, is_about_graph=False, location=reason.span)
@@ -187,12 +199,17 @@ class _Judge:
         jobs = dict.fromkeys(name for own in exits.values() for name in own.retried)
         needs = [f"an attempt of `{name}` succeeds in the end" for name in jobs]
         needs += ["the transitions in `fair` are taken"] * self._is_fair
-        by_path = [body for state in states if self._blocked(state) for body in exits[state].routes]
-        needs += [_FILLED_PATHS.format(routes=route_names(by_path))] if by_path else []
+        fixes = []
+        for kind, (assumption, fix) in _UNSENDABLE.items():
+            blocked = (x for x in states if (why := self._blocked(x)) and why.unsendable == kind)
+            if bodies := [body for state in blocked for body in exits[state].routes]:
+                needs.append(assumption.format(routes=route_names(bodies)))
+                fixes.append(fix)
         remarks = clients_remark(self._machine, routes)
+        assumptions = (*ASSUMPTIONS, _SHORT_REQUESTS) if remarks else ASSUMPTIONS
         remarks += (("assumes", "; ".join(needs)),) if needs else ()
-        remarks += (("fix", _FILLED_PATHS_FIX),) if by_path else ()
-        remarks += (("assumptions", "; ".join(ASSUMPTIONS)),)
+        remarks += (("fix", "; ".join(fixes)),) if fixes else ()
+        remarks += (("assumptions", "; ".join(assumptions)),)
         return replace(verdict, is_about_graph=False, remarks=remarks)
 
     def _violated(

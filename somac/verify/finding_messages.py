@@ -312,6 +312,8 @@ def _hints(report: VerifyReport) -> Iterator[str]:
     remarks = [*(x.remarks for x in report.findings), *(x.remarks for x in report.verdicts)]
     if any("assumptions" in dict(own) for own in remarks):
         yield "proofs assume data that this version could have written; `--full` has the details"
+    if any({NEEDS, "assumptions"} <= dict(own).keys() for own in remarks):
+        yield '"if clients call" assumes ids that are short enough for a request (8 KiB in a URL)'
     for check in (*report.checks, *(c for s in report.survivals for c, _ in s.checks)):
         if check.about is None:
             continue

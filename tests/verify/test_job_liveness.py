@@ -336,3 +336,18 @@ def test_a_receiver_that_leaves_early_does_not_fail_its_emitter() -> None:
         on ended(id: String) { let r = try { fail(404, "no coupon") } r? 1 }"""
     report = judged(PAY, DONE.removesuffix("}") + "emit ended(id) }", FAILED, receiver)
     assert verdict_of(report.verdicts[-1]) == "proved"
+
+
+@pytest.mark.parametrize(("new_id", "is_assumed"), [("name", True), ('"o-{next_id()}"', False)])
+def test_a_more_specific_route_may_take_the_call_that_an_entity_needs(new_id, is_assumed):
+    report = judged(
+        f'on pay(name: String [min_length(1)]) [POST "/pay"] {{ transition({new_id}, "paying") }}',
+        'on accept(id: String) [POST "/orders/{id}"] { transition(id, "accepted") }',
+        'on search() [POST "/orders/search"] { 1 }',
+        'after 1min in accepted { transition(_id, "paid") }',
+        transitions="new -> paying -> accepted -> paid",
+        toml='[verify]\neventually = ["paid"]\n',
+    )
+    remarks = dict(report.verdicts[-1].remarks)
+    assert "`accept`" in remarks["needs"]
+    assert ("more specific route" in remarks.get("assumes", "")) == is_assumed

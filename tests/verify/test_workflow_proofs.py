@@ -291,6 +291,39 @@ def test_a_route_with_the_id_in_its_path_needs_ids_that_are_not_empty(
     assert ("min_length(1)" in remarks.get("fix", "")) == may_be_empty
 
 
+APPROVE = 'on approve(id: String) [POST "/approvals"]'
+FILLED, ALL = "[min_length(1)]", 'on all() [POST "/approvals/all"] { 1 }'
+
+
+@pytest.mark.parametrize(
+    ("params", "path", "more", "ids", "is_assumed"),
+    [
+        ("id: String", "/{id}", ALL, FILLED, True),
+        ("id: String", "/{id}", ALL, '[pattern("^[0-9]+$")]', False),
+        ("id: String", "/{id}", ALL.replace("POST", "GET"), FILLED, False),
+        ("id: String", "/{id}", 'on b(x: String) [POST "/approvals/{x}.csv"] { 1 }', FILLED, True),
+        ("id: String", "/{...id}", "", FILLED, True),
+        ("id: String", "/{...id}", "", '[pattern("^[A-Za-z0-9_-]+$")]', False),
+        ("id: String, by: String", "/{by}-{id}", "", FILLED, True),
+        ("id: String, by: String", "/{id}-{by}", "", FILLED, False),
+        ('id: String = ""', "/{id}", "", "", True),
+        ("id: String [header]", "", "", FILLED, True),
+        ("id: String [cookie]", "", "", FILLED, True),
+        ('id: String, key: String [header, pattern("^a+$")]', "", "", "", False),
+        ("id: String [query], by: String [header]", "", "", "", False),
+    ],
+)
+def test_a_proof_says_if_no_request_may_carry_an_id(
+    termination, params, path, more, ids, is_assumed
+):
+    route = f'on approve({params}) [POST "/approvals{path}"]'
+    source = source_of("step a: until approvals.has(id)", more).replace(APPROVE, route)
+    remarks = dict(termination(source.replace("buy(id: String", f"buy(id: String {ids}")).remarks)
+    assert "needs" in remarks
+    assert ("assumes" in remarks, "fix" in remarks) == (is_assumed, is_assumed)
+    assert "size of its URL" in remarks["assumptions"]
+
+
 @pytest.mark.parametrize("declared", ["UUID", "String [email]", DIGITS])
 def test_a_wait_may_not_need_a_result_of_a_function_of_a_formatted_argument(termination, declared):
     route = f"""on decide(id: String, x: {declared}) [POST "/decisions"] {{

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 VARIABLE = re.compile(r"\{(?:\.\.\.)?([A-Za-z_][A-Za-z0-9_]*)\}")
 REMAINDER = "{..."
-_ANY_TEXT = "…"
+ANY_TEXT = "…"
 
 
 class Segment(NamedTuple):
@@ -20,7 +20,7 @@ class Segment(NamedTuple):
     is_remainder: bool = False
 
     def __str__(self) -> str:
-        return _ANY_TEXT.join(self.literals)
+        return ANY_TEXT.join(self.literals)
 
     @property
     def precedence(self) -> tuple[bool, int, int]:
