@@ -351,3 +351,17 @@ def test_a_more_specific_route_may_take_the_call_that_an_entity_needs(new_id, is
     remarks = dict(report.verdicts[-1].remarks)
     assert "`accept`" in remarks["needs"]
     assert ("more specific route" in remarks.get("assumes", "")) == is_assumed
+
+
+@pytest.mark.parametrize(("new_id", "may_be_empty"), [("name", True), ("uuid()", False)])
+def test_an_id_that_is_not_empty_stays_so_in_a_job(new_id, may_be_empty):
+    report = judged(
+        f'on pay(name: String) [POST "/pay"] {{ later begin({new_id}) }}',
+        'on begin(id: String) { transition(id, "paying") }',
+        'on accept(id: String) [POST "/orders/{id}"] { transition(id, "paid") }',
+        transitions="new -> paying -> paid",
+        toml='[verify.order.after.paying]\neventually = ["paid"]\n',
+    )
+    remarks = dict(report.verdicts[-1].remarks)
+    assert "`accept`" in remarks["needs"]
+    assert ("empty String" in remarks.get("assumes", "")) == may_be_empty
