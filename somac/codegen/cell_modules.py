@@ -50,7 +50,8 @@ class _Classes:
     def uses(self, name: str) -> bool:
         """Return whether the code refers to a global name. Only doubtful cases are parsed."""
         text, is_mentioned = self.text, False
-        for mention in re.finditer(rf"{name}(?<![\w.\"']{name})(?![\w=\"'])", text):
+        # A match takes the rest of its line, which may be very long, and is just as doubtful.
+        for mention in re.finditer(rf"{name}(?<![\w.\"']{name})(?![\w=\"']).*", text):
             before = text[text.rfind("\n", 0, mention.start()) : mention.start()]
             if '"' not in before and "'" not in before:
                 return True
