@@ -131,9 +131,11 @@ class CutOffs:
         if name in SENDING or name in ROW_STREAMS or name == "response":
             return any(self._hide_wire_names(type_of(argument)) for argument in args)
         row = type_of(args[0]).element
-        if name == "group_by" and isinstance(args[-1], n.Lambda):  # the groups may have Int keys
-            return type_of(args[-1].body).is_cut_off
-        if name in ("sort_by", "min_by", "max_by", "agg", "group_by"):
+        if name in ("sum", "sum_by") and not self._has_fractions:
+            return False
+        if name in ("group_by", "sum_by") and isinstance(args[-1], n.Lambda):
+            return type_of(args[-1].body).is_cut_off  # the groups may have Int keys
+        if name in ("sort_by", "min_by", "max_by", "agg", "group_by", "sum_by"):
             keys = {literal_string(key) for key in args[1:] if type_of(key).kind != "Lambda"}
             fields = context.declarations.fields(row) or {}
             names = ((key or "").partition(":")[0] for key in keys if key not in DIRECTIONS)
@@ -142,7 +144,7 @@ class CutOffs:
             return self._affect_operator("==", row, type_of(args[1]) if args[1:] else row)
         if name == "merge":
             return self._declarations.has_deep_patches and _is_unknown(type_of(args[-1]))
-        return name == "sort" and row.is_cut_off
+        return name in ("sort", "sum") and row.is_cut_off
 
     def _affect_operator(self, op: str, *sides: Type) -> bool:
         if not any(map(_is_unknown, sides)):
@@ -154,6 +156,11 @@ class CutOffs:
         if op in ("==", "!=") and all(side.kind in ("Shape", "Map") for side in known):
             return any(map(self._declarations.nullable, program.records))
         return op in ORDERINGS and not known and bool(program.sums)
+
+    @cached_property
+    def _has_fractions(self) -> bool:
+        """Whether the sum of no items may have to be a Float or a Decimal."""
+        return any(kind.kind in ("Float", "Decimal") for kind in self._candidates)
 
     @cached_property
     def _candidates(self) -> list[Type]:

@@ -41,6 +41,7 @@ _OF_ROWS = (
 )
 _OF_VALUES = (
     "reverse(xs)",
+    "sum(take(xs, 0))",
     "distinct(xs)",
     "sort(xs)",
     "to_json(xs)",
