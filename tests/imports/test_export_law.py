@@ -11,6 +11,7 @@ from uuid import UUID
 import pytest
 from adopted_projects import connect, create_project, execute
 from import_service import Service
+from soak_cases import ci_keeps
 from test_adoption_law import NAMES, create_table, quoted
 
 from somac.cli import run_command
@@ -93,9 +94,7 @@ def reload_from_csv(folder, copy):
 
 
 @pytest.mark.parametrize("system", ["sqlite", "postgres"])
-@pytest.mark.parametrize(
-    "seed", [pytest.param(seed, marks=[pytest.mark.soak] * (seed > 0)) for seed in range(40)]
-)
+@pytest.mark.parametrize("seed", ci_keeps(range(40), 0, 21))
 def test_an_export_gives_the_source_back(seed, system, request, tmp_path, capsys):
     rng, keys, folder, is_postgres = Random(seed), [], tmp_path / "app", system == "postgres"
     source, copy = str(tmp_path / "old.db"), str(tmp_path / "new.db")

@@ -10,6 +10,7 @@ from types import NoneType
 
 from somart.core.model.stored_types import StoredTypes, TypeName
 from somart.core.values import Value, Variant
+from somart.core.values.json_codec import looks_like_json
 from somart.core.values.scalars import INT, PRIMITIVES, SCALARS, STRING, Scalar
 
 from .exact_values import are_canonical, is_unicode
@@ -33,6 +34,8 @@ class Column:
         self.is_irregular = False
         """Whether some value is NaN, has a lone surrogate or is an Int beyond 64 bits."""
         self.has_long_decimal = False
+        self.has_json_text = False
+        """Whether a String could be taken for a List or a Map, which the column may also have."""
         self._declared, self._is_plain = declared, is_plain
         self._scalar = _scalar_of(types, declared) if declared else None
         self._is_nested = (
@@ -65,6 +68,8 @@ class Column:
             self._items.observe(list(chain.from_iterable(values)))
         elif kind is str:
             self.is_irregular |= not is_unicode(values)
+            if self._is_plain and self._is_nested:
+                self.has_json_text |= any(looks_like_json(x) is not x for x in values)
             if self._is_plain and self._scalar and self._scalar.format:
                 # The times of a state machine end with their offset.
                 strings = [string.replace("+00:00", "Z") for string in values]

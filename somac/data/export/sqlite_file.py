@@ -105,7 +105,8 @@ def _dangles(connection: apsw.Connection, key: Constraint) -> bool:
 
 def _is_json(column: Column, is_plain: bool) -> bool:
     """Return whether even a column's strings are JSON, so that they differ from its Lists."""
-    return is_plain and column.scalar is None and not column.classes <= _STORAGE_CLASSES
+    is_ambiguous = column.has_json_text or not column.classes <= _STORAGE_CLASSES
+    return is_plain and column.scalar is None and is_ambiguous
 
 
 def _sql_type(column: Column, is_plain: bool) -> str:
