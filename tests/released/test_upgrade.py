@@ -45,7 +45,9 @@ NEEDS_DECISIONS = {
 
 OTHER_RECORDING = {
     "preview/12": "`soma check` does not count notes as warnings with an edition",
+    "preview/23": "in edition 2028, a redirect has no body, and a rejection has only its reason",
     "preview/26": "`soma verify` prints one report with an edition",
+    "preview/28": "in edition 2028, a rejection names no slot",
     "0.1.0/01": "a client sends a number for a String",
     "0.1.0/15": "the dashboard needs a token",
     "0.2.0/10": "the script adds a `[hold]` without a `revert`, which edition 2028 rejects",

@@ -65,13 +65,15 @@ def test_an_error_parks_a_run_and_a_retry_keeps_the_result(databases, capsys):
 @pytest.mark.parametrize("databases", [0, pytest.param(1, marks=needs_postgres)])
 def test_a_drafted_migration_moves_a_run_in_strong_memory(databases, capsys):
     shop = SHOP.replace("    workflow", "scale { replicas: 1, consistency: strong }\nworkflow")
+    early = "step held: sleep 1h  step sharing: sleep 1ms  shares.set(id, 5)"
+    shop = shop.replace("step waiting", f"{early} step waiting")
     files = {"app.cell": shop, "lib/provider.cell": PROVIDER}
     with Deployment(SimpleNamespace(files=files.copy)) as node:
         node.check()
         node.databases = databases
         node.launch()
         node.send(Call("POST", "/sale", "{}", "ann"))
-        shop = shop.replace("step waiting", "step early: sleep 1ms  shares.set(id, 5) step waiting")
+        shop = shop.replace("step held: sleep 1h", "")
         files["app.cell"] = shop
         node.check()
         assert (
@@ -86,6 +88,7 @@ def test_a_drafted_migration_moves_a_run_in_strong_memory(databases, capsys):
             == 1
         )
         draft = re.search("(?m)^migrate N(.*)", capsys.readouterr().out)[1]
+        assert "held -> sharing" in draft
         node.stop()
         files["app.cell"] = f"{shop[:-1]} migrate 1 {draft} }}"
         node.check()
