@@ -38,10 +38,10 @@ _OF_ROWS = (
     'select(xs, "key")',
     'sum_by(xs, "key")',
     'sum_by(take(xs, 0), "key")',
+    'take(xs, 0) |> map(x => x["key"]) |> sum()',
 )
 _OF_VALUES = (
     "reverse(xs)",
-    "sum(take(xs, 0))",
     "distinct(xs)",
     "sort(xs)",
     "to_json(xs)",
