@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from fractions import Fraction
 
-from somart.core.model.path_template import REMAINDER, VARIABLE
 from somart.core.validation.constraints import is_email
 from somart.core.values.dates import parse_uuid
 
@@ -39,17 +38,6 @@ def passes_checks(program: Program, declared: n.TypeRef, value: Value) -> Term:
         yield from (_check(x, part_type.name, part) for x in part_type.constraints)
 
     return t.and_(*guarantees(program, declared, value, checks=checks))
-
-
-def fits_path(handler: n.Handler, name: str, value: Value) -> Term:
-    """Return what holds for each argument that a route receives: no path variable is empty."""
-
-    def is_in_path(route: n.Route) -> bool:
-        return name in VARIABLE.findall(route.path.partition(REMAINDER)[0])
-
-    if not (handler.routes and all(map(is_in_path, handler.routes))):
-        return t.TRUE
-    return t.implies(value.is_(STRING), t.not_(t.eq(value.atom, t.EMPTY)))
 
 
 def parts_are_valid(program: Program, arguments: Mapping[str, n.TypeRef], formula: Term) -> Term:

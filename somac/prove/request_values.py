@@ -12,14 +12,14 @@ import re
 from collections.abc import Iterable, Iterator
 
 from somart.core.model.parameter_sources import COOKIE, HEADER
-from somart.core.model.path_template import ANY_TEXT, VARIABLE, Segment, segments_of
+from somart.core.model.path_template import ANY_TEXT, REMAINDER, VARIABLE, Segment, segments_of
 
 from ..frontend import nodes as n
 from ..frontend.program import Program
 from ..resolve.routes import routed_handlers
 from ..resolve.wire_options import parameter_sources
 from . import terms as t
-from .input_checks import fits_path, formats_in, is_uuid, matches_pattern
+from .input_checks import formats_in, is_uuid, matches_pattern
 from .terms import Term
 from .values import INT, LIST, STRING, UNIT, Value
 
@@ -41,6 +41,17 @@ def can_be_sent(program: Program, handler: n.Handler, param: n.Param, value: Val
     record = program.records.get(param.type.name)
     parts = [value.field(field.name) for field in record.fields] if record else [value]
     return t.and_(*map(_is_plain, parts))
+
+
+def fits_path(handler: n.Handler, name: str, value: Value) -> Term:
+    """Return what holds for each argument that a route receives: no path variable is empty."""
+
+    def is_in_path(route: n.Route) -> bool:
+        return name in VARIABLE.findall(route.path.partition(REMAINDER)[0])
+
+    if not (handler.routes and all(map(is_in_path, handler.routes))):
+        return t.TRUE
+    return t.implies(value.is_(STRING), t.not_(t.eq(value.atom, t.EMPTY)))
 
 
 def unsendable(conditions: Iterable[Term], key: Term) -> list[Term]:

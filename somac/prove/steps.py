@@ -22,11 +22,11 @@ from .declared_types import argument, within_bounds
 from .execution import Checkpoint, Execution, Gap, Obligation, Progress, Unmodelled, gap_of
 from .failures import FallibleInterpreter, WorkflowExecution
 from .functions import is_time
-from .input_checks import fits_path, passes_checks
+from .input_checks import passes_checks
 from .interpreter import Interpreter
 from .memory import status
 from .processes import on_other_process
-from .request_values import can_be_sent
+from .request_values import can_be_sent, fits_path
 from .state import BEFORE
 from .tables import Table, states_of
 from .times import SCALES

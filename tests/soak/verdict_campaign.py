@@ -2,7 +2,8 @@
 
 No run of a generated program may contradict what is proved or bounded, and every violation must
 replay. The runs have failing jobs, an advancing clock, imports, migrations and two processes.
-Every second program has several users, policies with bypasses, and workflows.
+Of five programs, two have several users, policies with bypasses, and workflows. One waits for
+requests that carry an id in their path, headers or cookies.
 """
 
 from __future__ import annotations
@@ -12,13 +13,24 @@ import sys
 import time
 import traceback
 from collections import Counter
+from functools import partial
 from pathlib import Path
 
 sys.path.extend(str(Path(__file__).parents[1] / name) for name in ("verify", "simulation"))
 
-from verdict_programs import generate
+from verdict_requests import RequestTrial
 from verdict_trial import Trial
 from verdict_user_programs import generate_with_users
+
+TRIALS = (Trial, partial(Trial, generator=generate_with_users))
+
+
+def trial_of(seed: int) -> Trial:
+    """Run a trial. Each generator gets consecutive seeds."""
+    group, position = divmod(seed, 5)
+    if position == 4:
+        return RequestTrial(group)
+    return TRIALS[position % 2](2 * group + position // 2)
 
 
 def main(count: int, first: int = 0) -> int:
@@ -28,7 +40,7 @@ def main(count: int, first: int = 0) -> int:
     begin, counts, wrong = time.process_time(), Counter[str](), 0
     for done, seed in enumerate(range(first, first + count), 1):
         try:
-            trial = Trial(seed // 2, (generate, generate_with_users)[seed % 2])
+            trial = trial_of(seed)
             counts += trial.counts
             problems = [f"{text}\n{trial.sample.text()}" for text in trial.contradictions[:1]]
         except Exception:

@@ -3,6 +3,7 @@
 import pytest
 import verdict_trial
 from verdict_programs import generate
+from verdict_requests import RequestTrial, generate_with_requests
 from verdict_trial import Trial
 from verdict_user_programs import NOBODY, generate_with_users
 
@@ -11,7 +12,7 @@ from somac.explore.confirmation import Confirmation
 from somac.plan import costs
 from somac.plan.amounts import Amount, Amounts
 from somac.plan.verdicts import Cost
-from somac.prove import conversions, keys, liveness, steps
+from somac.prove import conversions, keys, liveness, request_values, steps
 from somac.prove.access import AccessProver
 from somac.prove.interpreter import Interpreter
 from somac.prove.liveness import MachineLiveness
@@ -77,6 +78,15 @@ REVERTED_FOR_USERS = {
     ),
     "function of a pattern": ([ANY_PARTS], "lowercase(code)", STAYS),
 }
+ANY_VALUE = steps, "can_be_sent", returning(liveness.TRUE)
+REVERTED_FOR_REQUESTS = {
+    "empty id": (ANY_VALUE, 'name: String ) [POST "/orders"]'),
+    "header": (ANY_VALUE, "[header]"),
+    "cookie": (ANY_VALUE, "[cookie]"),
+    "more specific route": ((request_values, "_rival_segments", returning([])), "approve_all"),
+    "route with a suffix": ((request_values, "_lacks", returning(liveness.TRUE)), "export"),
+    "second variable": ((request_values, "_lacks", returning(liveness.TRUE)), "{by}-{id}"),
+}
 FIRST_SEEDS = {
     "refusing callback": 79,
     "cancel route": 84,
@@ -101,9 +111,15 @@ def test_no_run_contradicts_a_verdict(seed, generator):
     assert not trial.contradictions, trial.sample.text()
 
 
-def check_reverted(monkeypatch, name, generator, patches, part, symptom):
+@pytest.mark.parametrize("seed", range(10))
+def test_requests_reach_every_entity_that_a_proof_covers(seed):
+    trial = RequestTrial(seed)
+    assert not trial.contradictions, trial.sample.text()
+
+
+def check_reverted(monkeypatch, name, generator, patches, part, symptom, trial=Trial):
     def shows(seed):
-        return symptom in " ".join(Trial(seed, generator).contradictions)
+        return symptom in " ".join(trial(seed, generator).contradictions)
 
     seeds = (x for x in range(FIRST_SEEDS.get(name, 0), 300) if part in generator(x).text())
     with monkeypatch.context() as reverted:
@@ -122,3 +138,9 @@ def test_the_law_finds_a_reverted_fix(name, monkeypatch):
 @pytest.mark.parametrize("name", REVERTED_FOR_USERS)
 def test_the_law_for_several_users_finds_a_reverted_fix(name, monkeypatch):
     check_reverted(monkeypatch, name, generate_with_users, *REVERTED_FOR_USERS[name])
+
+
+@pytest.mark.parametrize("name", REVERTED_FOR_REQUESTS)
+def test_the_law_for_requests_finds_a_reverted_fix(name, monkeypatch):
+    patch, part = REVERTED_FOR_REQUESTS[name]
+    check_reverted(monkeypatch, name, generate_with_requests, [patch], part, STAYS, RequestTrial)

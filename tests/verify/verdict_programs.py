@@ -30,6 +30,7 @@ class Sample:
     users: tuple[str, ...] = ()
     policy: str = ""  # the one that may switch off a check of the route `enter`
     is_workflow: bool = False
+    requests: dict[str, tuple] = field(default_factory=dict)  # see `verdict_requests.py`
 
     def route(self, name, params, body, arguments, guard=""):
         self.code.append(f'on {name}({params}) [POST "/{name}"{guard}] {{\n {body}\n }}')

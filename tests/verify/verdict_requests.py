@@ -1,0 +1,130 @@
+"""Generates orders that wait for a request, and compares "if clients call" with real requests.
+
+An id enters in a body or a path. The approval needs it in a path, header, cookie or query, which
+cannot carry every String. Each request is parsed and routed from its bytes.
+"""
+
+from __future__ import annotations
+
+import json
+from io import StringIO
+from random import Random
+from urllib.parse import quote
+
+from verdict_programs import Sample, mostly
+from verdict_trial import Deployment, Trial
+
+from somac.verify.report import verdict_of
+from somart.core.http.access_log import ServerLog
+from somart.core.http.application import Site, SiteOptions
+from somart.core.http.limits import DEFAULT_LIMITS
+from somart.core.http.request_parser import RequestParser
+
+IDS = ("", " ", "7", "o1", "all", "a.csv", "a-b", "a/b", "/", "..", "%41", "a;b", '"', " a", "é\n")
+_CONSTRAINTS = ("[min_length(1)]", '[pattern("^[0-9]+$")]', '[pattern("^[a-z0-9]+$")]')
+_ENTITIES = ("name", "trim(name)", '"o{name}"', '"{name}.csv"', '"{next_id()}"')
+_RIVALS = (
+    'on approve_all() [POST "/approvals/all"] { 1 }',
+    'on list_all() [GET "/approvals/all"] { 1 }',
+    'on seventh() [POST "/approvals/7"] { 1 }',
+    'on export(name: String) [POST "/approvals/{name}.csv"] { 1 }',
+)
+# The parameters and the path of the approval, and the target and the header of its request.
+_APPROVALS = (
+    ("id: String", "/{id}", "/ID", ""),
+    ("id: String", "/{id}/yes", "/ID/yes", ""),
+    ("id: String", "/{...id}", "/ID", ""),
+    ("id: String, by: String", "/{by}-{id}", "/x-ID", ""),
+    ("id: String, by: String", "/{id}-{by}", "/ID-x", ""),
+    ("id: String [header]", "", "", "Id: ID\r\n"),
+    ("id: String [cookie]", "", "", "Cookie: id=ID\r\n"),
+    ("id: String [query]", "", "?id=ID", ""),
+)
+
+
+def generate_with_requests(seed):
+    rng, sample = Random(f"requests {seed}"), Sample(ids=list(IDS))
+    begin, approve = rng.choice([_machine, _workflow])(sample)
+    if rng.random() < 0.2:
+        sample.code.append(f"on begin(id: String) {{ {begin} }}")
+        begin = "later begin(id)"
+    name = f"name: String {rng.choice(['', *_CONSTRAINTS])}"
+    path, body = mostly(rng, ("", "NAME"), ("/{name}", ""))
+    start = f"let id = {mostly(rng, *_ENTITIES)}\n {begin}\n id"
+    sample.code.append(f'on buy({name}) [POST "/orders{path}"] {{ {start} }}')
+    sample.requests["buy"] = "/orders" + "/ID" * bool(path), "", body
+    params, path, target, header = rng.choice((_APPROVALS[0], *_APPROVALS))
+    sample.code.append(f'on approve({params}) [POST "/approvals{path}"] {{ {approve} }}')
+    sample.requests["approve"] = f"/approvals{target}", header, ""
+    sample.code.append(rng.choice(["", *_RIVALS]) if path in ("/{id}", "/{...id}") else "")
+    return sample
+
+
+def _machine(sample):
+    sample.slots.append("notes: Map<String, Int> [persistent]")
+    sample.code.append("state order { new -> waiting -> paying -> done  paying -> failed }")
+    sample.code.append('after 1min in paying { transition(_id, "done") }')
+    return 'transition(id, "waiting")', 'transition(id, "paying")'
+
+
+def _workflow(sample):
+    sample.slots.append("approvals: Map<String, Bool> [persistent]")
+    sample.code.append("workflow order(id: String) { step waiting: until approvals.has(id) }")
+    sample.is_workflow = True
+    return "order(id)", "approvals.set(id, true)"
+
+
+def _spellings(request, value):
+    """Yield the bytes of a request with a value, as it is and percent-encoded."""
+    target, header, body = request
+    body = body and json.dumps({"name": value})
+    for spelling in dict.fromkeys((quote(value, safe=""), value)):
+        head = f"POST {target} HTTP/1.1\r\nHost: localhost\r\n{header}".replace("ID", spelling)
+        head += f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n"
+        yield f"{head}\r\n{body}".encode()
+
+
+class RequestTrial(Trial):
+    """Every order must get its approval, unless the verdict states that it assumes otherwise."""
+
+    def __init__(self, seed, generator=generate_with_requests):
+        super().__init__(seed, generator)
+
+    async def _random_run(self):
+        verdict, assumed = verdict_of(self._eventually), dict(self._eventually.remarks).get(
+            "assumes"
+        )
+        self.counts[f"requests {verdict}{' with an assumption' * bool(assumed)}"] += 1
+        waiting = await self._orders_left_waiting()
+        if assumed:
+            is_only_empty = "an empty String" in assumed
+            waiting = [entity for entity in waiting if entity and is_only_empty]
+        if verdict == "proved" and waiting:
+            self.contradictions.append(f"eventually is proved, but no request approves {waiting}")
+
+    async def _orders_left_waiting(self):
+        await (nodes := Deployment()).start(self._spec)
+        requests, log = self.sample.requests, ServerLog(requests=False, stream=StringIO())
+        site = Site(nodes.apps[0], self._spec.cells[0], SiteOptions(), log)
+        site.open()
+        responses = [body for name in IDS for body in await _send(site, requests["buy"], name)]
+        orders = [json.loads(body)["result"] for body in responses]
+        assert orders, self.sample.text()
+        await nodes.settle()
+        for order in orders:
+            assert await nodes.status(order) == "waiting", (order, self.sample.text())
+        for order in orders:
+            await _send(site, requests["approve"], order)
+        await nodes.settle()
+        return [order for order in orders if await nodes.status(order) == "waiting"]
+
+
+async def _send(site, request, value):
+    """Send a value in each of its spellings, and return the bodies of the 200 responses."""
+    bodies = []
+    for data in _spellings(request, value):
+        (parser := RequestParser(DEFAULT_LIMITS)).feed(data)
+        for parsed in parser.requests:
+            response = await site.respond(parsed, local=True)
+            bodies += [response.body] if response.status == 200 else []
+    return bodies
