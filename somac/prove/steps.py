@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -124,14 +124,14 @@ def translate_steps(context: Context, validates: bool, read: Callable[[], None])
     changed: set[str] = set()
     while True:
         read()
-        if wider := context.types.widen(_stores(steps)):
+        if wider := context.types.widen():
             changed.update(wider)
         elif changed:
             _infer_types(context, steps, _readers(steps, changed))
             changed = set()
         else:
             break
-    context.types.freeze(_stores(steps))
+    context.types.freeze()
     local = context.tables.per_process()
     for step in steps[2:]:  # The first start and the restart are those of all processes.
         step.local = local
@@ -142,11 +142,13 @@ def _infer_types(context: Context, steps: list[Step], stale: set[Step]) -> None:
     """Translate the stale steps, and then those whose tables get further types."""
     queries = {x for x in steps if x.body and not context.written_slots([x.body])}  # can wait
     while stale:
-        due = {x for x in stale if x not in queries or not hasattr(x, "run")} or stale
+        waiting = queries if stale - queries else set()
         for at, step in enumerate(steps):
-            if step in due:
+            if step in stale and step not in waiting:
                 step.translate(context, f"step {at}")
-        stale = (stale - due) | _readers(steps, set(context.types.widen(_stores(steps))))
+                stale.remove(step)
+                stores = [(x.table, x.value) for x in step.run.now.writes if x.value]
+                stale |= _readers(steps, context.types.set_writes(step, stores))
 
 
 def _note_key_fields(context: Context, steps: list[Step]) -> None:
@@ -159,12 +161,9 @@ def _note_key_fields(context: Context, steps: list[Step]) -> None:
                     context.types.at(write.table, (f".{name}",))
 
 
-def _readers(steps: list[Step], tables: set[str]) -> set[Step]:
-    return {step for step in steps if not tables.isdisjoint(step.run.tables_read)}
-
-
-def _stores(steps: list[Step]) -> list[tuple[Table, Value]]:
-    return [(w.table, w.value) for step in steps for w in step.run.now.writes if w.value]
+def _readers(steps: list[Step], tables: Collection[str]) -> set[Step]:
+    translated = (step for step in steps if hasattr(step, "run"))
+    return {step for step in translated if any(name in step.run.tables_read for name in tables)}
 
 
 def _stored_slots(context: Context) -> Iterator[tuple[n.Slot, Table]]:
