@@ -11,7 +11,7 @@ from sharded_nodes import node, run
 from somart import SomaError
 from somart.core.base import limits
 from somart.core.context.call_context import Identity
-from somart.postgres.store.connection import Connection, Execute, Statement
+from somart.postgres.store.connection import Connection, Execute, Prepare, Statement
 from somart.postgres.store.statements import expressions
 from somart.postgres.store.statements.sender import Sender
 
@@ -43,6 +43,7 @@ cell Bank {
             |> filter(a => a.owner == owner)
             |> map(a => a.balance + (accounts[a.partner]?.balance ?? 0))
     }
+    on owned(owner: String) { accounts.values |> count(a => a.owner == owner) }
     on sparse(digit: String) {
         accounts.values |> filter(a => index_of("{a.partner}", digit) > 0) |> take(3) |> len()
     }
@@ -199,6 +200,33 @@ def test_only_calls_with_one_snapshot_share_their_index_flags(
     with pgbouncer(postgres_server) if has_pooler else nullcontext() as port:
         url = url_of(database_url.rpartition("/")[2], port) if has_pooler else database_url
         run(test)
+
+
+def test_concurrent_calls_share_equal_statements_and_what_statements_have_in_common(
+    bank, monkeypatch
+):
+    async def call(node, *args):
+        results.append((*args, await node(*args)))
+
+    async def test():
+        async with bank() as node:
+            await node("open", "ann", 2)
+            async with trio.open_nursery() as nursery:
+                for args in (("totals", "ann"), ("totals", "bob"), ("owned", "ann")) * 3:
+                    nursery.start_soon(call, node, *args)
+            expected = ("owned", "ann", 2), ("totals", "ann", [20, 20]), ("totals", "bob", [])
+            assert sorted(results) == sorted(expected * 3)
+            assert reruns(node, "totals") == reruns(node, "owned") == 0
+            assert sorted(has_flags) == [False, False, True]
+
+    async def recording(connection, *statements, **options):
+        texts.update((x.params[0], x.sql) for x in statements if type(x) is Prepare)
+        has_flags.extend("soma.indexes" in texts[x.sql] for x in statements if type(x) is Execute)
+        return await send(connection, *statements, **options)
+
+    results, texts, has_flags, send = [], {}, [], Connection.run
+    monkeypatch.setattr(Connection, "run", recording)
+    run(test)
 
 
 def test_rows_beyond_the_reach_of_a_statement_are_read_step_by_step(bank, monkeypatch):

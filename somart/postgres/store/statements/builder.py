@@ -22,7 +22,8 @@ from .facts import RangeFacts
 from .given import Call
 from .queries import Demand, Keys, QueryFetch
 from .rows import fetch_fence, fetch_presence, fetch_row, value_of
-from .scopes import Output, Parameters, Scope
+from .scopes import Parameters, Scope
+from .sender import Forms, Prepared
 
 Operand = Given | Sql
 Test = bool | str
@@ -54,19 +55,19 @@ class StatementBuilder:
         self._logs: set[int] = set()
         """The queries whose keys are those of a log."""
 
-    def outputs(self) -> tuple[Output, Output] | None:
-        """Return the statement's only column, with and without what is common to all calls.
-
-        The result is None if the call reads nothing in the database.
-        """
+    def forms(self, guard: str) -> Forms | None:
+        """Return the statement, or None if the call reads nothing in the database."""
         for at, term in enumerate(self._terms):
             if term.op in r.READS and self._may(term.inputs[0], self._root, lookup=True):
                 scope = reduce(self._enter, sorted(self._terms.loops[at]), self._root)
                 (self._array if term.op == r.QUERY else self._value)(at, scope)
         for at in range(len(self._call.sessions)):
             self._fetch_revocation(at)
-        whole = self._root.output()
-        return whole and (whole, self._root.output(with_common=False) or whole)
+        if (whole := self._root.output()) is None:
+            return None
+        outputs = whole, self._root.output(with_common=False) or whole
+        first, further = (Prepared(output, self.parameters.types, guard) for output in outputs)
+        return Forms(first, further, self._root.common)
 
     def _fetch_revocation(self, at: int) -> None:
         key = self.parameters.add((REVOCATIONS, at), lambda call: call.sessions[at].encode())

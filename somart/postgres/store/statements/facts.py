@@ -34,7 +34,7 @@ class Facts:
     `groups` has the matches of a range by their form or, for a fold, by the range's prefix.
     `flags` has the type flags of the indexes that are complete and have no pending rows.
 
-    The fences and flags may be those of an `earlier` use of the statement in the same snapshot.
+    The fences and flags may be those of an `earlier` statement in the same snapshot.
     """
 
     def __init__(self, earlier: Facts | None = None) -> None:

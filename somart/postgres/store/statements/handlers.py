@@ -24,8 +24,8 @@ from .builder import StatementBuilder
 from .facts import Facts
 from .given import Call, GivenTerms
 from .reader import StatementReader
-from .scopes import Output, Parameters
-from .sender import Forms, Prepared, Request, Sender
+from .scopes import Parameters
+from .sender import Forms, Request, Sender
 
 Fetched = StatementReader | SomaError | None
 """The reader for a run, the outage that prevents it, or None if it must read for itself."""
@@ -43,8 +43,8 @@ class Variant:
     suffices costs little. The misses of calls that were under way together count once.
     """
 
-    def __init__(self, outputs: Sequence[Output], parameters: Parameters, guard: str) -> None:
-        self.forms = Forms(*(Prepared(output, parameters.types, guard) for output in outputs))
+    def __init__(self, forms: Forms, parameters: Parameters) -> None:
+        self.forms = forms
         self._encoders = parameters.encoders
         self.skipped = self.misses = 0
         self._has_reach = parameters.has_reach
@@ -115,16 +115,16 @@ class HandlerStatements:
             assert self.app is not None
             builder = StatementBuilder(self.app, self._tables, handler.terms, call)
             try:
-                outputs = builder.outputs()
+                forms = builder.forms(self._pool.guard)
             except IndexUnusable:
-                outputs = None
+                forms = None
             except Exception as error:  # a statement only saves time, so the call must not fail
-                outputs = None
+                forms = None
                 self._notify(
                     f"warning: the statement of a handler could not be built ({error!r}),"
                     " so it reads in several statements instead"
                 )
-            variant = Variant(outputs, builder.parameters, self._pool.guard) if outputs else None
+            variant = Variant(forms, builder.parameters) if forms else None
             handler.variants[outcomes] = variant
         return handler.variants.get(outcomes)
 

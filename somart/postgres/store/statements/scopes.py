@@ -59,6 +59,8 @@ class Parameters:
         self.has_reach = False
         """Whether the length of a page depends on `Call.reach`."""
         self._names: dict[object, str] = {}
+        self.now = self.number("now", lambda call: call.now)
+        """The time by which rows have expired. It is always the first parameter."""
 
     def add(self, meaning: object, encode: Callable[[Call], bytes | None], sql: str = BYTEA) -> str:
         """Return the placeholder of a parameter. Those with the same `meaning` are shared."""
@@ -70,11 +72,6 @@ class Parameters:
 
     def number(self, meaning: object, compute: Callable[[Call], int]) -> str:
         return self.add(meaning, lambda call: compute(call).to_bytes(8, signed=True), BIGINT)
-
-    @property
-    def now(self) -> str:
-        """The time by which rows have expired."""
-        return self.number("now", lambda call: call.now)
 
 
 class Scope:
@@ -127,6 +124,11 @@ class Scope:
 
     def send(self, output: Output) -> None:
         self._outputs[output.columns] = output
+
+    @property
+    def common(self) -> frozenset[tuple[str, ...]]:
+        """The columns of each of its outputs that is common."""
+        return frozenset(columns for columns, output in self._outputs.items() if output.is_common)
 
     @property
     def tables(self) -> str:

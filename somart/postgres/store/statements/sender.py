@@ -3,8 +3,8 @@
 A statement's name is a digest of its text. So it means the same on every server connection, also
 if a pooler shares that between nodes and versions.
 
-The calls of a round trip are one transaction. Without a pooler they also have one snapshot, so only
-the first call of each statement fetches what is common to them.
+The calls of a round trip are one transaction, and those with equal parameters share their result.
+Without a pooler they also have one snapshot, so later calls do not fetch fences and flags again.
 """
 
 from __future__ import annotations
@@ -57,10 +57,11 @@ class Prepared:
 
 
 class Forms(NamedTuple):
-    """A statement for its `first` call in a snapshot, and for `further` ones."""
+    """A statement with its `common` outputs, and for a snapshot in which those are known."""
 
     first: Prepared
     further: Prepared
+    common: frozenset[tuple[str, ...]]
 
 
 class Request(NamedTuple):
@@ -85,15 +86,15 @@ class Sender:
             nursery.start_soon(self._batcher.run)
 
     async def _process(self, requests: list[Request]) -> None:
-        # Both the server and the node run the same code faster several times in a row.
-        requests.sort(key=lambda request: request.forms.first.name)
+        groups = _equal_requests(requests)
         results: list[Facts | SomaError]
-        try:
-            results = [*await self._run_with_retry(requests)]
+        try:  # the last request of a group has the latest time, by which more rows have expired
+            results = [*await self._run_with_retry([group[-1] for group in groups])]
         except SomaError as error:
-            results = [error] * len(requests)
-        for request, result in zip(requests, results, strict=True):
-            request.done(result)
+            results = [error] * len(groups)
+        for group, result in zip(groups, results, strict=True):
+            for request in group:
+                request.done(result)
 
     async def _run_with_retry(self, requests: list[Request]) -> list[Facts]:
         began = trio.current_time()
@@ -108,7 +109,8 @@ class Sender:
 
     async def _run(self, requests: list[Request]) -> list[Facts]:
         async with self._pool.connection() as connection:
-            statements = _statements(requests, await _configure(connection))
+            has_one_snapshot = await _configure(connection)
+            statements = _statements(requests, has_one_snapshot)
             setup = self._setup(connection, set(statements))
             calls = [  # they are one transaction, so the first checks the guard for all
                 Execute(statement.name, [*request.parameters, None if at else b"?"])
@@ -119,10 +121,8 @@ class Sender:
             if len(connection.prepared) > _MOST_PREPARED:
                 connection.close()
         facts: list[Facts] = []
-        for request, statement, rows in zip(
-            requests, statements, results[len(setup) :], strict=True
-        ):
-            facts.append(Facts(None if statement is request.forms.first else facts[-1]))
+        for statement, rows in zip(statements, results[len(setup) :], strict=True):
+            facts.append(Facts(facts[-1] if facts and has_one_snapshot else None))
             statement.receive(facts[-1], rows[0])
         return facts
 
@@ -146,10 +146,20 @@ async def _configure(connection: Connection) -> bool:
     return connection.is_direct
 
 
+def _equal_requests(requests: list[Request]) -> list[list[Request]]:
+    """Group the requests that differ only in their time, and order the groups by statement."""
+    groups: dict[tuple[object, ...], list[Request]] = {}
+    # Both the server and the node run the same code faster several times in a row.
+    for request in sorted(requests, key=lambda x: (-len(x.forms.common), x.forms.first.name)):
+        groups.setdefault((request.forms.first, *request.parameters[1:]), []).append(request)
+    return list(groups.values())
+
+
 def _statements(requests: list[Request], has_one_snapshot: bool) -> list[Prepared]:
     """Return the form of its statement that each request needs."""
-    statements, previous = [], None
+    statements, known = [], set[tuple[str, ...]]()
     for forms, *_ in requests:
-        statements.append(forms.further if forms is previous and has_one_snapshot else forms.first)
-        previous = forms
+        is_known = has_one_snapshot and forms.common <= known
+        statements.append(forms.further if is_known else forms.first)
+        known |= forms.common
     return statements
