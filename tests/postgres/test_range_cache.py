@@ -379,6 +379,24 @@ async def pending_commit(one, monkeypatch, *call):
         may_go.set()
 
 
+def test_a_lone_writer_fetches_no_positions_beyond_the_value_that_it_looks_up(
+    database_url, monkeypatch
+):
+    async def recording(self, rows, ranges, *rest):
+        ends.update(read.request.high for read in ranges)
+        return await fetch(self, rows, ranges, *rest)
+
+    async def test():
+        async with node([database_url], SINGLE) as one:
+            await one("fill", 5)
+            monkeypatch.setattr(Fetcher, "fetch", recording)
+            await one("note", "first", 0)
+            assert len(ends) == 1
+
+    ends, fetch = set(), Fetcher.fetch
+    run(test)
+
+
 @pytest.mark.parametrize(("busy_seconds", "expected"), [(0, 0), (3600, 1)])
 def test_only_repeated_misses_with_hot_rows_fetch_the_neighbours_of_a_range(
     database_url, monkeypatch, busy_seconds, expected

@@ -460,7 +460,7 @@ class PostgresReader:
         is_whole_count = request.form == "count" and not (wanted and wanted.fixed)
         index = self._cached_index(request, wanted) if fills and self.pending is not None else None
         is_short = request.limit is not None and request.limit < _NEIGHBORS
-        is_lookup = wanted is not None and wanted.fixed == len(wanted.index.columns)
+        is_lookup = wanted is not None and wanted.fixed > 0
         is_contended = bool(self.depends or (self.plan and self.plan.conflicts))
         is_shared = index is not None and index.note_miss(request.low) and is_contended
         expects_more = is_shared or (index is not None and is_short)
