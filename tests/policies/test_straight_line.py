@@ -44,6 +44,7 @@ cell A {
         rows: Map<Int, Row> [persistent]
         own: Map<Int, Row> [persistent]
         brief: Map<Int, Row> [persistent, ttl(1h)]
+        kinds: Map<Int, Kind> [persistent]
         SLOTS
     }
     state flow [rows(own)] { initial: draft  draft -> sent }
@@ -68,11 +69,22 @@ cell A {
         _of(name) |> map(r => [own[r.id + 1]?.id, _peek(r.id + 1), own.has(r.id), brief[r.id]])
     }
     on states(name: String) { _of(name) |> map(r => [get_status(r.id), get_status(r.id + 1)]) }
+    on kinded(name: String) { _of(name) |> map(r => [kinds[r.id], kinds[r.id] == Note]) }
     on failing(name: String) { _of(name) |> map(r => r.note ?? fail(404, "{r.id} has no note")) }
     HANDLERS
 }
 """
-PAGES = ("proved", "reordered", "whole", "undeclared", "merged", "hidden", "states", "failing")
+PAGES = (
+    "proved",
+    "reordered",
+    "whole",
+    "undeclared",
+    "merged",
+    "hidden",
+    "states",
+    "failing",
+    "kinded",
+)
 CALLERS = (SYSTEM, Identity(), Identity("ann"), Identity("bob"))
 SHAPES = (
     lambda row: {**row, "later": "secret"},
@@ -81,6 +93,7 @@ SHAPES = (
     lambda row: {name: value for name, value in row.items() if name != "note"},
     lambda row: dict(reversed(row.items())),
     lambda row: {**row, "kind": "Task"},
+    lambda row: {**row, "kind": Variant("Kind", "Later")},
     lambda row: {**row, "note": {"was": "a record"}},
     lambda row: {**row, "id": float(row["id"])},
 )
@@ -111,6 +124,7 @@ async def fill(app, rng, shape):
             value = shape(row(number)) if number in (3, 4) else row(number)
             store(app.A.rows, number, value)
             store(app.A.own, number, value)
+            store(app.A.kinds, number, value["kind"])
             store(app.A.brief, number, value, rng.choice((2, 1 << 60)))
         for at, keys in enumerate(KEYS.values()):
             for number, key in enumerate(keys[:-1]):

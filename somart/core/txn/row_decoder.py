@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import cached_property
 from typing import Any, TypedDict
 
@@ -30,11 +30,15 @@ class RowDecoder:
     ) -> None:
         self._types, self._row, self.read = types or StoredTypes(), row, read
 
-    def exact(self, array: bytes) -> list[Value] | None:
-        """Return the rows in a JSON array, or None unless `read` would leave all unchanged."""
+    def exact(self, stored: Collection[bytes]) -> list[Value] | None:
+        """Return the values of rows, or None unless `read` would leave all unchanged.
+
+        A row is its JSON or, if it is of another kind, `!`, that kind, a space and its content.
+        """
         if self._decode is None:
-            return None
-        json_of = fast_encoder()
+            rows = list(map(self._unit_rows.get, stored))
+            return rows if all(rows) else None
+        json_of, array = fast_encoder(), b"[%b]" % b",".join(stored)
         try:
             rows = self._decode(array)
             if json_of(rows) != array:  # the decoder drops unknown fields
@@ -64,6 +68,12 @@ class RowDecoder:
             x for x in (record.fields if record else ()) if x.declared.name in self._types.sums
         ]
         return {field.name: self._variants(field.declared) for field in fields}
+
+    @cached_property
+    def _unit_rows(self) -> dict[bytes, Value]:
+        """If the rows have a sum type, its values without a payload by their stored form."""
+        variants = self._variants(self._row) if self._row.name in self._types.sums else {}
+        return {b"!variant " + stored: value for stored, value in variants.items()}
 
     def _variants(self, declared: TypeName) -> dict[bytes, Value]:
         name, kind = declared.name, self._types.sums[declared.name]

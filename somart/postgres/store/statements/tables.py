@@ -35,7 +35,7 @@ class FetchedRows:
                     present[key] = row
                 else:
                     values[key] = None
-        exact = decoder.exact(b"[%b]" % b",".join(present.values())) if present else []
+        exact = decoder.exact(present.values()) if present else []
         if exact is not None and len(exact) == len(present):
             values.update(zip(present, exact, strict=True))
             return values
