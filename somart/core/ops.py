@@ -176,6 +176,8 @@ def eq(a: Value, b: Value) -> bool:
         return a == b  # type: ignore[no-any-return]
     if b is None:
         return a is None
+    if kind is list is type(b) and not b:
+        return not a
     if comparable(a, b):
         return equal(a, b)
     raise incomparable(a, b)

@@ -79,3 +79,8 @@ def test_the_braces_of_a_pattern_get_no_warning(tmp_path, capsys):
     output = "".join(capsys.readouterr())
     assert output.startswith("true\n")
     assert "not interpolated" not in output
+
+
+@pytest.mark.parametrize(("pattern", "matches"), [("a+", []), ("a*", [""]), ("^$", [""])])
+def test_an_empty_string_has_the_matches_that_the_pattern_allows(pattern, matches):
+    assert std.regex_find_all("", pattern) == matches

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
 from functools import wraps
 from typing import TYPE_CHECKING
@@ -33,18 +32,41 @@ from .trusted_proxies import TrustedProxies
 if TYPE_CHECKING:
     from ..executor.app import App
 
-_IS_REVOKED: ContextVar[Callable[[], Awaitable[bool]] | None] = ContextVar(
-    "somart_is_revoked", default=None
-)
+_CONFIRMATION: ContextVar[Confirmation | None] = ContextVar("somart_confirmation", default=None)
+
+
+class Confirmation:
+    """In this context, a body from `with_confirmation` checks a request's `unconfirmed` session."""
+
+    def __init__(self, app: App, request: Request, is_inline: bool = False) -> None:
+        self._app, self._request, self._is_inline = app, request, is_inline
+        self._session = request.unconfirmed
+
+    def __enter__(self) -> None:
+        self._tokens = CURRENT_SESSIONS.set([self._session]), _CONFIRMATION.set(self)
+
+    def __exit__(self, *_: object) -> None:
+        _CONFIRMATION.reset(self._tokens[1])
+        CURRENT_SESSIONS.reset(self._tokens[0])
+
+    async def is_revoked(self) -> bool:
+        """Read the session's revocations in the current transaction."""
+        app, request = self._app, self._request
+        uncounted = Transaction(app, CURRENT.get().base)
+        request.revoked = await fetched(app.sessions.is_revoked, uncounted, self._session)
+        request.unconfirmed = None
+        if request.revoked and self._is_inline:
+            raise NeedsTask  # which authenticates the request anew
+        return request.revoked
 
 
 def with_confirmation(body: Body) -> Body:
-    """Return a body that does nothing if `Admission.confirming` finds its session revoked."""
+    """Return a body that does nothing if a `Confirmation` finds its session revoked."""
 
     @wraps(body)
     async def confirmed(*args: Value) -> Value:
-        is_revoked = _IS_REVOKED.get()
-        return None if is_revoked and await is_revoked() else await body(*args)
+        confirmation = _CONFIRMATION.get()
+        return None if confirmation and await confirmation.is_revoked() else await body(*args)
 
     return confirmed
 
@@ -121,26 +143,6 @@ class Admission:
         One with effects cannot: not all of them would be undone if that read were outdated.
         """
         return self._must_confirm and info.is_async and not info.changes
-
-    @contextmanager
-    def confirming(self, request: Request, is_inline: bool = False) -> Iterator[None]:
-        """Have a body from `with_confirmation` check the request's `unconfirmed` session."""
-        app, session = self._app, request.unconfirmed
-
-        async def is_revoked() -> bool:
-            uncounted = Transaction(app, CURRENT.get().base)
-            request.revoked = await fetched(app.sessions.is_revoked, uncounted, session)
-            request.unconfirmed = None
-            if request.revoked and is_inline:
-                raise NeedsTask  # which authenticates the request anew
-            return request.revoked
-
-        sessions, check = CURRENT_SESSIONS.set([session]), _IS_REVOKED.set(is_revoked)
-        try:
-            yield
-        finally:
-            _IS_REVOKED.reset(check)
-            CURRENT_SESSIONS.reset(sessions)
 
     def admit_inline(
         self, route: GuardedRoute, info: HandlerInfo, request: Request, sender: str

@@ -35,7 +35,7 @@ from ..validation.handler_signature import CATCH_ALL, ContractRegistry, Validati
 from ..values import Value
 from ..values.file_references import described_text
 from .access_log import HIDDEN, SECRET_NAME, ServerLog
-from .admission import Admission, with_confirmation
+from .admission import Admission, Confirmation, with_confirmation
 from .auth.credentials import Credentials, credentials_of
 from .authenticator import NOBODY, Caller
 from .cell_headers import CellHeaders
@@ -525,7 +525,7 @@ class Site:
     ) -> Response:
         owner, info, body, _, _ = ready
         is_async = info.is_async
-        confirming = self._admission.confirming(request) if request.unconfirmed else nullcontext()
+        confirming = Confirmation(self.app, request) if request.unconfirmed else nullcontext()
         if request.method == "HEAD":
             is_async, body = True, with_rollback(body)
         elif self._idempotency is not None and HEADER in request.headers:
@@ -617,7 +617,7 @@ class Site:
                 return None
             if request.unconfirmed is None:
                 return self._start(request, call, postpone)
-            with self._admission.confirming(request, is_inline=True):
+            with Confirmation(self.app, request, is_inline=True):
                 return self._start(request, call, postpone)
         except (RequestRejected, ValidationError, SomaError):
             return None

@@ -10,6 +10,7 @@ import ipaddress
 import os
 import socket
 from collections.abc import Callable
+from functools import lru_cache
 from typing import Protocol
 
 import trio
@@ -158,7 +159,7 @@ class SocketPipe(StreamPipe):
 
     def __init__(self, stream: trio.SocketStream) -> None:
         super().__init__(stream)
-        self._fd = stream.socket.fileno()
+        self._socket, self._fd = stream.socket, stream.socket.fileno()
 
     async def receive(self, limit: int) -> bytes:
         try:
@@ -187,6 +188,9 @@ class SocketPipe(StreamPipe):
         except OSError as error:
             raise Disconnected from error
 
+    async def close(self) -> None:
+        self._socket.close()
+
 
 def _address_of(stream: trio.SocketStream) -> str:
     try:
@@ -195,6 +199,7 @@ def _address_of(stream: trio.SocketStream) -> str:
         return ""
 
 
+@lru_cache(256)
 def _is_loopback(address: str) -> bool:
     try:
         return ipaddress.ip_address(address).is_loopback

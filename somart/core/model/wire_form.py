@@ -87,7 +87,11 @@ class WireForm:
     def _converted(self, value: Value) -> Value:
         kind, convert = type(value), self._converted
         if kind is dict:
-            return {key: convert(x) if type(x) in _NESTED else x for key, x in value.items()}
+            converted = value.copy()
+            for key, item in value.items():
+                if type(item) in _NESTED:
+                    converted[key] = convert(item)
+            return converted
         if kind is list:
             if _NESTED.isdisjoint(map(type, value)):
                 return value

@@ -20,12 +20,12 @@ _UNSUPPORTED = re.compile(r"\(\?<?[=!]|\\[1-9]")
 
 
 @lru_cache(maxsize=limits.REGEX_CACHED)
-def _compiled(pattern: str) -> tuple[Any, int]:
-    """Return a regular expression and the size of its program."""
+def _compiled(pattern: str) -> tuple[Any, int, bool]:
+    """Return a regular expression, the size of its program, and whether it matches ""."""
     options = re2.Options()
     options.log_errors = False
     regex = re2.compile(pattern.encode(), options)
-    return regex, regex.programsize
+    return regex, regex.programsize, regex.search(b"") is not None
 
 
 class _Search:
@@ -40,7 +40,8 @@ class _Search:
             most = limits.REGEX_PATTERN_CHARS
             raise invalid_value(f"{name}: the pattern has more than {most:,} characters")
         try:
-            self.subject, (self.regex, size) = subject.encode(), _compiled(pattern)
+            self.subject = subject.encode()
+            self.regex, size, self._matches_empty = _compiled(pattern)
         except UnicodeEncodeError:
             raise invalid_value(f"{name}: the String is not valid Unicode") from None
         except re2.error as error:
@@ -55,6 +56,8 @@ class _Search:
 
     def matches(self) -> Iterator[Any]:
         """Yield the matches that do not overlap."""
+        if not (self.subject or self._matches_empty):  # such as a search field that was left out
+            return
         # Each search is linear, but may read to the end of the subject, so all are quadratic.
         subject, position = self.subject, 0
         is_timed = self._steps * len(subject) > limits.REGEX_STEPS  # the clock is a system call

@@ -10,9 +10,11 @@ import hashlib
 import secrets
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
+from functools import lru_cache
 from types import CodeType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ..base import limits
 from ..model.slot_properties import SlotRules
 from ..storage.interface import NotFetched, TableHandle
 from ..storage.rows import TableEntry
@@ -175,6 +177,7 @@ def _session_key(session: Session) -> str:
     return f"session {session.id}"
 
 
+@lru_cache(limits.TOKENS_CACHED)
 def _user_key(user: str) -> str:
     """Return the user's row key, hashed so that a deleted user's name is not retained."""
     return "user " + hashlib.sha256(user.encode("utf-8", "surrogatepass")).hexdigest()

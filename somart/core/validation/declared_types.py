@@ -327,6 +327,12 @@ class ListType(Type):
             raise mismatch(self.name, value)
         if not value or _all_exact(self.item, value, direction):
             return value
+        if (
+            direction == OUT
+            and type(self.item) is RecordType
+            and all(map(self.item.has_form, value))
+        ):
+            return value
         return convert_each(enumerate(value), self.item.convert, direction)
 
     def read(self, word: str) -> Value:
