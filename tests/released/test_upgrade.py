@@ -45,14 +45,25 @@ NEEDS_DECISIONS = {
 
 OTHER_RECORDING = {
     "preview/12": "`soma check` does not count notes as warnings with an edition",
-    "preview/23": "in edition 2028, a redirect has no body, and a rejection has only its reason",
     "preview/26": "`soma verify` prints one report with an edition",
-    "preview/28": "in edition 2028, a rejection names no slot",
     "0.1.0/01": "a client sends a number for a String",
     "0.1.0/15": "the dashboard needs a token",
     "0.2.0/10": "the script adds a `[hold]` without a `revert`, which edition 2028 rejects",
 }
 """The recordings that show a change outside the program. Results and rows are still compared."""
+
+REWORDED = {
+    "preview/23": {
+        '{"result": ""}\n302 application/json': "\n302 ",
+        "require failed: on purpose: constraint violated": "on purpose",
+    },
+    "preview/28": {
+        "require failed: memory invariant violated on 'stock' after set(\\\"tea\\\")": (
+            "the request conflicts with the current data"
+        )
+    },
+}
+"""What edition 2028 sends instead of a part of a recording."""
 
 
 def trace(main: Path, data: Path, monkeypatch: pytest.MonkeyPatch) -> list[object]:
@@ -149,5 +160,10 @@ def test_a_released_program_keeps_its_recorded_output(version, program, upgrades
     settings = toml.read_text("utf-8") if toml.exists() else ""
     head = '[package]\nname = "app"\n' + 'edition = "2027"\n' * (version == "0.2.0")
     (project / "soma.toml").write_text(settings if "[package]" in settings else head + settings)
+    if name in REWORDED:
+        recording = source.with_suffix(".out").read_text("utf-8")
+        for old, new in REWORDED[name].items():
+            recording = recording.replace(old, new)
+        main.with_suffix(".out").write_text(recording, "utf-8")
     if upgrades(name, main) and name not in OTHER_RECORDING:
         succeeds(tmp_path, "env", f"UPGRADED={project}", source.parent / "run.sh", program)

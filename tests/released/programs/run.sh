@@ -63,7 +63,9 @@ for program in "$@"; do
     done < <(sed -n 's#^//\$ ##p' "$name.cell") >"$name.now"
     stop
     if [ -n "${RECORD:-}" ]; then cp "$name.now" "$here/$name.out"; fi
-    if diff -u "$here/$name.out" "$name.now" >"$name.diff"; then echo "ok   $name"; else
+    expected=$here/$name.out
+    if [ -n "${UPGRADED:-}" ] && [ -f "$UPGRADED/$name.out" ]; then expected=$UPGRADED/$name.out; fi
+    if diff -u "$expected" "$name.now" >"$name.diff"; then echo "ok   $name"; else
         echo "FAIL $name"
         sed 's/^/     /' "$name.diff"
         failed=1
