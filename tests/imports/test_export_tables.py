@@ -167,6 +167,16 @@ def test_a_report_sees_one_copy_and_no_deletion_cascades(backups, database_url, 
     assert query(database_url, "table mine") == [(2,)]
 
 
+def test_a_string_of_json_in_an_untyped_slot_stays_a_string(tmp_path):
+    source = """cell Shop {
+        memory { notes: Map<String, Any> [persistent] }
+        on fill() { notes.set("string", "[1]")  notes.set("list", [1]) }
+    }"""
+    export(backup_of(tmp_path, ["fill"], source=source), copy := str(tmp_path / "copy.db"))
+    rows = query(copy, "select key, value from shop_notes order by key")
+    assert rows == [("list", "[1]"), ("string", '"[1]"')]
+
+
 def test_a_violated_constraint_is_left_out(copy, tmp_path, capsys):
     lax = SOURCE.replace("unique(lowercase(email))", "indexed(email)")
     lax = lax.replace(", references(user -> users, set_null)", "")

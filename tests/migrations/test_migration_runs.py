@@ -290,6 +290,24 @@ def test_a_conversion_parses_a_row_of_json_as_get_does(tmp_path):
         assert stored(app, "users") == {"a": new_user(3)}
 
 
+UNTYPED = """cell Shop {
+    memory { notes: Map<String, Any> [persistent]  log: List<Any> [persistent] }
+    on put(note: String) { notes.set("a", note)  log.append(note) }
+    on read() { [notes["a"], log.values] }
+    MIGRATION
+}"""
+
+
+@pytest.mark.parametrize("note", ["[1]", " [ 1.50 ] ", '{"a": 1}'])
+def test_a_conversion_keeps_a_string_of_json_that_get_keeps(tmp_path, note):
+    with opened(UNTYPED.replace("MIGRATION", ""), tmp_path) as app:
+        call(app, "put", note)
+    steps = "migrate 1 { convert notes(old: Any) { old }  convert log(old: Any) { old } }"
+    with opened(UNTYPED.replace("MIGRATION", steps), tmp_path) as app:
+        finish(app)
+        assert call(app, "read") == [note, [note]]
+
+
 def test_a_drop_deletes_previous_values(tmp_path):
     with opened(OLD.replace("Int> [persistent", "Int> [persistent, versioned"), tmp_path) as app:
         for _ in range(2):

@@ -199,7 +199,7 @@ class BackupRows:
         else:
             columns = {"key": list(map(self._shown_key, keys, repeat(declared.key)))}
         if str in map(type, values):
-            values = list(map(as_read, values, repeat(str(declared.row))))
+            values = [as_read(self._schema.types, value, declared.row) for value in values]
         values = list(map(self._translator.of(declared.row), values))
         if CHUNKS in self._names and any(referenced_files(values)):
             self.with_files.add(name)

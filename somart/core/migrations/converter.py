@@ -21,7 +21,7 @@ from ..values import Value
 from ..values.slot_keys import unescaped
 from ..values.string_format import excerpt
 from .later_fields import later_fields
-from .row_types import RowTypes, as_read
+from .row_types import RowTypes
 from .stamps import stamped, unstamped
 
 Rows = dict[str, Value]
@@ -144,7 +144,7 @@ class Converter:
         try:
             args = [
                 (
-                    self.types.read(as_read(rows.get(slot), kind), slot, kind)
+                    self.types.read_row(rows.get(slot), slot, kind)
                     if slot
                     else self._key(number, step.source, key, kind)
                 )
@@ -167,7 +167,7 @@ class Converter:
     def new_key(self, step: ConversionSpec, key: Key, row: Value) -> str:
         """Return the stored key that `convert keys` gives to a converted row."""
         args = [self.types.read_key(key, step.source, step.old)]
-        args += [self.types.read(as_read(row, kind), slot, kind) for slot, kind in step.inputs]
+        args += [self.types.read_row(row, slot, kind) for slot, kind in step.inputs]
         return self.types.write_key(self.call(step, args), step.source, step.new)
 
     def call(self, step: ConversionSpec, args: list[Value]) -> Value:

@@ -16,7 +16,6 @@ from .cell_migrations import CellMigrations
 from .converter import Converter, RowFailure, Rows
 from .history import Fence
 from .later_fields import known_rows, later_fields
-from .row_types import as_read
 
 
 def old_form(cell: CellMigrations, fence: Fence, key: Key, rows: Rows, stored: Rows) -> Rows | None:
@@ -103,7 +102,7 @@ class _Reversal:
 
     def _old_row(self, slot: str, kind: str) -> Value:
         with suppress(SomaError):  # there may be no row, or the write may repair it
-            return self._converter.types.read(as_read(self._before.get(slot), kind), slot, kind)
+            return self._converter.types.read_row(self._before.get(slot), slot, kind)
         return None
 
 

@@ -34,7 +34,6 @@ from ..values.string_format import excerpt
 from ..values.tuple_keys import decode_key
 from .cell_migrations import CellMigrations, Pass, storage_problem
 from .converter import RowFailure
-from .row_types import as_read
 from .workflow_runs import RunMoves
 
 
@@ -172,7 +171,7 @@ class _Records(_Move):
 
     def _convert(self, key: Key, value: Value) -> tuple[str, Value]:
         step, types = self._step, self._converter.types
-        args = [types.read(as_read(value, step.old), step.source, step.old)]
+        args = [types.read_row(value, step.source, step.old)]
         new = self._converter.call(step, args)
         return f"{key:0>20}", types.write(new, step.source, step.new, args)
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from ..errors import SomaError
 from ..model.migration_spec import ConversionSpec
-from ..model.stored_types import ANY, RECORD_MARK, TypeName, parse_type
+from ..model.stored_types import ANY, RECORD_MARK, StoredTypes, TypeName, parse_type
 from ..txn.program import ProgramSpec
 from ..txn.translation import Translator
 from ..validation.codecs import Codecs
@@ -35,6 +35,10 @@ class RowTypes:
     def read(self, stored: Value, slot: str, declared: str) -> Value:
         """Return a stored row as a program sees it. Raises SomaError if it has another type."""
         return unconstrained(self._types.checked, self._seen(stored, declared), slot, declared)
+
+    def read_row(self, stored: Value, slot: str, declared: str) -> Value:
+        """Do what `read` does for a whole row, which `get` may have to parse first."""
+        return self.read(as_read(self.spec.types, stored, parse_type(declared)), slot, declared)
 
     def write(self, value: Value, slot: str, declared: str, sources: Sequence[Value]) -> Value:
         """Return a row as it is stored. It may keep the violations that it copies from `sources`.
@@ -99,7 +103,7 @@ class RowTypes:
         return escaped(encode_key(found) if type(key) is list else text(found[0]))
 
 
-def as_read(stored: Value, declared: str) -> Value:
-    """Return a row as `get` does, which parses a string of JSON unless the slot holds Strings."""
-    is_parsed = type(stored) is str and stored and parse_type(declared).name != "String"
+def as_read(types: StoredTypes, stored: Value, declared: TypeName) -> Value:
+    """Return a row as `get` does, which may parse a String that contains JSON."""
+    is_parsed = type(stored) is str and stored and not types.keeps_strings(declared)
     return looks_like_json(stored) if is_parsed else stored

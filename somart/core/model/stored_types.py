@@ -205,6 +205,10 @@ class StoredTypes:
         """The behaviours that concern types, which stored schemas record as the flag `strict`."""
         return behaviours_of(LATEST if self.strict else None)
 
+    def keeps_strings(self, row: TypeName) -> bool:
+        """Return whether a row of a type is read unchanged if it is a String that contains JSON."""
+        return row.name == "String" or (row.name == "Any" and self.has.exact_strings)
+
     def parts(self, name: str) -> tuple[StoredRecord, ...]:
         """Return the record or the variants that a name declares."""
         record = (self.records[name],) if name in self.records else ()

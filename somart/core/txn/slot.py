@@ -120,7 +120,7 @@ class Slot(ReleasedMethods):
         whole_key = INT_KEY if decl.int_keys else KEY
         self._key_columns = key_columns(decl.tuple_key) if decl.tuple_key else (whole_key,)
         self._is_sharded = cell.soma_scale is not None and decl.name in cell.soma_scale.shards
-        is_exact = self._spec.types.has.exact_strings and parse_type(self._type).row.name == "Any"
+        is_exact = self._spec.types.keeps_strings(parse_type(self._type).row)
         self._parses = not (is_exact or decl.declared.holds_strings)
         self._timed, self._fully_listed = self.rules.timed, decl.fully_listed
         self._hides_keys = not decl.any_key
