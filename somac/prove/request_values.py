@@ -2,16 +2,18 @@
 
     POST /orders/{id}, beside POST /orders/new    →    id != "" && id != "new"
 
-A body or a query can carry any value. The conditions are sufficient, so they may exclude values
-that would arrive.
+A body can carry any value, and a query any but `()`, for which the parameter is left out. The
+conditions are sufficient, so they may exclude values that would arrive.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
+from functools import partial
 
-from somart.core.model.parameter_sources import COOKIE, HEADER
+from somart.core.http.routing import DOCS, DOCUMENT
+from somart.core.model.parameter_sources import COOKIE, HEADER, OUTSIDE_BODY
 from somart.core.model.path_template import ANY_TEXT, REMAINDER, VARIABLE, Segment, segments_of
 
 from ..frontend import nodes as n
@@ -21,7 +23,8 @@ from ..resolve.wire_options import parameter_sources
 from . import terms as t
 from .input_checks import formats_in, is_uuid, matches_pattern
 from .terms import Term
-from .values import INT, LIST, STRING, UNIT, Value
+from .type_paths import variants_of
+from .values import BOOL, INT, LIST, STRING, UNIT, VARIANT, Value
 
 _PLAIN = "^[A-Za-z0-9_-]+$"
 """What a header, a cookie and a remainder are certain to carry unchanged."""
@@ -32,15 +35,22 @@ def can_be_sent(program: Program, handler: n.Handler, param: n.Param, value: Val
     if not handler.routes:
         return t.TRUE
     route = handler.routes[0]
-    for at, part in enumerate(route.path.split("/")[1:]):
-        if param.name in (names := VARIABLE.findall(part)):
-            limits = _in_segment(program, route, at, names.index(param.name), value)
+    for at, segment in enumerate(route.path.split("/")[1:]):
+        if param.name in (names := VARIABLE.findall(segment)):
+            limits = _in_segment(program, route, at, names.index(param.name), param.type, value)
             return t.and_(t.not_(value.is_(UNIT)), fits_path(handler, param.name, value), *limits)
-    if parameter_sources(program, handler)[param.name][0] not in (HEADER, COOKIE):
+    source = parameter_sources(program, handler)[param.name][0]
+    if source not in OUTSIDE_BODY and route.method != "GET":
         return t.TRUE
     record = program.records.get(param.type.name)
-    parts = [value.field(field.name) for field in record.fields] if record else [value]
-    return t.and_(*map(_is_plain, parts))
+    parts = [(x.type, x.default, value.field(x.name)) for x in (record.fields if record else ())]
+    conditions = []
+    for declared, default, part in [*parts, (param.type, param.default, value)]:
+        if default is not None and not isinstance(default, n.Unit):
+            conditions.append(t.not_(part.is_(UNIT)))
+        if source in (HEADER, COOKIE):
+            conditions.append(_is_plain(program, declared, part))
+    return t.and_(*conditions)
 
 
 def fits_path(handler: n.Handler, name: str, value: Value) -> Term:
@@ -62,37 +72,72 @@ def unsendable(conditions: Iterable[Term], key: Term) -> list[Term]:
     return [*(t.eq(key, x) for x in literals), *map(t.not_, formats_in(terms, key))]
 
 
-def _is_plain(value: Value) -> Term:
+def unless_empty(conditions: Iterable[Term]) -> Term:
+    """Return what remains of the results of `can_be_sent` if no String is empty."""
+    condition = t.and_(*conditions)
+    tests = (x for x in t.subterms([condition]) if x.op == "=" and t.EMPTY in x.args)
+    return t.replace(condition, dict.fromkeys(tests, t.FALSE))
+
+
+def _words(program: Program, declared: n.TypeRef, value: Value) -> Iterator[tuple[Term, str]]:
+    """Yield the spelling of each Bool or variant that a value may be, with its condition."""
+    if value.may_be(BOOL):
+        yield t.and_(value.is_(BOOL), value.truth), "true"
+        yield t.and_(value.is_(BOOL), t.not_(value.truth)), "false"
+    for name, variant in variants_of(program, declared).items():
+        word = variant.decl.name if variant.decl.wire is None else str(variant.decl.wire)
+        yield t.and_(value.is_(VARIANT), t.eq(value.atom, t.string(name))), word
+
+
+def _matches(text: Term, pattern: str) -> Term:
+    if text.op == "constant":
+        return t.boolean(re.fullmatch(pattern, text.data) is not None)
+    return matches_pattern(text, pattern)
+
+
+def _is_plain(program: Program, declared: n.TypeRef, value: Value) -> Term:
     """A List may have only one item, because no condition can name all items of a longer one."""
 
-    def is_plain_string(part: Value) -> Term:
-        return t.implies(
-            part.is_(STRING), t.or_(matches_pattern(part.atom, _PLAIN), is_uuid(part.atom))
+    def is_plain_word(kind: n.TypeRef, part: Value) -> Term:
+        is_plain = t.or_(_matches(part.atom, _PLAIN), is_uuid(part.atom))
+        words = (
+            t.implies(x, _matches(t.string(word), _PLAIN))
+            for x, word in _words(program, kind, part)
         )
+        return t.and_(t.implies(part.is_(STRING), is_plain), *words)
 
     if not value.may_be(LIST):
-        return is_plain_string(value)
-    is_single = t.and_(t.le(value.size, t.ONE), is_plain_string(value.item(t.ZERO)))
-    return t.ite(value.is_(LIST), is_single, is_plain_string(value))
+        return is_plain_word(declared, value)
+    item = is_plain_word(declared.args[0] if declared.args else declared, value.item(t.ZERO))
+    is_single = t.and_(t.le(value.size, t.ONE), item)
+    return t.ite(value.is_(LIST), is_single, is_plain_word(declared, value))
 
 
 def _in_segment(
-    program: Program, route: n.Route, at: int, position: int, value: Value
+    program: Program, route: n.Route, at: int, position: int, declared: n.TypeRef, value: Value
 ) -> Iterator[Term]:
     """Yield the conditions on the variable at a position in the segment `at` of a route's path."""
     own = segments_of(route.path)[at]
-    text = t.ite(value.is_(INT), t.text(value.only(INT).number), value.atom)
+    tests = [
+        partial(_avoids, own=own, rival=rival) for rival in _rival_segments(program, route, at)
+    ]
     if own.is_remainder:
-        yield _is_plain(value)
+        yield _is_plain(program, declared, value)
     elif position:  # The first variable is the longest, so it takes all but the last separator.
-        yield t.implies(value.is_(STRING, INT), _lacks(text, own.literals[position]))
-    for rival in _rival_segments(program, route, at):
-        yield t.implies(value.is_(STRING, INT), _avoids(text, own, rival))
+        tests.append(partial(_lacks, literal=own.literals[position]))
+    text = t.ite(value.is_(INT), t.text(value.only(INT).number), value.atom)
+    words = [(condition, t.string(word)) for condition, word in _words(program, declared, value)]
+    for test in tests:
+        yield value.is_(STRING, INT, BOOL, VARIANT)  # whose spellings are known
+        yield t.implies(value.is_(STRING, INT), test(text))
+        yield from (t.implies(condition, test(word)) for condition, word in words)
 
 
 def _rival_segments(program: Program, route: n.Route, at: int) -> Iterator[Segment]:
     """Yield the segment `at` of each route that takes some of this route's requests there."""
     own = segments_of(route.path)
+    if at == 0:
+        yield from segments_of(f"/__soma/static/{DOCS}/{DOCUMENT}")  # the runtime's own paths
     for other in (handler.routes[0] for _, handler in routed_handlers(program)):
         theirs = segments_of(other.path)
         # A plain remainder is one segment, and so matches no longer route.
@@ -114,4 +159,4 @@ def _avoids(text: Term, own: Segment, rival: Segment) -> Term:
 def _lacks(text: Term, literal: str) -> Term:
     """Return a condition under which a String does not contain a literal."""
     marks = [x for x in literal if not x.isalnum()] or [*literal]
-    return matches_pattern(text, f"^[^{''.join(map(re.escape, dict.fromkeys(marks)))}]+$")
+    return _matches(text, f"^[^{''.join(map(re.escape, dict.fromkeys(marks)))}]+$")

@@ -41,9 +41,9 @@ _UNSENDABLE = {
         " values that may be empty from the body",
     ),
     "other": (
-        "no call of {routes} needs a value that its path, headers or cookies cannot carry, or that"
+        "no call of {routes} needs a value that its URL, headers or cookies cannot carry, or that"
         " selects a more specific route",
-        "take ids and other stored values from the body or the query",
+        "take ids and other stored values from the body",
     ),
 }
 """The assumption and the fix for each `Reason.unsendable`."""

@@ -86,6 +86,10 @@ REVERTED_FOR_REQUESTS = {
     "more specific route": ((request_values, "_rival_segments", returning([])), "approve_all"),
     "route with a suffix": ((request_values, "_lacks", returning(liveness.TRUE)), "export"),
     "second variable": ((request_values, "_lacks", returning(liveness.TRUE)), "{by}-{id}"),
+    "variant in a path": ((request_values, "_words", returning([])), 'Kind ) [POST "/approvals/'),
+    "variant in a cookie": ((request_values, "_words", returning([])), "Kind [cookie]"),
+    "() beside a default": (ANY_VALUE, "[query] = "),
+    "path of the runtime": ((request_values, "_rival_segments", returning([])), '"/{id}/yes"'),
 }
 FIRST_SEEDS = {
     "refusing callback": 79,

@@ -31,6 +31,7 @@ class Sample:
     policy: str = ""  # the one that may switch off a check of the route `enter`
     is_workflow: bool = False
     requests: dict[str, tuple] = field(default_factory=dict)  # see `verdict_requests.py`
+    details: tuple = ()
 
     def route(self, name, params, body, arguments, guard=""):
         self.code.append(f'on {name}({params}) [POST "/{name}"{guard}] {{\n {body}\n }}')

@@ -1,12 +1,13 @@
 """Generates orders that wait for a request, and compares "if clients call" with real requests.
 
-An id enters in a body or a path. The approval needs it in a path, header, cookie or query, which
-cannot carry every String. Each request is parsed and routed from its bytes.
+An id enters in a body or a path. The approval needs it, and sometimes a stored detail, in a path,
+header, cookie or query, which cannot carry every value. Requests are parsed and routed from bytes.
 """
 
 from __future__ import annotations
 
 import json
+from functools import partial
 from io import StringIO
 from random import Random
 from urllib.parse import quote
@@ -21,6 +22,7 @@ from somart.core.http.limits import DEFAULT_LIMITS
 from somart.core.http.request_parser import RequestParser
 
 IDS = ("", " ", "7", "o1", "all", "a.csv", "a-b", "a/b", "/", "..", "%41", "a;b", '"', " a", "é\n")
+IDS += ("static", "__soma")
 _CONSTRAINTS = ("[min_length(1)]", '[pattern("^[0-9]+$")]', '[pattern("^[a-z0-9]+$")]')
 _ENTITIES = ("name", "trim(name)", '"o{name}"', '"{name}.csv"', '"{next_id()}"')
 _RIVALS = (
@@ -40,23 +42,62 @@ _APPROVALS = (
     ("id: String [cookie]", "", "", "Cookie: id=ID\r\n"),
     ("id: String [query]", "", "?id=ID", ""),
 )
+# The type of a detail, its default in an approval, and its values.
+_DETAILS = (
+    ("Kind", "", ("all", "a-b", "a;b", "plain")),
+    ("Bool", "", (True, False)),
+    ("Decimal", "", (-1, 7)),
+    ("Int?", "", (None, 7)),
+    ("Int?", " = 5", (None, 7)),
+    ("String?", ' = "x"', ("", "plain", None)),
+)
+_KIND = 'cell type Kind { variants { A = "all", B = "a-b", C = "a;b", D = "plain" } }\n'
+_WITH_DETAIL = (
+    ("", "/{detail}/{id}", "/DETAIL/ID", ""),
+    ("", "/{id}-{detail}", "/ID-DETAIL", ""),
+    ("[query]", "/{id}", "/ID?NAME=DETAIL", ""),
+    ("[header]", "/{id}", "/ID", "NAME: DETAIL\r\n"),
+    ("[cookie]", "/{id}", "/ID", "Cookie: NAME=DETAIL\r\n"),
+)
 
 
 def generate_with_requests(seed):
     rng, sample = Random(f"requests {seed}"), Sample(ids=list(IDS))
     begin, approve = rng.choice([_machine, _workflow])(sample)
+    if seed % 3 == 2:
+        return _with_details(rng, sample, begin, approve)
     if rng.random() < 0.2:
         sample.code.append(f"on begin(id: String) {{ {begin} }}")
         begin = "later begin(id)"
     name = f"name: String {rng.choice(['', *_CONSTRAINTS])}"
-    path, body = mostly(rng, ("", "NAME"), ("/{name}", ""))
+    path, body = mostly(rng, ("", "name"), ("/{name}", ""))
     start = f"let id = {mostly(rng, *_ENTITIES)}\n {begin}\n id"
     sample.code.append(f'on buy({name}) [POST "/orders{path}"] {{ {start} }}')
     sample.requests["buy"] = "/orders" + "/ID" * bool(path), "", body
     params, path, target, header = rng.choice((_APPROVALS[0], *_APPROVALS))
-    sample.code.append(f'on approve({params}) [POST "/approvals{path}"] {{ {approve} }}')
-    sample.requests["approve"] = f"/approvals{target}", header, ""
+    prefix = "" if path == "/{id}/yes" and rng.random() < 0.5 else "/approvals"
+    sample.code.append(f'on approve({params}) [POST "{prefix}{path}"] {{ {approve} }}')
+    sample.requests["approve"] = f"{prefix}{target}", header, ""
     sample.code.append(rng.choice(["", *_RIVALS]) if path in ("/{id}", "/{...id}") else "")
+    return sample
+
+
+def _with_details(rng, sample, begin, approve):
+    declared, default, sample.details = rng.choice(_DETAILS)
+    source, path, target, header = rng.choice(_WITH_DETAIL[2 * declared.endswith("?") :])
+    sample.types += f"{_KIND}cell type Order {{ detail: {declared} }}\n"
+    sample.slots.append("orders: Map<String, Order> [persistent]")
+    start = (
+        f'require !orders.has(id) else 409 "taken"\n orders.set(id, {{ detail }})\n {begin}\n id'
+    )
+    params = f"id: String [min_length(1)], detail: {declared}"
+    sample.code.append(f'on buy({params}) [POST "/orders"] {{ {start} }}')
+    check = 'if orders.has(id) { require orders[id]?.detail == detail else 409 "other" }'
+    head = f'on approve(id: String, detail: {declared} {source}{default}) [POST "/approvals{path}"]'
+    sample.code.append(f"{head} {{ {check}\n {approve} }}")
+    rival = 'on other(id: String) [POST "/approvals/all/{id}"] { 1 }'
+    sample.code.append(rival * (rng.random() < 0.7))
+    sample.requests = {"buy": ("/orders", "", "id"), "approve": (f"/approvals{target}", header, "")}
     return sample
 
 
@@ -74,12 +115,15 @@ def _workflow(sample):
     return "order(id)", "approvals.set(id, true)"
 
 
-def _spellings(request, value):
-    """Yield the bytes of a request with a value, as it is and percent-encoded."""
-    target, header, body = request
-    body = body and json.dumps({"name": value})
-    for spelling in dict.fromkeys((quote(value, safe=""), value)):
-        head = f"POST {target} HTTP/1.1\r\nHost: localhost\r\n{header}".replace("ID", spelling)
+def _spellings(request, entity, detail):
+    """Yield the bytes of a request with its values as they are and percent-encoded."""
+    target, header, field = request
+    body = field and json.dumps({field: entity} | ({"detail": detail} if field == "id" else {}))
+    word = detail if type(detail) is str else json.dumps(detail)
+    for spell in (partial(quote, safe=""), str):
+        head = f"POST {target} HTTP/1.1\r\nHost: localhost\r\n{header}"
+        head = head.replace("NAME", "unknown" if detail is None else "detail")
+        head = head.replace("DETAIL", spell(word)).replace("ID", spell(entity))
         head += f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n"
         yield f"{head}\r\n{body}".encode()
 
@@ -107,22 +151,26 @@ class RequestTrial(Trial):
         requests, log = self.sample.requests, ServerLog(requests=False, stream=StringIO())
         site = Site(nodes.apps[0], self._spec.cells[0], SiteOptions(), log)
         site.open()
-        responses = [body for name in IDS for body in await _send(site, requests["buy"], name)]
-        orders = [json.loads(body)["result"] for body in responses]
+        wanted = [(f"o{at}", x) for at, x in enumerate(self.sample.details)]
+        orders = {
+            json.loads(body)["result"]: detail
+            for name, detail in wanted or [(name, None) for name in IDS]
+            for body in await _send(site, requests["buy"], name, detail)
+        }
         assert orders, self.sample.text()
         await nodes.settle()
         for order in orders:
             assert await nodes.status(order) == "waiting", (order, self.sample.text())
-        for order in orders:
-            await _send(site, requests["approve"], order)
+        for order, detail in orders.items():
+            await _send(site, requests["approve"], order, detail)
         await nodes.settle()
         return [order for order in orders if await nodes.status(order) == "waiting"]
 
 
-async def _send(site, request, value):
-    """Send a value in each of its spellings, and return the bodies of the 200 responses."""
+async def _send(site, request, entity, detail):
+    """Send a request in each of its spellings, and return the bodies of the 200 responses."""
     bodies = []
-    for data in _spellings(request, value):
+    for data in dict.fromkeys(_spellings(request, entity, detail)):
         (parser := RequestParser(DEFAULT_LIMITS)).feed(data)
         for parsed in parser.requests:
             response = await site.respond(parsed, local=True)
