@@ -75,7 +75,7 @@ def generate_with_requests(seed):
     sample.code.append(f'on buy({name}) [POST "/orders{path}"] {{ {start} }}')
     sample.requests["buy"] = "/orders" + "/ID" * bool(path), "", body
     params, path, target, header = rng.choice((_APPROVALS[0], *_APPROVALS))
-    prefix = "" if path == "/{id}/yes" and rng.random() < 0.5 else "/approvals"
+    prefix = "" if path == "/{id}/yes" and body and rng.random() < 0.7 else "/approvals"
     sample.code.append(f'on approve({params}) [POST "{prefix}{path}"] {{ {approve} }}')
     sample.requests["approve"] = f"{prefix}{target}", header, ""
     sample.code.append(rng.choice(["", *_RIVALS]) if path in ("/{id}", "/{...id}") else "")
