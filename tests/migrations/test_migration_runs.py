@@ -308,6 +308,16 @@ def test_a_conversion_keeps_a_string_of_json_that_get_keeps(tmp_path, note):
         assert call(app, "read") == [note, [note]]
 
 
+def test_a_conversion_from_any_parses_a_row_of_json_for_a_typed_slot(tmp_path):
+    with opened(UNTYPED.replace("MIGRATION", ""), tmp_path, edition=None) as app:
+        call(app, "put", '{"a": 1}')
+    typed = UNTYPED.replace("String, Any>", "String, Map>")
+    repair = "migrate 1 { convert notes(old: Any) { { ...old, b: 2 } } }"
+    with opened(typed.replace("MIGRATION", repair), tmp_path) as app:
+        finish(app)
+        assert stored(app, "notes") == {"a": {"a": 1, "b": 2}}
+
+
 def test_a_drop_deletes_previous_values(tmp_path):
     with opened(OLD.replace("Int> [persistent", "Int> [persistent, versioned"), tmp_path) as app:
         for _ in range(2):

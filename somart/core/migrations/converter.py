@@ -144,7 +144,7 @@ class Converter:
         try:
             args = [
                 (
-                    self.types.read_row(rows.get(slot), slot, kind)
+                    self.types.read_row(rows.get(slot), slot, kind, step.new)
                     if slot
                     else self._key(number, step.source, key, kind)
                 )

@@ -171,7 +171,7 @@ class _Records(_Move):
 
     def _convert(self, key: Key, value: Value) -> tuple[str, Value]:
         step, types = self._step, self._converter.types
-        args = [types.read_row(value, step.source, step.old)]
+        args = [types.read_row(value, step.source, step.old, step.new)]
         new = self._converter.call(step, args)
         return f"{key:0>20}", types.write(new, step.source, step.new, args)
 

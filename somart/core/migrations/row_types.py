@@ -36,9 +36,14 @@ class RowTypes:
         """Return a stored row as a program sees it. Raises SomaError if it has another type."""
         return unconstrained(self._types.checked, self._seen(stored, declared), slot, declared)
 
-    def read_row(self, stored: Value, slot: str, declared: str) -> Value:
-        """Do what `read` does for a whole row, which `get` may have to parse first."""
-        return self.read(as_read(self.spec.types, stored, parse_type(declared)), slot, declared)
+    def read_row(self, stored: Value, slot: str, declared: str, target: str = "Any") -> Value:
+        """Do what `read` does for a whole row, which `get` may have to parse first.
+
+        A conversion from `Any` also repairs the rows of a typed slot, so its `target` decides.
+        """
+        types, row = self.spec.types, parse_type(declared)
+        row = parse_type(target) if row.name == "Any" and types.keeps_strings(row) else row
+        return self.read(as_read(types, stored, row), slot, declared)
 
     def write(self, value: Value, slot: str, declared: str, sources: Sequence[Value]) -> Value:
         """Return a row as it is stored. It may keep the violations that it copies from `sources`.
