@@ -9,8 +9,8 @@ import os
 import secrets
 import stat
 from collections import defaultdict
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
-from contextlib import closing, suppress
+from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import aclosing, closing, suppress
 from hashlib import sha256
 from pathlib import Path
 from tempfile import gettempdir
@@ -240,8 +240,9 @@ class _Load:
         in_thread = trio.to_thread.run_sync
         loaded = await in_thread(list, filter(self.staged.count, self._checks.layouts))
         for phase in (self._copy_stored(loaded, total), self._checks.run(self.staged, loaded)):
-            async for progress in phase:
-                yield progress
+            async with aclosing(phase):
+                async for progress in phase:
+                    yield progress
         if not {slot.table for slot in (await self._transact(self._loadable)).values()} >= {
             *loaded
         }:
@@ -255,21 +256,23 @@ class _Load:
         while self._loader.index_some():
             yield "building indexes"
 
-    async def _copy_stored(self, loaded: Sequence[TableHandle], total: int) -> AsyncIterator[str]:
+    async def _copy_stored(
+        self, loaded: Sequence[TableHandle], total: int
+    ) -> AsyncGenerator[str, None]:
         read = dict.fromkeys(other for table in loaded for other in self._checks.tables_read(table))
         copied = 0
         for table in (table for table in read if table not in loaded):
-            encoder = self._checks.encoders[table]
-            async for page in self._loader.watched_pages(table):
-                rows = [(-n, key, row.value) for n, (key, row) in enumerate(page, copied + 1)]
-                if not rows:
-                    continue
-                with self._checks.reading(self.staged):
-                    batch = encoder.encode(rows)
-                await trio.to_thread.run_sync(self.staged.add_rows, table, batch)
-                if (copied := copied + len(page)) > limits.BULK_STORED_ROWS_RATIO * total:
-                    raise SomaError(f"'{table.name}' has far more rows than the import")
-                yield f"reading {table.name}: {copied:,} rows"
+            async with aclosing(self._loader.watched_pages(table)) as stored:
+                async for page in stored:
+                    rows = [(-n, key, row.value) for n, (key, row) in enumerate(page, copied + 1)]
+                    if not rows:
+                        continue
+                    with self._checks.reading(self.staged):
+                        batch = self._checks.encoders[table].encode(rows)
+                    await trio.to_thread.run_sync(self.staged.add_rows, table, batch)
+                    if (copied := copied + len(page)) > limits.BULK_STORED_ROWS_RATIO * total:
+                        raise SomaError(f"'{table.name}' has far more rows than the import")
+                    yield f"reading {table.name}: {copied:,} rows"
 
     async def close(self, keeps_file: bool) -> None:
         if self._steps is not None:

@@ -6,7 +6,7 @@ negative positions. A *deferred* row is left to ordinary transactions, and is in
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Generator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Generator, Iterable, Iterator, Mapping, Sequence
 from itertools import chain, islice
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
@@ -54,7 +54,7 @@ class BulkLoader(Protocol):
     def accepts(self, table: Any, indexes: Sequence[Index]) -> bool:
         """Return whether it can fill a table, given the entries of these indexes."""
 
-    def watched_pages(self, table: Any) -> AsyncIterator[list[Item]]:
+    def watched_pages(self, table: Any) -> AsyncGenerator[list[Item], None]:
         """Yield the rows of another table. Nothing is published if they change afterwards."""
 
     def write(self, staged: StagedRows, tables: Sequence[Any]) -> Generator[int, None, None]:

@@ -6,7 +6,7 @@ checks on the staged rows.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import lru_cache
 from typing import Any
@@ -152,7 +152,9 @@ class SetChecks:
             finally:
                 CURRENT.reset(token)
 
-    async def run(self, staged: StagedRows, loaded: Sequence[TableHandle]) -> AsyncIterator[str]:
+    async def run(
+        self, staged: StagedRows, loaded: Sequence[TableHandle]
+    ) -> AsyncGenerator[str, None]:
         """Defer rows until the others satisfy all constraints. Yield what is being checked."""
         in_thread = trio.to_thread.run_sync
         for table in loaded:

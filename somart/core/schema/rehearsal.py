@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, aclosing, contextmanager
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -155,9 +155,8 @@ def _scratch_app(app: App, on_disk: bool, problem: str, way_out: str) -> Iterato
 
 async def _fill(copy: App, app: App, tables: Sequence[TableHandle], fences: Fences) -> None:
     for table in tables:
-        async with aclosing(pages(app.engine, table)) as stored:
-            async for page in stored:
-                _store(copy, table, page)
+        async for page in pages(app.engine, table):
+            _store(copy, table, page)
     for cell, fence in fences.items():  # a partial copy could pass for new data
         _store(copy, cell.table, [(FENCE, fence.entry())])
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections import deque
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator
 from typing import TYPE_CHECKING, TypeGuard
 from urllib.parse import SplitResult, urlsplit
 
@@ -105,7 +105,7 @@ class WebSocket:
 
         return await self._try_to_send(TextMessage(data=message))
 
-    async def messages(self) -> AsyncIterator[str]:
+    async def messages(self) -> AsyncGenerator[str, None]:
         """Yield text messages until the peer closes or exceeds `MAX_LINE`, and respond to pings."""
         from wsproto.events import CloseConnection, Ping, TextMessage
 

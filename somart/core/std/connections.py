@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Awaitable, Callable
+from contextlib import aclosing
 from functools import wraps
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
@@ -145,8 +146,8 @@ async def _listen(app: App, socket: WebSocket) -> None:
     from ..validation.handler_signature import ValidationError
 
     dispatcher = Dispatcher(app.spec)
-    async with socket.stream:
-        async for message in socket.messages():
+    async with socket.stream, aclosing(socket.messages()) as messages:
+        async for message in messages:
             value = parse_if_json(message)
             is_event = type(value) is dict and type(value.get("event")) is str
             name, data = (value["event"], value.get("data")) if is_event else ("ws", message)

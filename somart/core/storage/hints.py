@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import operator
-from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, TypeVar
 
@@ -82,14 +82,30 @@ async def scan_page(store: HintSource, table: TableHandle, after: Key | None) ->
     return await hinted(store, lambda reader: reader.scan(table, wanted))
 
 
-async def pages(store: HintSource, table: TableHandle) -> AsyncGenerator[list[Item], None]:
-    """Yield all rows of a table, letting other tasks run between pages. Raises SomaError."""
-    page = await scan_page(store, table, None)
-    yield page
-    while len(page) == limits.HINTS_PER_TURN:
-        await yield_to_requests()
-        page = await scan_page(store, table, page[-1][0])
-        yield page
+def pages(store: HintSource, table: TableHandle) -> AsyncIterator[list[Item]]:
+    """Iterate over all rows of a table. Other tasks run between pages. Raises SomaError."""
+    return _Pages(store, table)
+
+
+class _Pages:
+    """A scan that needs no closing, unlike a generator. Its loop may fail or be cancelled."""
+
+    def __init__(self, store: HintSource, table: TableHandle) -> None:
+        self._store, self._table = store, table
+        self._page: list[Item] | None = None
+
+    def __aiter__(self) -> _Pages:
+        return self
+
+    async def __anext__(self) -> list[Item]:
+        after = None
+        if self._page is not None:
+            if len(self._page) < limits.HINTS_PER_TURN:
+                raise StopAsyncIteration
+            after = self._page[-1][0]
+            await yield_to_requests()
+        self._page = await scan_page(self._store, self._table, after)
+        return self._page
 
 
 async def checkpoint() -> None:

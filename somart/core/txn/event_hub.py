@@ -174,9 +174,8 @@ class Subscription:
         self._send.close()
         self.on_close()
 
-    async def __aiter__(self) -> AsyncIterator[Event]:
-        async for event in self._receive:
-            yield event
+    def __aiter__(self) -> AsyncIterator[Event]:
+        return aiter(self._receive)
 
     async def receive(self) -> Event:
         """Return the next event. Raises `trio.EndOfChannel` when the feed has ended."""

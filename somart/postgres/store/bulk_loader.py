@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import AsyncIterator, Generator, Iterator, Sequence
+from collections.abc import AsyncGenerator, Generator, Iterator, Sequence
 
 from ...core.backends.staged_rows import BulkLoader, StagedRows
 from ...core.base import limits
@@ -43,7 +43,7 @@ class PostgresLoader(BulkLoader):
             return False
         return table.indexes.keys() >= {*indexes}
 
-    async def watched_pages(self, table: object) -> AsyncIterator[list[Item]]:
+    async def watched_pages(self, table: object) -> AsyncGenerator[list[Item], None]:
         if not isinstance(table, PostgresTable):
             raise SomaError("a rule reads a slot that is not in the database")
         count = versions = 0  # each write gives a row a random version

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Generator, Sequence
+from collections.abc import AsyncGenerator, Generator, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from ...errors import SomaError
@@ -45,11 +45,12 @@ class EmbeddedLoader(BulkLoader):
     def accepts(self, table: StoredTable, indexes: Sequence[Index]) -> bool:
         return table.durable
 
-    def watched_pages(self, table: StoredTable) -> AsyncIterator[list[Item]]:
+    async def watched_pages(self, table: StoredTable) -> AsyncGenerator[list[Item], None]:
         table.ready()
         self._versions[table] = table.version
         store: Any = self._engine
-        return pages(store, table)
+        async for page in pages(store, table):
+            yield page
 
     def write(
         self, staged: StagedRows, tables: Sequence[StoredTable]
