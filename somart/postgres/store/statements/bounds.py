@@ -83,11 +83,10 @@ class Bounds:
             operands = self._scope.bind(f"array(select distinct unnest(({array})[:{MOST_RANGES}]))")
             ranges = ranges._replace(source=f"(select unnest({operands}) as operand) operands")
         low = f"case when {test} then {ranges.low} end" if test else ranges.low
-        columns = f"select {low} as low, {ranges.high} as high"
         if not ranges.source:
-            name = self._scope.join(f"{columns} offset 0") if " " in low + ranges.high else ""
-            return Ranges(f"{name}.low", f"{name}.high", ranges.prefix) if name else ranges
-        every = f"({columns}, {ranges.prefix} as prefix from {ranges.source} offset 0) r"
+            return Ranges(self._scope.bind(low), self._scope.bind(ranges.high), ranges.prefix)
+        columns = f"{low} as low, {ranges.high} as high, {ranges.prefix} as prefix"
+        every = f"(select {columns} from {ranges.source} offset 0) r"
         source = f"(select * from {every} where low <= high) r"
         return Ranges("r.low", "r.high", "r.prefix", source)
 

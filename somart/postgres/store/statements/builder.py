@@ -97,7 +97,7 @@ class StatementBuilder:
             return scope
         inner = Scope(scope, array.text)
         inner.loops.add(loop)
-        inner.values[loop] = Sql(f"{inner.name}.item", array.item)
+        inner.values[loop] = Sql(inner.item, array.item)
         if sends:
             scope.children[loop] = inner
         return inner
@@ -218,7 +218,7 @@ class StatementBuilder:
         if keys.is_single or not keys.is_exact:
             return True
         number = self.parameters.number((r.AFTER, skipped), Given(skipped).of)
-        return f"{scope.home(frozenset((loop,))).name}.number > {number}"
+        return f"{scope.home(frozenset((loop,))).number} > {number}"
 
     # --- reads ------------------------------------------------------------------------------------
 

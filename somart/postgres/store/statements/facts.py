@@ -139,9 +139,9 @@ class RangeFacts:
                     page = high, int.from_bytes(most), sorted(unpacked(positions))
                     pages.setdefault(low, []).append(page)
 
-        def output(name: str) -> Output:
+        def output(positions: str) -> Output:
             ends = ranges.low, ranges.high
-            return Output((*ends, f"int8send({limit})", f"array_send({name}.positions)"), receive)
+            return Output((*ends, f"int8send({limit})", f"array_send({positions})"), receive)
 
         at, key, order = "substr(entry, 9)", "substr(owner, 9)", "entry"
         if self._index is None:
@@ -150,15 +150,17 @@ class RangeFacts:
             select * {self._within(ranges)} order by {order}{" desc" * backwards} limit {limit}
         ) page"""
         if not ranges.source:
-            self._scope.send(output(name := self._scope.join(page)))
-            return f"{name}.keys"
-        name = self._scope.join(f"""select
-            array_agg({output("pages").array}) filter (where coalesce(number, 1) = 1) as pages,
-            array_agg(key) filter (where key is not null) as keys
+            positions, keys = self._scope.join(page, 2)
+            self._scope.send(output(positions))
+            return keys
+        each = output("positions")
+        query = f"""select array_agg({each.array}) filter (where coalesce(number, 1) = 1),
+            array_agg(key) filter (where key is not null)
             from {ranges.source} cross join lateral ({page}) pages
-            left join lateral unnest(keys) with ordinality e(key, number) on true""")
-        self._scope.send(output("pages").within(f"{name}.pages"))
-        return f"{name}.keys"
+            left join lateral unnest(keys) with ordinality e(key, number) on true"""
+        pages, keys = self._scope.join(query, 2)
+        self._scope.send(each.within(pages))
+        return keys
 
     def merged(self, ranges: Ranges, limit: str) -> str:
         """Fetch the first entries of several ranges, in the order of what follows their prefixes.
@@ -172,18 +174,17 @@ class RangeFacts:
                 page = int.from_bytes(most), sorted(unpacked(suffixes))
                 merges[frozenset(map(tuple, unpacked(ends)))] = page
 
-        name = self._scope.join(
-            f"""select array_agg(suffix) as suffixes, array_agg(key) as keys from (
+        query = f"""select array_agg(suffix), array_agg(key) from (
             select substr(entry, 9 + length({ranges.prefix})) as suffix, substr(owner, 9) as key
             from {ranges.source} cross join lateral (
                 select entry, owner {self._within(ranges)} order by entry limit {limit}
             ) page order by 1 limit {limit}
         ) merged"""
-        )
+        suffixes, keys = self._scope.join(query, 2)
         ends = f"array(select array[{', '.join(ranges[:3])}] from {ranges.source})"
-        columns = f"array_send({ends})", f"int8send({limit})", f"array_send({name}.suffixes)"
+        columns = f"array_send({ends})", f"int8send({limit})", f"array_send({suffixes})"
         self._scope.send(Output(columns, receive))
-        return f"{name}.keys"
+        return keys
 
     def groups(self, ranges: Ranges, form: str, most: int) -> str:
         """Fetch the index keys of a range if they are few. Return a table of each first entry."""
@@ -194,11 +195,11 @@ class RangeFacts:
                 if len(matches) < most:
                     facts.groups[self._subject, form, low, high] = matches
 
-        name = self._scope.join(f"""select array_agg(array[key, int8send(version)]) as groups,
-            array_agg({self._id} || key) as entries
-            from {self._index_range(form, ranges.low, ranges.high, most, 0)}""")
-        self._scope.send(Output((ranges.low, ranges.high, f"array_send({name}.groups)"), receive))
-        return f"soma.entries where entry = any({name}.entries)"
+        query = f"""select array_agg(array[key, int8send(version)]), array_agg({self._id} || key)
+            from {self._index_range(form, ranges.low, ranges.high, most, 0)}"""
+        groups, entries = self._scope.join(query, 2)
+        self._scope.send(Output((ranges.low, ranges.high, f"array_send({groups})"), receive))
+        return f"soma.entries where entry = any({entries})"
 
     def totals(self, ranges: Ranges, fixed: int) -> None:
         """Fetch the fold of each range, whose prefix has `fixed` columns."""

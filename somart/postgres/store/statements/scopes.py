@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Sequence
 from itertools import accumulate, count, pairwise
 from typing import Any, NamedTuple
@@ -14,6 +15,7 @@ from ..table import PostgresTable
 from .given import Call
 
 BYTEA, BYTEAS, BIGINT = "bytea", "bytea[]", "bigint"
+_COLUMN = re.compile(r"\bv\d+\b")
 _load_array = Transformer().get_loader(types[BYTEA].array_oid, Format.BINARY).load
 
 
@@ -74,21 +76,32 @@ class Parameters:
         return self.add(meaning, lambda call: compute(call).to_bytes(8, signed=True), BIGINT)
 
 
+class _Layer(NamedTuple):
+    """The `joins` and then the `columns` that need only the layers before them."""
+
+    joins: list[str]
+    columns: list[str]
+
+
 class Scope:
     """A loop over the items of an array or, without a `parent`, the whole statement.
 
-    `loops` are the `ITEM` terms that it defines, and `values` has the terms evaluated in it.
+    `item` and `number` are the columns with an item and its position. `loops` are the `ITEM` terms
+    that it defines, and `values` has the terms evaluated in it.
     """
 
     def __init__(self, parent: Scope | None = None, array: str = "") -> None:
         self.parent = parent
         self.depth: int = parent.depth + 1 if parent else 0
         self._numbers: Iterator[int] = parent._numbers if parent else count()
-        self.name = f"t{next(self._numbers)}"
-        self._source = f"(select) {self.name}"
-        if parent:
-            self._source = f"unnest({array}) with ordinality {self.name}(item, number)"
-        self._joins: dict[str, str] = {}
+        self.item, self.number = self._new_name(), self._new_name()
+        alias = f"{self.item}_all({self.item}, {self.number})"
+        self._sources = [f"unnest({array}) with ordinality {alias}"] if parent else []
+        self._names: dict[str, Sequence[str]] = {}
+        """The columns of each joined query and each bound expression."""
+        self._layers: list[_Layer] = []
+        self._ready: dict[str, int] = {}
+        """For each column, the first layer whose columns can use it."""
         self._outputs: dict[tuple[str, ...], Output] = {}
         self.loops: set[int] = set()
         self.values: dict[object, Any] = {}
@@ -111,16 +124,37 @@ class Scope:
         """Return the outermost scope in which a term with these loops can be evaluated."""
         return self.parent.home(loops) if self.parent and not loops & self.loops else self
 
-    def join(self, query: str) -> str:
-        """Add a query that has exactly one row, and return its alias."""
-        if query not in self._joins:
-            self._joins[query] = f"t{next(self._numbers)}"
-        return self._joins[query]
+    def _new_name(self) -> str:
+        return f"v{next(self._numbers)}"
+
+    def _layer_for(self, sql: str) -> int:
+        """Return the first layer that has all columns in some SQL, and add it if it is new."""
+        layer = max((self._ready.get(name, 0) for name in _COLUMN.findall(sql)), default=0)
+        if layer == len(self._layers):
+            self._layers.append(_Layer([], []))
+        return layer
+
+    def join(self, query: str, width: int) -> Sequence[str]:
+        """Add a query that has exactly one row, and return the names of its columns."""
+        if query not in self._names:
+            names = self._names[query] = [self._new_name() for _ in range(width)]
+            layer = self._layer_for(query)
+            self._layers[layer].joins.append(
+                f"lateral ({query}) {names[0]}_all({', '.join(names)})"
+            )
+            self._ready.update(dict.fromkeys(names, layer))
+        return self._names[query]
 
     def bind(self, expression: str) -> str:
         """Return a name for an expression, which is then evaluated once for each item."""
-        is_name = " " not in expression
-        return expression if is_name else self.join(f"select {expression} as v offset 0") + ".v"
+        if " " not in expression:
+            return expression
+        if expression not in self._names:
+            (name,) = self._names[expression] = [self._new_name()]
+            layer = self._layer_for(expression)
+            self._layers[layer].columns.append(f"{expression} as {name}")
+            self._ready[name] = layer + 1
+        return self._names[expression][0]
 
     def send(self, output: Output) -> None:
         self._outputs[output.columns] = output
@@ -132,9 +166,14 @@ class Scope:
 
     @property
     def tables(self) -> str:
-        """The `from` clause."""
-        joins = (f"\ncross join lateral ({query}) {name}" for query, name in self._joins.items())
-        return f"from {self._source}{''.join(joins)}"
+        """The `from` clause. A subquery for each layer is cheaper than a join for each column."""
+        sources = self._sources
+        for joins, columns in self._layers:
+            sources = sources + joins
+            if columns:
+                selected = ",\n".join(["*", *columns] if sources else columns)
+                sources = [f"(select {selected}\n{_from(sources)} offset 0) {self.item}_all"]
+        return _from(sources)
 
     def output(self, with_common: bool = True) -> Output | None:
         """Return all that this scope and those within it send, as one column."""
@@ -151,3 +190,7 @@ class Scope:
 
         row = Output(tuple(column for part in outputs for column in part.columns), receive)
         return row.for_each(self.tables) if outputs else None
+
+
+def _from(sources: list[str]) -> str:
+    return "from " + "\ncross join ".join(sources) if sources else ""
