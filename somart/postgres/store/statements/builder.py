@@ -21,9 +21,9 @@ from .expressions import NULL, Sql
 from .facts import RangeFacts
 from .given import Call
 from .queries import Demand, Keys, QueryFetch
-from .rows import fetch_fence, fetch_presence, fetch_row, value_of
+from .rows import fetch_presence, fetch_row, value_of
 from .scopes import Parameters, Scope
-from .sender import Forms, Prepared
+from .sender import Forms
 
 Operand = Given | Sql
 Test = bool | str
@@ -63,19 +63,17 @@ class StatementBuilder:
                 (self._array if term.op == r.QUERY else self._value)(at, scope)
         for at in range(len(self._call.sessions)):
             self._fetch_revocation(at)
-        if (whole := self._root.output()) is None:
+        if (output := self._root.output()) is None:
             return None
-        outputs = whole, self._root.output(with_common=False) or whole
-        first, further = (Prepared(output, self.parameters.types, guard) for output in outputs)
-        return Forms(first, further, self._root.common)
+        return Forms(output, self.parameters.types, frozenset(self._root.common), guard)
 
     def _fetch_revocation(self, at: int) -> None:
         key = self.parameters.add((REVOCATIONS, at), lambda call: call.sessions[at].encode())
-        fetch_row(self._root, self._tables[REVOCATIONS], key, self.parameters.now)
+        fetch_row(self._root, self._tables[REVOCATIONS], key)
 
     def _fetch_fence(self, path: str) -> None:
         if (table := self._tables.get(f"{path}.{MIGRATIONS}")) is not None:
-            fetch_fence(self._root, table, self.parameters.now)
+            self._root.common.add((table, None))
 
     def _most_rows(self, scope: Scope) -> int:
         """Return how long a range or a List may be. Those within loops multiply."""
@@ -240,18 +238,18 @@ class StatementBuilder:
             return self._state(scope, path, name, _only_if(test, self._sql(keys[0], scope).text))
         if op == r.SIZE:
             for _, table, _ in filter(None, (self._slot(path, name, log) for log in (False, True))):
-                RangeFacts(scope, (table, None), self.parameters.now).size()
+                RangeFacts(scope, (table, None)).size()
             return NULL
         bound = self._slot(path, name, log=not self._logs.isdisjoint(self._terms[keys[0]].inputs))
         if bound is None or NULL.text in (key := self._key(bound, keys[0], scope)):
             return NULL
-        declared, key, now = bound.declared.row, _only_if(test, key), self.parameters.now
+        declared, key = bound.declared.row, _only_if(test, key)
         is_record = declared.name in self._types.records
         if op == r.ROW or self._reads_row(path, name, keys[0], test):
             is_json = is_record and not (declared.optional or bound.table.rules.encrypted)
-            row = fetch_row(scope, bound.table, key, now, is_json)
+            row = fetch_row(scope, bound.table, key, is_json)
         else:
-            row = fetch_presence(scope, bound.table, key, now)
+            row = fetch_presence(scope, bound.table, key)
         if op == r.HAS:
             return Sql(x.as_bytes(f"({row} <> '')::text"), x.BOOL)
         return x.typed(self._types, value_of(row, is_record), declared)
@@ -268,7 +266,7 @@ class StatementBuilder:
         if not isinstance(table := machine.table, PostgresTable):
             return NULL
         self._fetch_fence(path)
-        state = value_of(fetch_row(scope, table, key, self.parameters.now))
+        state = value_of(fetch_row(scope, table, key))
         return Sql(f"coalesce({state}, {x.constant(machine.decl.initial.encode())})", x.STRING)
 
     def _key(self, bound: BoundSlot, at: int, scope: Scope) -> str:

@@ -2,7 +2,7 @@
 
 Each fact names what it is about: a key comes with its row, and a range with its first entries or
 their number. So it is true of the snapshot however the key or the range was computed, and the
-results of handlers depend only on this module, `rows.py` and `reader.py`.
+results of handlers depend only on this module, `common.py`, `rows.py` and `reader.py`.
 """
 
 from __future__ import annotations
@@ -11,16 +11,12 @@ from collections import defaultdict
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from ....core.storage.indexes import MARKER, Index, flags_of
 from ....core.storage.rows import TableEntry
 from ..folds import totals_query
 from ..schema import VISIBLE
 from ..table import PostgresTable
 from .expressions import constant
-from .scopes import Output, Scope, unpacked
-
-Subject = tuple[PostgresTable, Index | None]
-"""An index, or the keys of a table."""
+from .scopes import NOW, Output, Scope, Subject, unpacked
 
 
 class Facts:
@@ -34,7 +30,7 @@ class Facts:
     `groups` has the matches of a range by their form or, for a fold, by the range's prefix.
     `flags` has the type flags of the indexes that are complete and have no pending rows.
 
-    The fences and flags may be those of an `earlier` statement in the same snapshot.
+    The fences and flags are those of an `earlier` result from the same snapshot.
     """
 
     def __init__(self, earlier: Facts | None = None) -> None:
@@ -64,36 +60,15 @@ class Ranges(NamedTuple):
 
 
 class RangeFacts:
-    """Fetches ranges of an index or of a table's keys, without the rows that expire by `now`."""
+    """Fetches ranges of an index or of a table's keys, without the rows that have expired."""
 
-    def __init__(self, scope: Scope, subject: Subject, now: str) -> None:
+    def __init__(self, scope: Scope, subject: Subject) -> None:
         self._scope, self._subject = scope, subject
         table, index = self._table, self._index = subject
-        self._now = "" if table.rules.ttl is None else now
+        self._now = "" if table.rules.ttl is None else NOW
         self._id = "" if index is None else constant(table.index_id(index.text))
         if index is not None:
-            self._fetch_flags(scope.home(frozenset()))
-
-    def _index_range(self, form: str, low: str, high: str, most: int, pending: int) -> str:
-        request = f"'{form}', {self._table.id}, {self._now or 0}, {low}, {high}, {most}, false"
-        return f"soma.index_range(({request}, {self._id}, {pending})::soma.range, false)"
-
-    def _fetch_flags(self, root: Scope) -> None:
-        def receive(facts: Facts, results: list[bytes | None]) -> None:
-            flags = 0
-            for entry in unpacked(results[0]):
-                if entry[:1] != MARKER:
-                    return
-                flags |= flags_of(entry)
-            facts.flags[self._subject] = flags
-
-        is_plain = rf"""(select next_key is null and not retired from soma.indexes
-            where id = {self._id}) and (select true from soma.entries where entry >= {self._id}
-            and entry < {self._id} || '\x02' order by entry limit 1) is null"""
-        others = self._index_range("keys", "''", "''", 0, 1)
-        listed = f"array_send(array(select ({others}).key))"
-        flags = f"case when {is_plain} then null else {listed} end"
-        root.send(Output((flags,), receive, is_common=True))
+            scope.common.add(subject)
 
     def _within(self, ranges: Ranges) -> str:
         rows = f"soma.rows where table_id = {self._table.id}"
@@ -195,8 +170,9 @@ class RangeFacts:
                 if len(matches) < most:
                     facts.groups[self._subject, form, low, high] = matches
 
+        request = f"'{form}', {self._table.id}, {self._now or 0}, {ranges.low}, {ranges.high}"
         query = f"""select array_agg(array[key, int8send(version)]), array_agg({self._id} || key)
-            from {self._index_range(form, ranges.low, ranges.high, most, 0)}"""
+            from soma.index_range(({request}, {most}, false, {self._id}, 0)::soma.range, false)"""
         groups, entries = self._scope.join(query, 2)
         self._scope.send(Output((ranges.low, ranges.high, f"array_send({groups})"), receive))
         return f"soma.entries where entry = any({entries})"

@@ -43,7 +43,7 @@ class QueryFetch:
 
     def _facts(self, access: Access, table: PostgresTable | None = None) -> RangeFacts:
         subject = table or self._bound.table, self._bound.index_of(access)
-        return RangeFacts(self._scope, subject, self._parameters.now)
+        return RangeFacts(self._scope, subject)
 
     def first_key(self, table: PostgresTable) -> Keys:
         """Fetch whether a table has any row."""

@@ -17,8 +17,9 @@ from ..folds import prefix_of
 from ..ranges import key_request
 from ..reader import NodeTable, PostgresReader
 from ..table import PostgresTable
-from .facts import Facts, Subject
+from .facts import Facts
 from .rows import UNREAD, entry_of
+from .scopes import Subject
 from .tables import FetchedRows
 
 

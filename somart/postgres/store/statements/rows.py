@@ -6,25 +6,22 @@ empty, and one whose value was not fetched is `UNREAD`.
 
 from __future__ import annotations
 
-from functools import lru_cache, partial
-
-from ....core.model.migration_spec import FENCE
 from ....core.storage.rows import Key, TableEntry
 from ..table import PostgresTable
-from .expressions import constant
 from .facts import Facts
-from .scopes import Output, Scope
+from .scopes import NOW, Output, Scope
 
 UNREAD = b"?"
 _TAGGED = "'!' || textsend(kind) || ' ' || value"
-_ROW = f"case kind when 'json' then value else {_TAGGED} end"
+ROW = f"case kind when 'json' then value else {_TAGGED} end"
 _LARGEST_ROW = 64 * 1024
 """A loop leaves out larger rows, since it may fetch many that the handler never reads."""
 
 
-def _source(table: PostgresTable, key: str, now: str) -> str:
-    is_live = f"expires not between 1 and {now}"
-    return f"from soma.rows where table_id = {table.id} and key = {key} and {is_live}"
+def row_source(table_id: int | str, key: str) -> str:
+    """Return the `from` and `where` clauses that find a row unless it has expired."""
+    is_live = f"expires not between 1 and {NOW}"
+    return f"from soma.rows where table_id = {table_id} and key = {key} and {is_live}"
 
 
 def _content(scope: Scope, is_record: bool) -> str:
@@ -32,13 +29,11 @@ def _content(scope: Scope, is_record: bool) -> str:
     tests = ["kind = 'json'"] if is_record else []
     if scope.depth:
         tests.append(f"length(value) <= {_LARGEST_ROW}")
-    row = "value" if is_record else _ROW
+    row = "value" if is_record else ROW
     return f"case when {' and '.join(tests)} then {row} else '?' end" if tests else row
 
 
-def fetch_row(
-    scope: Scope, table: PostgresTable, key: str, now: str, is_record: bool = False
-) -> str:
+def fetch_row(scope: Scope, table: PostgresTable, key: str, is_record: bool = False) -> str:
     """Fetch a row unless the scope has one with the same key, and return its name."""
 
     def receive(facts: Facts, keys: list[bytes], rows: list[bytes]) -> None:
@@ -48,7 +43,7 @@ def fetch_row(
     earlier = dict(scope.fetched(table))
     if key in earlier:
         return earlier[key]
-    query = f"coalesce((select {_content(scope, is_record)} {_source(table, key, now)}), '')"
+    query = f"coalesce((select {_content(scope, is_record)} {row_source(table.id, key)}), '')"
     if earlier:
         known = " ".join(f"when {other} then {row}" for other, row in earlier.items())
         row = scope.bind(f"case {key} {known} else {query} end")
@@ -61,32 +56,16 @@ def fetch_row(
     return row
 
 
-def fetch_presence(scope: Scope, table: PostgresTable, key: str, now: str) -> str:
+def fetch_presence(scope: Scope, table: PostgresTable, key: str) -> str:
     """Fetch whether a row exists, and return the name of `UNREAD` or of nothing."""
 
     def receive(facts: Facts, keys: list[bytes], rows: list[bytes]) -> None:
         facts.presence[table].update(zip(keys, rows, strict=True))
 
     key = scope.bind(key)
-    row = scope.bind(f"coalesce((select '?'::bytea {_source(table, key, now)}), '')")
+    row = scope.bind(f"coalesce((select '?'::bytea {row_source(table.id, key)}), '')")
     scope.send(Output((key, row), receive))
     return row
-
-
-def fetch_fence(scope: Scope, table: PostgresTable, now: str) -> None:
-    """Fetch a table's fence, with the time at which it was written. It rarely changes."""
-
-    @lru_cache(1)
-    def decoded(row: bytes) -> TableEntry | None:
-        written = int.from_bytes(row[:8], signed=True)
-        return entry_of(table, FENCE, row[8:], written) if row else None
-
-    def receive(facts: Facts, rows: list[bytes]) -> None:
-        facts.fences[table] = partial(decoded, rows[0])
-
-    key = constant(FENCE.encode())
-    query = f"coalesce((select int8send(written) || {_ROW} {_source(table, key, now)}), '')"
-    scope.send(Output((query,), receive, is_common=True))
 
 
 def value_of(row: str, is_record: bool = False) -> str:

@@ -11,10 +11,16 @@ from psycopg.adapt import Transformer
 from psycopg.postgres import types
 from psycopg.pq import Format
 
+from ....core.storage.indexes import Index
 from ..table import PostgresTable
 from .given import Call
 
-BYTEA, BYTEAS, BIGINT = "bytea", "bytea[]", "bigint"
+Subject = tuple[PostgresTable, Index | None]
+"""An index, or the keys of a table."""
+
+BYTEA, BYTEAS, BIGINT, INTS = "bytea", "bytea[]", "bigint", "int[]"
+NOW = "$1"
+"""The parameter with the time by which rows have expired."""
 _COLUMN = re.compile(r"\bv\d+\b")
 _load_array = Transformer().get_loader(types[BYTEA].array_oid, Format.BINARY).load
 
@@ -25,14 +31,10 @@ def unpacked(array: bytes | None) -> list[Any]:
 
 
 class Output(NamedTuple):
-    """Columns of `bytea`. `receive` gets the result to fill, and the values of each column.
-
-    An output that `is_common` depends on the snapshot alone, and not on the call.
-    """
+    """Columns of `bytea`. `receive` gets the result to fill, and the values of each column."""
 
     columns: tuple[str, ...]
     receive: Callable[..., None]
-    is_common: bool = False
 
     @property
     def array(self) -> str:
@@ -61,8 +63,7 @@ class Parameters:
         self.has_reach = False
         """Whether the length of a page depends on `Call.reach`."""
         self._names: dict[object, str] = {}
-        self.now = self.number("now", lambda call: call.now)
-        """The time by which rows have expired. It is always the first parameter."""
+        self.number(NOW, lambda call: call.now)
 
     def add(self, meaning: object, encode: Callable[[Call], bytes | None], sql: str = BYTEA) -> str:
         """Return the placeholder of a parameter. Those with the same `meaning` are shared."""
@@ -103,6 +104,8 @@ class Scope:
         self._ready: dict[str, int] = {}
         """For each column, the first layer whose columns can use it."""
         self._outputs: dict[tuple[str, ...], Output] = {}
+        self.common: set[Subject] = parent.common if parent else set()
+        """The indexes whose flags the statement needs, and the tables whose fences it needs."""
         self.loops: set[int] = set()
         self.values: dict[object, Any] = {}
         self.children: dict[int, Scope] = {}
@@ -160,11 +163,6 @@ class Scope:
         self._outputs[output.columns] = output
 
     @property
-    def common(self) -> frozenset[tuple[str, ...]]:
-        """The columns of each of its outputs that is common."""
-        return frozenset(columns for columns, output in self._outputs.items() if output.is_common)
-
-    @property
     def tables(self) -> str:
         """The `from` clause. A subquery for each layer is cheaper than a join for each column."""
         sources = self._sources
@@ -175,12 +173,10 @@ class Scope:
                 sources = [f"(select {selected}\n{_from(sources)} offset 0) {self.item}_all"]
         return _from(sources)
 
-    def output(self, with_common: bool = True) -> Output | None:
+    def output(self) -> Output | None:
         """Return all that this scope and those within it send, as one column."""
-        outputs = [
-            *(output for output in self._outputs.values() if with_common or not output.is_common),
-            *filter(None, map(Scope.output, self.children.values())),
-        ]
+        inner = filter(None, map(Scope.output, self.children.values()))
+        outputs = [*self._outputs.values(), *inner]
         ends = pairwise(accumulate((len(part.columns) for part in outputs), initial=0))
         parts = [(part.receive, slice(*own)) for part, own in zip(outputs, ends, strict=True)]
 

@@ -4,13 +4,14 @@ A statement's name is a digest of its text. So it means the same on every server
 if a pooler shares that between nodes and versions.
 
 The calls of a round trip are one transaction, and those with equal parameters share their result.
-Without a pooler they also have one snapshot, so later calls do not fetch fences and flags again.
+Without a pooler they also have one snapshot, so the first fetches the fences and flags for all.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from hashlib import sha256
+from itertools import chain
 from typing import NamedTuple
 
 import trio
@@ -20,13 +21,14 @@ from ....core.base import limits
 from ....core.errors import SomaError
 from ..connection import Connection, DatabaseError, Execute, Pool, Prepare, Statement
 from ..fetcher import Batcher
+from .common import COMMON_TYPES, CommonFacts, common_columns, fence_decoder
 from .facts import Facts
-from .scopes import BIGINT, BYTEA, BYTEAS, Output
+from .scopes import BIGINT, BYTEA, BYTEAS, INTS, Output, Subject
 
 CONNECTIONS = 2
 _MOST_PREPARED = 512
 """A connection with more statements is closed, which frees their plans on the server."""
-_OIDS = {BYTEA: 17, BYTEAS: 1001, BIGINT: 20}
+_OIDS = {BYTEA: 17, BYTEAS: 1001, BIGINT: 20, INTS: 1007}
 _NOT_TRACKED = ("26000", "42P05")
 """The SQLSTATEs of a missing and of a duplicate prepared statement."""
 _SETTINGS = """select set_config(name, value, {}) from (values
@@ -39,12 +41,9 @@ _ONE_SNAPSHOT = "set default_transaction_isolation = 'repeatable read'"
 
 
 class Prepared:
-    """The query of an output. One more parameter, unless null, has it check the `guard`."""
+    """A query with parameters of some types."""
 
-    def __init__(self, output: Output, types: Sequence[str], guard: str) -> None:
-        (column,), self.receive = output.columns, output.receive
-        types, check = [*types, BYTEA], f"{guard or 'true'} and soma.require_primary() is not null"
-        sql = f"select {column}\nwhere case when ${len(types)} is null then true else {check} end"
+    def __init__(self, sql: str, types: Sequence[str]) -> None:
         declaration = f"({', '.join(types)}) as {sql}"
         self.name = f"soma_{sha256(declaration.encode()).hexdigest()[:32]}"
         self.by_protocol = Prepare(sql, (self.name, [_OIDS[name] for name in types]))
@@ -56,12 +55,24 @@ class Prepared:
         self.unless_known = Statement(f"do {quote(block)}")
 
 
-class Forms(NamedTuple):
-    """A statement with its `common` outputs, and for a snapshot in which those are known."""
+class Forms:
+    """The statement of an output, as the `first` of its snapshot and as a `further` one.
 
-    first: Prepared
-    further: Prepared
-    common: frozenset[tuple[str, ...]]
+    The first has more parameters: those of `CommonFacts`, and one that has it check the `guard`
+    unless it is null. `common` has the subjects of the common facts that the output needs.
+    """
+
+    def __init__(
+        self, output: Output, types: Sequence[str], common: frozenset[Subject], guard: str
+    ) -> None:
+        (column,), self.receive, self.common = output.columns, output.receive, common
+        self.further = Prepared(f"select {column}", types)
+        more = *COMMON_TYPES, BYTEA
+        *names, checks = (f"${number}" for number, _ in enumerate(more, len(types) + 1))
+        columns = ",\n".join((column, *common_columns(*names)))
+        check = f"{guard or 'true'} and soma.require_primary() is not null"
+        sql = f"select {columns}\nwhere case when {checks} is null then true else {check} end"
+        self.first = Prepared(sql, (*types, *more))
 
 
 class Request(NamedTuple):
@@ -78,6 +89,7 @@ class Sender:
         self._pool = pool
         self._batcher = Batcher(self._process)
         self.submit = self._batcher.add
+        self._decode_fence = fence_decoder()
         self._is_tracked = True
         """False behind a pooler that ignores prepared statements, like PgBouncer before 1.21."""
 
@@ -109,21 +121,20 @@ class Sender:
 
     async def _run(self, requests: list[Request]) -> list[Facts]:
         async with self._pool.connection() as connection:
-            has_one_snapshot = await _configure(connection)
-            statements = _statements(requests, has_one_snapshot)
-            setup = self._setup(connection, set(statements))
-            calls = [  # they are one transaction, so the first checks the guard for all
-                Execute(statement.name, [*request.parameters, None if at else b"?"])
-                for at, (request, statement) in enumerate(zip(requests, statements, strict=True))
-            ]
+            snapshots = [requests] if await _configure(connection) else [[x] for x in requests]
+            commons = [CommonFacts({*chain(*(x.forms.common for x in own))}) for own in snapshots]
+            calls = list(_calls(snapshots, commons))
+            setup = self._setup(connection, {statement for statement, _ in calls})
+            executes = [Execute(statement.name, parameters) for statement, parameters in calls]
             seconds = max(request.seconds for request in requests)
-            results = await connection.run(*setup, *calls, seconds=seconds)
+            results = await connection.run(*setup, *executes, seconds=seconds)
             if len(connection.prepared) > _MOST_PREPARED:
                 connection.close()
-        facts: list[Facts] = []
-        for statement, rows in zip(statements, results[len(setup) :], strict=True):
-            facts.append(Facts(facts[-1] if facts and has_one_snapshot else None))
-            statement.receive(facts[-1], rows[0])
+        unread, facts = iter(commons), list[Facts]()
+        for request, ((column, *others),) in zip(requests, results[len(setup) :], strict=True):
+            earlier = next(unread).received(others, self._decode_fence) if others else facts[-1]
+            facts.append(Facts(earlier))
+            request.forms.receive(facts[-1], (column,))
         return facts
 
     def _setup(self, connection: Connection, statements: set[Prepared]) -> list[Statement]:
@@ -150,16 +161,16 @@ def _equal_requests(requests: list[Request]) -> list[list[Request]]:
     """Group the requests that differ only in their time, and order the groups by statement."""
     groups: dict[tuple[object, ...], list[Request]] = {}
     # Both the server and the node run the same code faster several times in a row.
-    for request in sorted(requests, key=lambda x: (-len(x.forms.common), x.forms.first.name)):
+    for request in sorted(requests, key=lambda x: x.forms.first.name):
         groups.setdefault((request.forms.first, *request.parameters[1:]), []).append(request)
     return list(groups.values())
 
 
-def _statements(requests: list[Request], has_one_snapshot: bool) -> list[Prepared]:
-    """Return the form of its statement that each request needs."""
-    statements, known = [], set[tuple[str, ...]]()
-    for forms, *_ in requests:
-        is_known = has_one_snapshot and forms.common <= known
-        statements.append(forms.further if is_known else forms.first)
-        known |= forms.common
-    return statements
+def _calls(
+    snapshots: list[list[Request]], commons: list[CommonFacts]
+) -> Iterator[tuple[Prepared, list[bytes | None]]]:
+    """Yield the statement and the parameters of each request of each snapshot."""
+    for at, ((first, *others), common) in enumerate(zip(snapshots, commons, strict=True)):
+        checks_guard = None if at else b"?"  # once is enough for a transaction
+        yield first.forms.first, [*first.parameters, *common.parameters, checks_guard]
+        yield from ((request.forms.further, request.parameters) for request in others)
