@@ -33,21 +33,29 @@ _READ = (  # the rows after the first $4 come without values of more than $5 byt
     f"from soma.read($1, $2, $3) where {GUARD}"
 )
 _VALIDATE = f"select soma.outdated($1, $2, $3, $4, $5) where {GUARD}"
+_LONGEST_WAIT_SECONDS = 0.05
 _ABSENT = 0, None, 0, "", b"", 0, 0
 
 
 class Batcher(Generic[T]):
-    """Passes everything that has been added since the last call to `process`, in `run`."""
+    """Passes everything that has been added since the last call to `process`, in `run`.
 
-    def __init__(self, process: Callable[[list[T]], Awaitable[None]]) -> None:
-        self._process = process
+    A batch waits while more than twice as many items are under way, for at most `patience` seconds
+    for each of those. Otherwise a few fast clients would have a round trip for each of their calls.
+    """
+
+    def __init__(
+        self, process: Callable[[list[T]], Awaitable[None]], patience: float = 0.0
+    ) -> None:
+        self._process, self._patience = process, patience
         self._waiting: list[T] = []
+        self._under_way = 0
         self._workers = trio.lowlevel.ParkingLot()
         self._idlers = trio.lowlevel.ParkingLot()
 
     def add(self, item: T) -> None:
         self._waiting.append(item)
-        if len(self._waiting) == 1:
+        if len(self._waiting) in (1, (self._under_way + 1) // 2):
             self._workers.unpark()
 
     async def wait_idle(self) -> None:
@@ -61,11 +69,27 @@ class Batcher(Generic[T]):
             while not self._waiting:
                 self._idlers.unpark_all()
                 await self._workers.park()
+            if self._patience and self._is_small():
+                await self._wait_for_more()
+            if not self._waiting:  # another worker has taken them
+                continue
             taken, self._waiting = self._waiting, []
-            await self._process(taken)
+            self._under_way += len(taken)
+            try:
+                await self._process(taken)
+            finally:
+                self._under_way -= len(taken)
             # Let the handlers that this has woken add their next reads to those that are waiting.
             await trio.lowlevel.checkpoint()
             await trio.lowlevel.checkpoint()
+
+    def _is_small(self) -> bool:
+        return 0 < 2 * len(self._waiting) < self._under_way
+
+    async def _wait_for_more(self) -> None:
+        with trio.move_on_after(min(self._patience * self._under_way, _LONGEST_WAIT_SECONDS)):
+            while self._is_small():
+                await self._workers.park()
 
 
 class Fetch:

@@ -26,6 +26,8 @@ from .facts import Facts
 from .scopes import BIGINT, BYTEA, BYTEAS, INTS, Output, Subject
 
 CONNECTIONS = 2
+_PATIENCE_SECONDS = 0.002
+"""Longer than a usual call takes. So calls wait for a large round trip, but not for a slow one."""
 _MOST_PREPARED = 512
 """A connection with more statements is closed, which frees their plans on the server."""
 _OIDS = {BYTEA: 17, BYTEAS: 1001, BIGINT: 20, INTS: 1007}
@@ -87,7 +89,7 @@ class Sender:
 
     def __init__(self, pool: Pool) -> None:
         self._pool = pool
-        self._batcher = Batcher(self._process)
+        self._batcher = Batcher(self._process, _PATIENCE_SECONDS)
         self.submit = self._batcher.add
         self._decode_fence = fence_decoder()
         self._is_tracked = True
