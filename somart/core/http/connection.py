@@ -213,8 +213,7 @@ class HttpConnection:
             return HOLD if self._postponed else LEAVE
         self._parser.requests.clear()
         ticket = ended[2]
-        # The calls of one round trip run in a row, and then respond in a row, which is faster.
-        settled, failure = ticket == DURABLE and (alone or not ended[0].is_fetched), None
+        settled, failure = ticket == DURABLE, None
         if alone and ticket > DURABLE:  # lower tickets wait for other nodes
             settled, failure = server.commit_waiter.at_once(ticket)
         if settled:

@@ -9,7 +9,8 @@ Without a pooler they also have one snapshot, so the first fetches the fences an
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from hashlib import sha256
 from itertools import chain
 from typing import NamedTuple
@@ -19,7 +20,7 @@ from psycopg.sql import quote
 
 from ....core.base import limits
 from ....core.errors import SomaError
-from ..connection import Connection, DatabaseError, Execute, Pool, Prepare, Statement
+from ..connection import Connection, DatabaseError, Execute, Pool, Prepare, Rows, Statement
 from ..fetcher import Batcher
 from .common import COMMON_TYPES, CommonFacts, common_columns, fence_decoder
 from .facts import Facts
@@ -101,16 +102,16 @@ class Sender:
 
     async def _process(self, requests: list[Request]) -> None:
         groups = _equal_requests(requests)
-        results: list[Facts | SomaError]
+        results: Iterable[Facts | SomaError]
         try:  # the last request of a group has the latest time, by which more rows have expired
-            results = [*await self._run_with_retry([group[-1] for group in groups])]
+            results = await self._run_with_retry([group[-1] for group in groups])
         except SomaError as error:
             results = [error] * len(groups)
         for group, result in zip(groups, results, strict=True):
             for request in group:
                 request.done(result)
 
-    async def _run_with_retry(self, requests: list[Request]) -> list[Facts]:
+    async def _run_with_retry(self, requests: list[Request]) -> Iterator[Facts]:
         began = trio.current_time()
         try:
             return await self._run(requests)
@@ -121,7 +122,7 @@ class Sender:
                 raise
         return await self._run(requests)
 
-    async def _run(self, requests: list[Request]) -> list[Facts]:
+    async def _run(self, requests: list[Request]) -> Iterator[Facts]:
         async with self._pool.connection() as connection:
             snapshots = [requests] if await _configure(connection) else [[x] for x in requests]
             commons = [CommonFacts({*chain(*(x.forms.common for x in own))}) for own in snapshots]
@@ -132,12 +133,18 @@ class Sender:
             results = await connection.run(*setup, *executes, seconds=seconds)
             if len(connection.prepared) > _MOST_PREPARED:
                 connection.close()
-        unread, facts = iter(commons), list[Facts]()
-        for request, ((column, *others),) in zip(requests, results[len(setup) :], strict=True):
-            earlier = next(unread).received(others, self._decode_fence) if others else facts[-1]
-            facts.append(Facts(earlier))
-            request.forms.receive(facts[-1], (column,))
-        return facts
+        return self._decoded(requests, deque(results[len(setup) :]), iter(commons))
+
+    def _decoded(
+        self, requests: list[Request], results: deque[Rows], commons: Iterator[CommonFacts]
+    ) -> Iterator[Facts]:
+        """Decode each result when its turn comes, so that the CPU's cache need hold only one."""
+        facts = None
+        for request in requests:
+            ((column, *others),) = results.popleft()
+            facts = Facts(next(commons).received(others, self._decode_fence) if others else facts)
+            request.forms.receive(facts, (column,))
+            yield facts
 
     def _setup(self, connection: Connection, statements: set[Prepared]) -> list[Statement]:
         """Return what must precede some statements in their transaction."""
