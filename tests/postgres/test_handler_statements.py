@@ -6,7 +6,8 @@ import pytest
 import trio
 from postgres_server import url_of
 from postgres_setups import pgbouncer
-from sharded_nodes import node, run
+from sharded_nodes import node, run, sql
+from trio.testing import wait_all_tasks_blocked
 
 from somart import SomaError
 from somart.core.base import limits
@@ -44,6 +45,7 @@ cell Bank {
             |> map(a => a.balance + (accounts[a.partner]?.balance ?? 0))
     }
     on owned(owner: String) { accounts.values |> count(a => a.owner == owner) }
+    on paired(partner: Int) { accounts.values |> count(a => a.partner == partner) }
     on sparse(digit: String) {
         accounts.values |> filter(a => index_of("{a.partner}", digit) > 0) |> take(3) |> len()
     }
@@ -227,6 +229,41 @@ def test_concurrent_calls_share_equal_statements_and_what_statements_have_in_com
     results, texts, has_flags, send = [], {}, [], Connection.run
     monkeypatch.setattr(Connection, "run", recording)
     run(test)
+
+
+@pytest.mark.parametrize("has_pooler", [False, True])
+@pytest.mark.parametrize(("handler", "field"), [("owned", "owner"), ("paired", "partner")])
+def test_an_incomplete_index_affects_only_its_own_calls_of_a_round_trip(
+    bank, postgres_server, database_url, monkeypatch, has_pooler, handler, field
+):
+    async def call(node, name, argument):
+        results[name] = await node(name, argument)
+
+    async def test():
+        async with bank(url) as node:
+            await node("open", "ann", 2)
+            assert await node("owned", "ann") + await node("paired", 1) == 3
+            before = {name: reruns(node, name) for name in ("owned", "paired")}
+            change = f"update soma.indexes set next_key = '' where definition like '%{field}%'"
+            await wait_all_tasks_blocked()  # a busy worker would take the first call alone
+            is_due.append(f"{change} returning id")
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(call, node, "owned", "ann")
+                nursery.start_soon(call, node, "paired", 1)
+            assert results == {"owned": 2, "paired": 1}
+            assert [name for name in before if reruns(node, name) > before[name]] == [handler]
+
+    async def after_change(connection, *statements, **options):
+        if is_due and type(statements[-1]) is Execute:
+            assert sum(type(statement) is Execute for statement in statements) == 2
+            assert sql(database_url, is_due.pop())
+        return await send(connection, *statements, **options)
+
+    results, is_due, send = {}, [], Connection.run
+    monkeypatch.setattr(Connection, "run", after_change)
+    with pgbouncer(postgres_server) if has_pooler else nullcontext() as port:
+        url = url_of(database_url.rpartition("/")[2], port) if has_pooler else database_url
+        run(test)
 
 
 def test_rows_beyond_the_reach_of_a_statement_are_read_step_by_step(bank, monkeypatch):

@@ -22,7 +22,7 @@ from .facts import RangeFacts
 from .given import Call
 from .queries import Demand, Keys, QueryFetch
 from .rows import fetch_presence, fetch_row, value_of
-from .scopes import Parameters, Scope
+from .scopes import Output, Parameters, Scope
 from .sender import Forms
 
 Operand = Given | Sql
@@ -32,6 +32,7 @@ Case = tuple[Test, q.Clauses]
 
 _MOST_CASES = 16
 _NO_ITEMS = "null::bytea[]"
+_NO_OUTPUT = Output((NULL.text,), lambda *_: None)
 
 
 class Array(NamedTuple):
@@ -63,9 +64,10 @@ class StatementBuilder:
                 (self._array if term.op == r.QUERY else self._value)(at, scope)
         for at in range(len(self._call.sessions)):
             self._fetch_revocation(at)
-        if (output := self._root.output()) is None:
+        output, common = self._root.output(), frozenset(self._root.common)
+        if output is None and not common:
             return None
-        return Forms(output, self.parameters.types, frozenset(self._root.common), guard)
+        return Forms(output or _NO_OUTPUT, self.parameters.types, common, guard)
 
     def _fetch_revocation(self, at: int) -> None:
         key = self.parameters.add((REVOCATIONS, at), lambda call: call.sessions[at].encode())
