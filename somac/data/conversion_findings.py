@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from somart.core.migrations.history import Fence, conflict, held_back, readiness_obstacle
 from somart.core.model.migration_spec import ConversionSpec, MigrationSpec, stranding
-from somart.core.model.stored_types import StoredTypes, parse_type
+from somart.core.model.stored_types import StoredTypes, TypeName, parse_type
 from somart.core.schema.scale_changes import STOP
 from somart.core.schema.type_changes import MISNAMES, TypeChange, TypeChanges
 from somart.core.txn.cell import Cell
@@ -18,6 +18,7 @@ from .findings import (
     MigrationFinding,
     Versions,
     version_finding,
+    warning,
 )
 
 
@@ -63,6 +64,30 @@ def _pending_findings(
         if has_rules and migration.conversions and not migration.skip_rules:
             hint = f"{DEPENDS_ON_DATA} whether one does"
             yield MigrationFinding("adds", f"{title} stops if a row violates a rule", hint)
+
+
+def parsing_findings(versions: Versions) -> Iterator[MigrationFinding]:
+    """Warn of each new conversion that would parse the Strings of a slot whose `get` has not."""
+    old = versions.old
+    for cell in versions.spec.all_cells:
+        deployed = old.migrations.get(cell.soma_path, 0)
+        pending = (x for x in cell.soma_migrations or () if x.number > deployed)
+        for number, step in ((x.number, step) for x in pending for step in x.conversions):
+            slot = cell.soma_slots.get(step.source)
+            table = old.tables.get(slot.table if slot else f"{cell.soma_path}.{step.source}")
+            if table and _parses_strings(versions, parse_type(table.type).row, step):
+                yield warning(
+                    f"migration {number} of '{cell.soma_name}' reads a row of '{step.source}' that"
+                    ' is a String of JSON, such as "[1]", as a List or Map',
+                    "if the rows are Strings, declare the conversion's parameter as a `String`",
+                )
+
+
+def _parses_strings(versions: Versions, stored: TypeName, step: ConversionSpec) -> bool:
+    """See `RowTypes.read_row`."""
+    if step.kind or step.old != "Any" or not versions.old.types.keeps_strings(stored):
+        return False
+    return not versions.new.types.keeps_strings(parse_type(step.new))
 
 
 def hold_findings(cell: str, held: Sequence[MigrationSpec]) -> Iterator[MigrationFinding]:

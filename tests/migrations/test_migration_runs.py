@@ -10,6 +10,7 @@ import pytest
 import trio
 from migration_programs import NEW, OLD, corrected, new_user, old_user, one_quick, spec_of
 
+from somac.data.migration_check import compare
 from somart import App, SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base.editions import LATEST
@@ -306,6 +307,35 @@ def test_a_conversion_keeps_a_string_of_json_that_get_keeps(tmp_path, note):
     with opened(UNTYPED.replace("MIGRATION", steps), tmp_path) as app:
         finish(app)
         assert call(app, "read") == [note, [note]]
+
+
+@pytest.mark.parametrize(
+    ("before", "parameter", "after", "warns"),
+    [
+        ("Any", "Any", "List<Any>", True),
+        ("String", "Any", "List<Any>", True),
+        ("String", "String", "List<Any>", False),
+        ("Any", "Any", "Any", False),
+        ("List<Any>", "Any", "List<Any>", False),
+    ],
+)
+def test_the_plan_warns_if_a_conversion_would_see_other_rows_than_get(
+    tmp_path, before, parameter, after, warns
+):
+    def source(row, migration=""):
+        program = UNTYPED.replace("String, Any>", f"String, {row}>")
+        return program.replace("note: String", "note: Any").replace("MIGRATION", migration)
+
+    with opened(source(before), tmp_path) as app:
+        call(app, "put", [1] if "List" in before else "[1]")
+        old, (row, _) = app.spec, call(app, "read")
+    migration = f"migrate 1 {{ convert notes(old: {parameter}) {{ [old] }} }}"
+    with opened(source(after, migration), tmp_path) as app:
+        finish(app)
+        assert (call(app, "read")[0] != [row]) is warns
+        warnings = [x for x in compare(old, app.spec) if "String of JSON" in x.text]
+        assert [x.is_warning for x in warnings] == [True] * warns
+        assert not compare(app.spec, app.spec)
 
 
 def test_a_conversion_from_any_parses_a_row_of_json_for_a_typed_slot(tmp_path):

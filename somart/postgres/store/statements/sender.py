@@ -10,7 +10,7 @@ Without a pooler they also have one snapshot, so the first fetches the fences an
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from hashlib import sha256
 from itertools import chain
 from typing import NamedTuple
@@ -102,14 +102,15 @@ class Sender:
 
     async def _process(self, requests: list[Request]) -> None:
         groups = _equal_requests(requests)
-        results: Iterable[Facts | SomaError]
         try:  # the last request of a group has the latest time, by which more rows have expired
             results = await self._run_with_retry([group[-1] for group in groups])
         except SomaError as error:
-            results = [error] * len(groups)
-        for group, result in zip(groups, results, strict=True):
+            for request in requests:
+                request.done(error)
+            return
+        for group, facts in zip(groups, results, strict=True):
             for request in group:
-                request.done(result)
+                request.done(facts)
 
     async def _run_with_retry(self, requests: list[Request]) -> Iterator[Facts]:
         began = trio.current_time()
