@@ -141,7 +141,10 @@ class SlotReads:
         readable = query.readable(query.condition)
         keys = build.read(r.QUERY, detail, query.condition, readable, hides, needed)
         key = build.add(r.ITEM, None, keys)
-        row = self._listed_row(query, key) if part != "keys" or hides != build.false else key
+        is_sliced = part == "values" and _is_slice(query.steps)
+        tests = (build.add(r.AFTER, r.SLICED, key, skipped),) if is_sliced else ()
+        has_rows = part != "keys" or hides != build.false
+        row = build.under(tests, partial(self._listed_row, query, key)) if has_rows else key
         result: Symbol = Items(key if part == "keys" else row, (key,))
         for stage, args in query.stages:
             result = self._collections.call(stage.node, stage.method, (result, *args))
@@ -192,6 +195,11 @@ class SlotReads:
 
 def is_in_database(program: Program, slot: FoundSlot) -> bool:
     return is_shared_slot(program, slot[0], [prop.name for prop in slot[1].properties])
+
+
+def _is_slice(steps: Steps) -> bool:
+    """Return whether a query does nothing with the rows of its ranges but to take a later page."""
+    return [step.name for step in steps[q.head_length(steps) :]] == ["drop", "take"]
 
 
 def _before_maps(steps: Steps) -> Steps:

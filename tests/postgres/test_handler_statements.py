@@ -15,6 +15,7 @@ from somart.core.context.call_context import Identity
 from somart.postgres.store.connection import Connection, Execute, Prepare, Statement
 from somart.postgres.store.statements import expressions
 from somart.postgres.store.statements.sender import Sender
+from somart.postgres.store.statements.tables import FetchedRows
 
 pytestmark = pytest.mark.slow
 
@@ -46,6 +47,10 @@ cell Bank {
     }
     on owned(owner: String) { accounts.values |> count(a => a.owner == owner) }
     on paired(partner: Int) { accounts.values |> count(a => a.partner == partner) }
+    on later(skip: Int) {
+        let page = accounts.values |> sort_by("partner") |> drop(skip) |> take(2)
+        return page |> map(a => a.partner)
+    }
     on sparse(digit: String) {
         accounts.values |> filter(a => index_of("{a.partner}", digit) > 0) |> take(3) |> len()
     }
@@ -66,6 +71,21 @@ cell Bank {
 def bank(database_url, tmp_path):
     (tmp_path / "key").write_bytes(b"k" * 32)
     return lambda url=database_url: node([url], PROGRAM, key_file=tmp_path / "key")
+
+
+@pytest.fixture
+def sizes(monkeypatch):
+    """The bytes in the result of each round trip's last statement."""
+
+    async def measuring(connection, *statements, **options):
+        results = await send(connection, *statements, **options)
+        if type(statements[-1]) is Execute:
+            measured.append(len(results[-1][0][0]))
+        return results
+
+    measured, send = [], Connection.run
+    monkeypatch.setattr(Connection, "run", measuring)
+    return measured
 
 
 @pytest.fixture
@@ -151,7 +171,7 @@ def test_concurrent_misses_count_once(bank, sent):
     run(test)
 
 
-def test_no_row_is_fetched_twice_and_has_fetches_no_value(bank, monkeypatch):
+def test_no_row_is_fetched_twice_and_has_fetches_no_value(bank, sizes):
     async def test():
         async with bank() as node:
             await node("open", "ann" * 300, 2)
@@ -164,14 +184,24 @@ def test_no_row_is_fetched_twice_and_has_fetches_no_value(bank, monkeypatch):
             assert (owned, reruns(node, "owns")) == ([True, ["ann/a"]], 0)
             assert sizes[-1] < 1000
 
-    async def measuring(connection, *statements, **options):
-        results = await send(connection, *statements, **options)
-        if type(statements[-1]) is Execute:
-            sizes.append(len(results[-1][0][0]))
-        return results
+    run(test)
 
-    sizes, send = [], Connection.run
-    monkeypatch.setattr(Connection, "run", measuring)
+
+def test_a_page_fetches_the_rows_that_it_skips_only_after_a_miss(bank, sizes, monkeypatch):
+    async def pages(node):
+        for skip in range(-1, 12):
+            assert await node("later", skip) == list(range(-8, 2))[max(skip, 0) :][:2]
+
+    async def test():
+        async with bank() as node:
+            await node("open", "x" * 1000, 10)
+            await pages(node)
+            assert (len(sizes), reruns(node, "later")) == (13, 0)
+            assert 2000 < max(sizes) < 3500
+            monkeypatch.setattr(FetchedRows, "listing", lambda *_: None)
+            await pages(node)
+            assert (len(sizes), reruns(node, "later")) == (26, 1)
+
     run(test)
 
 

@@ -33,7 +33,11 @@ COMPARE = "compare"
 ITEM = "item"
 """Each item of a query or a List. Whatever depends on it is evaluated for all of them."""
 AFTER = "after"
-"""The test that an `ITEM` follows a number of others."""
+"""The test that an `ITEM` follows a number of others.
+
+With the detail `SLICED`, the others are needed too unless the query is a slice of a `Listing`.
+"""
+SLICED = "sliced"
 COLLECT = "collect"
 """The List of its first input where the second holds, over the `ITEM`s that are the rest."""
 

@@ -208,8 +208,7 @@ class Execution:
                 most = skip + taken
             case _:
                 return None
-        values = self._query.fetched_values(ranges, most)
-        return values and values[skip:]
+        return self._query.fetched_values(ranges, most, skip)
 
     # --- rows -------------------------------------------------------------------------------------
 

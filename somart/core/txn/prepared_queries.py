@@ -112,8 +112,8 @@ class PreparedQuery:
         at_once = self.table.remote and type(CURRENT.get()) is ReadOnlyTransaction
         return fetched(cursor.read, None if at_once and not self.has_limit else most)
 
-    def fetched_values(self, ranges: Ranges, most: int | None) -> list[Value] | None:
-        """Return the first values in ranges of the first route, or all, without a cursor.
+    def fetched_values(self, ranges: Ranges, most: int | None, skip: int = 0) -> list[Value] | None:
+        """Return the values `[skip:most]` in ranges of the first route, without a cursor.
 
         That is possible only for straight-line code, whose statement has listed their keys.
         """
@@ -128,7 +128,7 @@ class PreparedQuery:
                 return None
             keys = sorted(set(listing.keys), key=self.key_rank, reverse=self.plan.backwards)
             listing = Listing(keys, True)
-        values: list[Value] = rows.first_rows(listing, most or len(listing.keys) + 1)
+        values: list[Value] = rows.first_rows(listing, most or len(listing.keys) + 1, skip)
         return values
 
     def items(self, rows: Sequence[Row]) -> list[Value]:

@@ -133,9 +133,14 @@ class SlotSnapshot:
         """See `FetchedTable.listing`."""
         return None if self._fetched is None else self._fetched.listing(ranges, order)
 
-    def first_rows(self, listing: Listing, most: int) -> list[Value]:
-        """Return the first rows of a listing that the caller may read. A miss raises Unplanned."""
+    def first_rows(self, listing: Listing, most: int, skip: int) -> list[Value]:
+        """Return the rows `[skip:most]` of those that the caller may read. A miss raises Unplanned.
+
+        Unless policies must test them, the skipped rows need not have been fetched.
+        """
         keys, rows = listing.keys, list[Value]()
+        if skip and self._rows_for_caller() is self._rows:
+            rows, keys = self._transaction.counted(self._table, keys[:skip]), keys[skip:]
         while keys and (missing := most - len(rows)):
             page, keys = self._transaction.counted(self._table, keys[:missing]), keys[missing:]
             values = list(map(self._rows.get, page))
@@ -145,7 +150,7 @@ class SlotSnapshot:
         if len(rows) < most and not listing.is_complete:
             reader: Any = self._transaction.base
             reader.abandon()
-        return rows
+        return rows[skip:]
 
     def shows(self, stored: str) -> bool:
         """Return whether a row is known to exist for the caller, or policies do not apply."""

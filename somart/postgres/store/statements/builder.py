@@ -36,12 +36,13 @@ _NO_OUTPUT = Output((NULL.text,), lambda *_: None)
 
 
 class Array(NamedTuple):
-    """The items of a List or the keys of a query. See `Keys` for `is_exact`."""
+    """The items of a List or the keys of a query. See `Keys` for `is_exact` and `is_listed`."""
 
     text: str
     item: TypeName = ANY
     is_exact: bool = False
     is_single: bool = False
+    is_listed: bool = False
 
 
 class StatementBuilder:
@@ -201,7 +202,7 @@ class StatementBuilder:
         if at in terms.opaque or not scope.defines(terms.loops[at]) or (lookup and op != r.AFTER):
             return True
         if op == r.AFTER:
-            return self._follows(scope, *inputs) if outcome else True
+            return self._follows(scope, detail == r.SLICED, *inputs) if outcome else True
         if (op, detail) == (r.CALL, "=="):
             left, right = (self._sql(one, scope) for one in inputs)
             return f"{left} is {'not ' * outcome}distinct from {right}"
@@ -213,11 +214,16 @@ class StatementBuilder:
         default = self._terms[inputs[-1]] if (op, detail) == (r.CALL, "??") else unit
         return self._terms[right] == unit != default and default.op == r.CONSTANT
 
-    def _follows(self, scope: Scope, loop: int, skipped: int) -> Test:
+    def _follows(self, scope: Scope, is_sliced: bool, loop: int, skipped: int) -> Test:
+        def count(call: Call) -> int:
+            # After a miss the query may have no `Listing`, as while its rows are converted.
+            return 0 if is_sliced and call.reach > 1 else Given(skipped).of(call)
+
         keys = self._array(self._terms[loop].inputs[0], scope)
-        if keys.is_single or not keys.is_exact:
+        if keys.is_single or not (keys.is_listed if is_sliced else keys.is_exact):
             return True
-        number = self.parameters.number((r.AFTER, skipped), Given(skipped).of)
+        self.parameters.has_reach |= is_sliced
+        number = self.parameters.number((r.AFTER, skipped, is_sliced), count)
         return f"{scope.home(frozenset((loop,))).number} > {number}"
 
     # --- reads ------------------------------------------------------------------------------------
@@ -306,7 +312,8 @@ class StatementBuilder:
             keys += [fetch.scan()] if shape is None else fetch.keys(steps, selected, demand)
         is_exact = len(keys) == 1 and keys[0].is_exact
         array = scope.bind(" || ".join(one.array for one in keys) or _NO_ITEMS)
-        return Array(array, bound.declared.key, is_exact, is_exact and count[:2] == (r.CONSTANT, 1))
+        is_single = is_exact and count[:2] == (r.CONSTANT, 1)
+        return Array(array, bound.declared.key, is_exact, is_single, is_exact and keys[0].is_listed)
 
     def _cases(self, at: int, scope: Scope) -> list[Case]:
         """Return the clauses that a condition may have, each with the test for that."""

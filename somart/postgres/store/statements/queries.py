@@ -19,10 +19,14 @@ _SPARE_ROWS = 8
 
 
 class Keys(NamedTuple):
-    """An array of keys. If it `is_exact`, it has those of the query's items, in their order."""
+    """An array of keys. If it `is_exact`, it has those of the query's items, in their order.
+
+    If it `is_listed` too, it comes from an index, and straight-line code reads it as a `Listing`.
+    """
 
     array: str
     is_exact: bool = False
+    is_listed: bool = False
 
 
 class Demand(NamedTuple):
@@ -101,10 +105,11 @@ class QueryFetch:
         is_exact = is_exact and not route.backwards  # which leaves ties in the other order
         ranges = self._ranges(access, clause)
         limit = self._limit(demand, 0 if is_exact else _SPARE_ROWS)
+        is_listed = is_exact and access.index is not None
         if ranges.source and not backwards and _is_one_merge(plan, route, access):
-            return Keys(self._facts(access).merged(ranges, limit), is_exact)
+            return Keys(self._facts(access).merged(ranges, limit), is_exact, is_listed)
         keys = self._facts(access).page(ranges, limit, backwards)
-        return Keys(f"{keys}[:{self._most}]") if ranges.source else Keys(keys, is_exact)
+        return Keys(f"{keys}[:{self._most}]") if ranges.source else Keys(keys, is_exact, is_listed)
 
     def _limit(self, demand: Demand, spare: int) -> str:
         """Return the length of a page. With `spare` rows, it allows for rejected ones."""
