@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from somart.core.migrations.history import Fence, conflict, held_back, readiness_obstacle
+from somart.core.migrations.row_types import type_as_read
 from somart.core.model.migration_spec import ConversionSpec, MigrationSpec, stranding
-from somart.core.model.stored_types import StoredTypes, TypeName, parse_type
+from somart.core.model.stored_types import StoredTypes, parse_type
+from somart.core.schema.model import SLOT
 from somart.core.schema.scale_changes import STOP
 from somart.core.schema.type_changes import MISNAMES, TypeChange, TypeChanges
 from somart.core.txn.cell import Cell
@@ -67,27 +69,34 @@ def _pending_findings(
 
 
 def parsing_findings(versions: Versions) -> Iterator[MigrationFinding]:
-    """Warn of each new conversion that would parse the Strings of a slot whose `get` has not."""
-    old = versions.old
+    """Warn of each new conversion that would parse Strings which their slot has kept so far."""
+    types = versions.new.types
     for cell in versions.spec.all_cells:
-        deployed = old.migrations.get(cell.soma_path, 0)
+        deployed, keeping = versions.old.migrations.get(cell.soma_path, 0), _keeping(versions, cell)
         pending = (x for x in cell.soma_migrations or () if x.number > deployed)
         for number, step in ((x.number, step) for x in pending for step in x.conversions):
-            slot = cell.soma_slots.get(step.source)
-            table = old.tables.get(slot.table if slot else f"{cell.soma_path}.{step.source}")
-            if table and _parses_strings(versions, parse_type(table.type).row, step):
-                yield warning(
-                    f"migration {number} of '{cell.soma_name}' reads a row of '{step.source}' that"
-                    ' is a String of JSON, such as "[1]", as a List or Map',
-                    "if the rows are Strings, declare the conversion's parameter as a `String`",
-                )
+            for slot, declared in ((step.source, step.old), *step.inputs):
+                is_parsed = not types.keeps_strings(type_as_read(types, declared, step.new))
+                if slot in keeping and parse_type(declared).name == "Any" and is_parsed:
+                    yield warning(
+                        f"migration {number} of '{cell.soma_name}' reads a row of '{slot}' that"
+                        ' is a String of JSON, such as "[1]", as a List or Map',
+                        "if the rows are Strings, declare the conversion's parameter as a `String`",
+                    )
+            keeping.discard(step.target)
+            if types.keeps_strings(parse_type(step.new)):
+                keeping.add(step.target)
 
 
-def _parses_strings(versions: Versions, stored: TypeName, step: ConversionSpec) -> bool:
-    """See `RowTypes.read_row`."""
-    if step.kind or step.old != "Any" or not versions.old.types.keeps_strings(stored):
-        return False
-    return not versions.new.types.keeps_strings(parse_type(step.new))
+def _keeping(versions: Versions, cell: type[Cell]) -> set[str]:
+    """Return the deployed slots of a cell whose `get` leaves a String of JSON unchanged."""
+    old, names = versions.old, {slot.table: name for name, slot in cell.soma_slots.items()}
+    return {
+        names.get(path, path.rpartition(".")[2])
+        for path, table in old.tables.items()
+        if (table.kind, table.cell) == (SLOT, cell.soma_path)
+        and old.types.keeps_strings(parse_type(table.type).row)
+    }
 
 
 def hold_findings(cell: str, held: Sequence[MigrationSpec]) -> Iterator[MigrationFinding]:

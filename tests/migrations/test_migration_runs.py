@@ -313,6 +313,7 @@ def test_a_conversion_keeps_a_string_of_json_that_get_keeps(tmp_path, note):
     ("before", "parameter", "after", "warns"),
     [
         ("Any", "Any", "List<Any>", True),
+        ("Any", "Any?", "List<Any>", True),
         ("String", "Any", "List<Any>", True),
         ("String", "String", "List<Any>", False),
         ("Any", "Any", "Any", False),
@@ -336,6 +337,39 @@ def test_the_plan_warns_if_a_conversion_would_see_other_rows_than_get(
         warnings = [x for x in compare(old, app.spec) if "String of JSON" in x.text]
         assert [x.is_warning for x in warnings] == [True] * warns
         assert not compare(app.spec, app.spec)
+
+
+@pytest.mark.parametrize(
+    ("row", "steps"),
+    [
+        (
+            "String",
+            "convert a(old: String) into b { old }  drop a } migrate 2 { convert b(old: Any)",
+        ),
+        (
+            "Int",
+            'convert a(old: Int) into b { "[{old}]" }  drop a } migrate 2 { convert b(old: Any)',
+        ),
+    ],
+)
+def test_the_plan_follows_strings_through_earlier_conversions(tmp_path, row, steps):
+    before = f"""cell Shop {{
+        memory {{ a: Map<String, {row}> [persistent] }}
+        on put(row: {row}) {{ a.set("k", row) }}
+    }}"""
+    after = f"""cell Shop {{
+        memory {{ b: Map<String, List<Any>> [persistent] }}
+        on read() {{ b["k"] }}
+        migrate 1 {{ {steps} {{ [old] }} }}
+    }}"""
+    with opened(before, tmp_path) as app:
+        call(app, "put", 1 if row == "Int" else "[1]")
+        old = app.spec
+    with opened(after, tmp_path) as app:
+        finish(app)
+        assert call(app, "read") == [[1]]
+        (warning,) = (x for x in compare(old, app.spec) if "String of JSON" in x.text)
+        assert warning.text.startswith("migration 2 of 'Shop' reads a row of 'b'")
 
 
 def test_a_conversion_from_any_parses_a_row_of_json_for_a_typed_slot(tmp_path):

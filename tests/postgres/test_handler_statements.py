@@ -189,8 +189,8 @@ def test_no_row_is_fetched_twice_and_has_fetches_no_value(bank, sizes):
 
 def test_a_page_fetches_the_rows_that_it_skips_only_after_a_miss(bank, sizes, monkeypatch):
     async def pages(node):
-        for skip in range(-1, 12):
-            assert await node("later", skip) == list(range(-8, 2))[max(skip, 0) :][:2]
+        for skip in range(13):
+            assert await node("later", skip) == list(range(-8, 2))[skip:][:2]
 
     async def test():
         async with bank() as node:

@@ -37,13 +37,9 @@ class RowTypes:
         return unconstrained(self._types.checked, self._seen(stored, declared), slot, declared)
 
     def read_row(self, stored: Value, slot: str, declared: str, target: str = "Any") -> Value:
-        """Do what `read` does for a whole row, which `get` may have to parse first.
-
-        A conversion from `Any` also repairs the rows of a typed slot, so its `target` decides.
-        """
-        types, row = self.spec.types, parse_type(declared)
-        row = parse_type(target) if row.name == "Any" and types.keeps_strings(row) else row
-        return self.read(as_read(types, stored, row), slot, declared)
+        """Do what `read` does for a whole row, which `get` may have to parse first."""
+        row = type_as_read(self.spec.types, declared, target)
+        return self.read(as_read(self.spec.types, stored, row), slot, declared)
 
     def write(self, value: Value, slot: str, declared: str, sources: Sequence[Value]) -> Value:
         """Return a row as it is stored. It may keep the violations that it copies from `sources`.
@@ -106,6 +102,15 @@ class RowTypes:
         if any(type(part) not in (int, str) for part in found):
             raise SomaError(f"a key of slot '{slot}' consists of Strings and Ints")
         return escaped(encode_key(found) if type(key) is list else text(found[0]))
+
+
+def type_as_read(types: StoredTypes, declared: str, target: str) -> TypeName:
+    """Return the type that decides whether a conversion's row is parsed if it is a String of JSON.
+
+    A conversion from `Any` also repairs the rows of a typed slot, so its `target` decides.
+    """
+    row = parse_type(declared)
+    return parse_type(target) if row.name == "Any" and types.keeps_strings(row) else row
 
 
 def as_read(types: StoredTypes, stored: Value, declared: TypeName) -> Value:
