@@ -2,7 +2,7 @@
 
 Each fact names what it is about: a key comes with its row, and a range with its first entries or
 their number. So it is true of the snapshot however the key or the range was computed, and the
-results of handlers depend only on this module, `common.py`, `rows.py` and `reader.py`.
+results of handlers depend only on this module, `fences_and_flags.py`, `rows.py` and `reader.py`.
 """
 
 from __future__ import annotations

@@ -22,8 +22,8 @@ from ....core.base import limits
 from ....core.errors import SomaError
 from ..connection import Connection, DatabaseError, Execute, Pool, Prepare, Rows, Statement
 from ..fetcher import Batcher
-from .common import COMMON_TYPES, CommonFacts, common_columns, fence_decoder
 from .facts import Facts
+from .fences_and_flags import COMMON_TYPES, CommonFacts, common_columns, fence_decoder
 from .scopes import BIGINT, BYTEA, BYTEAS, INTS, Output, Subject
 
 CONNECTIONS = 2
