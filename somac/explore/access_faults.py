@@ -23,7 +23,7 @@ from ..resolve.policies import RowPolicy, policies_of, restricting
 from ..resolve.policy_gaps import Grant, PolicyGaps
 from ..resolve.rights import rights_of
 from .access_model import AccessModel, Call, Step
-from .program_state import scalars_in
+from .program_state import ModelWorld, scalars_in
 from .trace_step import with_names
 
 HIDDEN_ROW, SCOPED_QUERY, SELF_GRANT, LEAK = "hidden row", "scoped query", "self-grant", "leak"
@@ -53,6 +53,25 @@ class FaultDetector:
         self._checks, self._gaps = checks, gaps
         hiding = (x for x in policies_of(program) if x in restricting(program, x.slot))
         self._hiding = list({id(policy.slot): policy for policy in reversed([*hiding])}.values())
+
+    @property
+    def settings(self) -> object:
+        """The checks and gaps by name, with all that the detector asks about them."""
+        program, (grants, bypasses, copies, logins) = self._program, self._gaps
+
+        def name(body: Body) -> tuple[str, str]:
+            return body.cell.name, body.name
+
+        rights = rights_of(program)
+        return (
+            [(name(x.entry), x.read.slot.name, is_scoped_query(program, x)) for x in self._checks],
+            [rights.is_anonymous(check.entry) for check in self._checks],
+            [(name(x.entry), x.slot[1].name, x.policy.node.name) for x in grants],
+            [(x.is_unprotected, x.is_unconditional) for x in grants],
+            [(name(entry), name(bypass)) for entry, bypass in bypasses],
+            [(cell.name, slot.name) for cell, slot in copies],
+            [name(entry) for entry in logins],
+        )
 
     def faults(self, trace: Sequence[Step]) -> Iterator[Fault]:
         last = trace[-1]
@@ -96,15 +115,15 @@ class FaultDetector:
 
     def _if_revealed(self, step: Step, check: AbsenceCheck, policy: RowPolicy) -> str:
         """Describe the harmful difference that the hidden rows of one slot make, or return ""."""
-        model, state, call = self._model, step.before, step.call
+        model = self._model
         if rights_of(self._program).is_anonymous(check.entry):
-            revealed = model.step(state, call, as_system=True)
+            revealed = model.variation(step, as_system=True)
             if revealed.effects - step.effects:
                 return "it would commit changes that are now lost"
         else:
             # The other slots keep hiding their rows, so that only this one can be the cause.
             with model.revealing(_slot_of(policy)):
-                revealed = model.step(state, call)
+                revealed = model.variation(step)
         if revealed.error and revealed.error.kind in (FINAL, INTERNAL):
             return ""
         if any(denial.operation != READ for denial in revealed.denials):
@@ -150,7 +169,7 @@ class FaultDetector:
     def _leaks(self, trace: Sequence[Step]) -> Iterator[Fault]:
         step, model, caller = trace[-1], self._model, trace[-1].call.caller
         response = repr(step.response)
-        if not (_secrets(response) or "{" in response):
+        if not (_secrets(response) or "{" in response):  # `response_clues` has all such tests.
             return
         own, hidden = _own_rows(trace), dict[int, RowPolicy]()
         # A value that two calls have sent may have been published by the other one.
@@ -179,7 +198,7 @@ class FaultDetector:
         value = self._facts[row].entry.value
         if not (isinstance(value, dict) and repr(value) in repr(step.response)):
             return False
-        without = self._model.step(step.before - {row}, step.call)
+        without = self._model.variation(step, without=[row])
         return repr(value) not in repr(without.response)
 
     def _way(self, trace: Sequence[Step], value: object) -> str:
@@ -232,6 +251,15 @@ class FaultDetector:
             or is_named
             or any(is_generated(x) and not self._mentions(rows, x) for x in sent)
         )
+
+
+def response_clues(step: Step, world: ModelWorld) -> object:
+    """Return all that the search and the detector can tell from the response of a step."""
+    response = repr(step.response)
+    rows = (world.facts[row].entry.value for row in step.before if "{" in response)
+    quoted = sorted(filter(response.__contains__, (repr(x) for x in rows if isinstance(x, dict))))
+    is_empty, secrets = step.response is None, sorted(_secrets(response))
+    return step.is_rejected, is_empty, "{" in response, secrets, quoted
 
 
 def _is_unprivileged(trace: Sequence[Step]) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
@@ -71,9 +71,13 @@ class AccessModel:
     """One node that enforces the policies of a program."""
 
     def __init__(self, world: ModelWorld, program: Program) -> None:
-        self.world, self._times = world, _Background(world, program, False)
+        self.world, self.times = world, _Background(world, program, False)
         self._denials: list[Denial] = []
         self._denied: dict[object, tuple[State, int]] = {}
+        self.observer: Callable[[Step], None] = lambda _: None
+        """It gets the result of each `step`."""
+        self.varied: set[EntryPoint] = set()
+        """The handlers whose steps have been compared with a `variation`."""
         assert world.app.policies is not None
         world.app.policies.observer = self._denials.append
 
@@ -81,16 +85,26 @@ class AccessModel:
         """Return the steps that need no client."""
         self.world.load_state(state)
         steps = []
-        for action in self._times.all():
-            job, self._times.job = self._times.job, None
+        for action in self.times.all():
+            job, self.times.job = self.times.job, None
             call = Call(action.happening, SYSTEM)
             if job:
                 call = call._replace(caller=job.identity(self.world.app.spec.callers), job=job.runs)
             steps.append((call, action))
         return steps
 
-    def step(self, state: State, call: Call, as_system: bool = False) -> Step:
-        """Run a call. Even `as_system`, its request names its own caller."""
+    def step(self, state: State, call: Call) -> Step:
+        """Run a call."""
+        step = self._run(state, call, as_system=False)
+        self.observer(step)
+        return step
+
+    def variation(self, step: Step, as_system: bool = False, without: Collection[int] = ()) -> Step:
+        """Run a call again `without` some rows. Even `as_system`, its request names its caller."""
+        self.varied.update(filter(None, [step.call.entry]))
+        return self._run(step.before.difference(without), step.call, as_system)
+
+    def _run(self, state: State, call: Call, as_system: bool) -> Step:
         world, entry, responses, effects = self.world, call.entry, [None], set[str]()
 
         def invoke(entry: EntryPoint) -> Any:

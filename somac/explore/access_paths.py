@@ -13,6 +13,7 @@ from .access_faults import is_generated
 from .access_model import AccessModel, Call, Step
 from .actions import EntryPoint
 from .call_edits import inputs_of, with_inputs
+from .call_journal import CallJournal
 from .field_sampler import FieldSampler
 from .guard_search import GuardSearch
 from .input_values import IDS
@@ -26,8 +27,10 @@ SIGNUPS = 6
 class AccessPaths:
     """Runs a `GuardSearch`, and repeats what it finds on the model that detects faults."""
 
-    def __init__(self, node: trace_runner.NodeModel, model: AccessModel, rng: Random) -> None:
-        self._node, self._world, self._model = node, node.world, model
+    def __init__(
+        self, node: trace_runner.NodeModel, model: AccessModel, journal: CallJournal, rng: Random
+    ) -> None:
+        self._node, self._world, self._model, self._journal = node, node.world, model, journal
         self._sampler = FieldSampler(node.actions, rng, node.world.tested_roles)
         self.search = GuardSearch(node, self._sampler, rng, self._record)
         self._new: list[Visit] = []
@@ -77,6 +80,7 @@ class AccessPaths:
         ]
 
     def _record(self, start: Visit, step: trace_runner.Step) -> Visit | None:
+        self._journal.record_attempt(start.state, step)
         if step.state == start.state:
             return None
         visit = Visit(step.state, 0, start, step.event, start.depth + 1)

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing, suppress
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from decimal import Decimal
 from functools import partial
+from hashlib import sha256
 from itertools import cycle
 from random import Random
 from typing import Any, NamedTuple
@@ -15,23 +16,24 @@ from typing import Any, NamedTuple
 from somart.core.context.call_context import SYSTEM, Identity
 from somart.core.validation.mismatch import TypeMismatch
 
-from ..frontend import nodes as n
 from ..frontend.program import Program
 from ..manifest import Manifest
-from ..resolve import resolve
 from ..resolve.absence_checks import AbsenceCheck
 from ..resolve.policy_gaps import PolicyGaps
 from .access_faults import HIDDEN_ROW, SECRET_NUMBERS, SECRET_TEXT, Fault, FaultDetector
 from .access_model import AccessModel, Call, Step
 from .access_paths import AccessPaths
 from .actions import EntryPoint, tested_roles
+from .call_journal import CallJournal, RecordedCall, handler_name
 from .confirmation import Confirmation, unconfirmed_sentence
 from .explorer import ProgramExplorer
 from .field_sampler import FieldSampler
 from .program_state import State
+from .related_times import is_time
 from .search import SearchBudget
 from .search_schedule import ALONE
 from .slicing import Slicer
+from .timer_actions import keeps_job_keys
 from .trace_runner import NodeModel
 from .trace_step import TraceEvent
 
@@ -65,6 +67,17 @@ class Counterexample(NamedTuple):
     fault: Fault
 
 
+class SearchRecord(NamedTuple):
+    """The `calls` of a search, and a digest of the other `inputs` that it has taken from handlers.
+
+    The `varied` handlers have also run in ways that the calls do not include.
+    """
+
+    inputs: str
+    calls: list[RecordedCall]
+    varied: list[str]
+
+
 class AccessResults(NamedTuple):
     """One counterexample per kind of fault, policy and handler, worst and shortest first.
 
@@ -73,6 +86,7 @@ class AccessResults(NamedTuple):
 
     examples: list[Counterexample]
     idle: list[str]
+    record: SearchRecord | None = None
 
 
 def find_faults(
@@ -83,13 +97,39 @@ def find_faults(
     budget: SearchBudget,
 ) -> AccessResults:
     """Search for calls that pass one of the `checks` wrongly, or use one of the `gaps`."""
-    with closing(ProgramExplorer(program, manifest)) as explorer, explorer.model(ALONE, ()) as node:
+    with _started(program, manifest) as node:
         search = _Search(program, node, checks, gaps)
         search.run(budget)
         budget.pace.timed_out |= node.world.meter.timed_out
         runtime, access = Confirmation(program, manifest, node), AccessModel(node.world, program)
         examples = [_confirmed(example, runtime, access) for example in search.found.values()]
-    return AccessResults(sorted(examples, key=_rank), sorted({x.info.name for x in search.idle}))
+    idle = sorted({entry.info.name for entry in search.idle})
+    return AccessResults(sorted(examples, key=_rank), idle, search.record)
+
+
+def is_unaffected(
+    program: Program,
+    manifest: Manifest,
+    checks: Sequence[AbsenceCheck],
+    gaps: PolicyGaps,
+    earlier: SearchRecord,
+    edited: Collection[str],
+) -> bool:
+    """Return whether a search would run as an `earlier` one did, before handlers were `edited`.
+
+    The declarations, policies, jobs and timers must be the same.
+    """
+    if any(name in edited for name in earlier.varied):
+        return False
+    with _started(program, manifest) as node:
+        search = _Search(program, node, checks, gaps)
+        return search.inputs == earlier.inputs and search.journal.agrees_with(earlier.calls, edited)
+
+
+@contextmanager
+def _started(program: Program, manifest: Manifest) -> Iterator[NodeModel]:
+    with closing(ProgramExplorer(program, manifest)) as explorer, explorer.model(ALONE, ()) as node:
+        yield node
 
 
 def _confirmed(
@@ -132,10 +172,11 @@ class _Search:
         self._model, self._rng = AccessModel(actions.world, program), Random(0)
         self._detector = FaultDetector(program, self._model, checks, gaps)
         self._sampler = FieldSampler(actions, self._rng)
-        self._paths = AccessPaths(node, self._model, Random(0))
         checking = {check.entry.name for check in checks}
         readers = (x for x in self._readers() if gaps.may_leak or x.info.name in checking)
         self._entries = [*actions.entry_points, *readers]
+        self.journal = CallJournal(node, self._model, self._entries)
+        self._paths = AccessPaths(node, self._model, self.journal, Random(0))
         self._focuses = list(self._suspects(Slicer(program), checks))
         self._traces: list[list[Step]] = []
         """The earlier walks, each up to the first change by one of the handlers."""
@@ -148,6 +189,30 @@ class _Search:
         self._unwalked = set(actions.entry_points)
         self._committed: set[EntryPoint] = set()
         self.found: dict[tuple[str, int, str], Counterexample] = {}
+        inputs = [*self._value_sources(), keeps_job_keys(program), self._detector.settings]
+        self.inputs = sha256(repr(inputs).encode("utf-8", "surrogatepass")).hexdigest()
+
+    def _value_sources(self) -> Iterator[object]:
+        """Yield what the choice of calls depends on in the code of all handlers."""
+        stubs, hints = self._world.stubs, self._actions.values.hints
+        for name, hint in vars(hints).items():
+            # Only the searches for rules use the other strings, such as messages.
+            yield _in_order({*filter(is_time, hint)} if name == "literals" else hint)
+        yield stubs.words, stubs.results, stubs.bodies(None), self._model.times.settings
+        yield self._roles, self._world.untyped_claims
+        for entry in self._entries:
+            info = entry.info
+            yield entry.name, info.params, info.types, info.requests
+            yield info.access, info.private, info.changes, info.runs_as
+        yield [[list(map(handler_name, entries)) for entries in focus] for focus in self._focuses]
+
+    @property
+    def record(self) -> SearchRecord | None:
+        """What the search has done so far, or None if that is too much to keep."""
+        if self.journal.is_full:
+            return None
+        varied = sorted(map(handler_name, self._model.varied))
+        return SearchRecord(self.inputs, self.journal.calls, varied)
 
     @property
     def idle(self) -> set[EntryPoint]:
@@ -392,5 +457,7 @@ def _accepts(entry: EntryPoint, args: Sequence[object]) -> bool:
     return False
 
 
-def _nodes(program: Program) -> Iterator[n.Node]:
-    return (node for cell in program.live for node in resolve(program).written(cell))
+def _in_order(hint: object) -> object:
+    if isinstance(hint, dict):
+        return [(name, _in_order(value)) for name, value in hint.items()]
+    return sorted(hint) if isinstance(hint, set) else hint

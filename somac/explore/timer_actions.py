@@ -141,6 +141,11 @@ class TimeActions:
         return bool(self._blocks or self._state_timeouts)
 
     @property
+    def settings(self) -> object:
+        """What the actions depend on in the code of all handlers."""
+        return self._spans, self._waits_once, self.counts, self._reads_outcome
+
+    @property
     def once_per_start(self) -> list[str]:
         """The keys in the clock's table of the `after` blocks."""
         return [block.key for block in self._blocks if block.info.kind != "every"]

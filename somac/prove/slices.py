@@ -7,12 +7,14 @@ from dataclasses import replace
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.builtins import Effect
 from ..frontend.decimals import has_decimals
 from ..frontend.program import Program
 from ..frontend.source import Span
 from ..manifest import Manifest
 from ..resolve.bodies import Body
 from ..resolve.callgraph import call_graph
+from ..resolve.effects import effects_of
 from ..resolve.policies import policies_of
 from ..resolve.routes import START_HOOKS
 from . import terms as t
@@ -59,6 +61,25 @@ class CodeSlice:
             if other.start <= span.start and span.end <= other.end
         )
         return min(around, default=(0, None))[1]
+
+
+def handler_digests(program: Program) -> dict[str, str]:
+    """Return, by `Cell.handler`, a digest of the code that each handler may run."""
+    effects = effects_of(program)
+    bodies = [body for body in effects.graph.bodies if not body.is_test]
+    own = {}
+    for body in bodies:
+        code = body.handler or body.root
+        digits = [node.digits for node in walk(code) if isinstance(node, n.Float)]
+        own[id(body.root)] = digest_of(body.cell.name, code, digits)
+    digests: dict[str, str] = {}
+    for body in (body for body in bodies if body.kind == "handler"):
+        # A lambda that it calls may be written anywhere.
+        is_open = effects.summary(body) & Effect.INDIRECT_CALL
+        reached = bodies if is_open else effects.graph.reachable([body])
+        name = f"{body.cell.name}.{body.name}"
+        digests[name] = digest_of(digests.get(name), [own[id(x.root)] for x in reached])
+    return digests
 
 
 class ProgramSlice(CodeSlice):

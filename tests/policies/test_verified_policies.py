@@ -223,7 +223,7 @@ def test_a_proof_does_not_rest_on_finding_no_check(tmp_path, monkeypatch, body):
     program, manifest = loaded(write(tmp_path, {"it": body}, act))
     assert "W129" in [x.code for x in check(program, manifest)]
     monkeypatch.setattr("somac.reports.policy_verdicts.absence_checks", lambda _: [])
-    monkeypatch.setattr("somac.reports.policy_verdicts.find_faults", lambda *_: ([], []))
+    monkeypatch.setattr("somac.reports.policy_verdicts.find_faults", lambda *_: ([], [], None))
     results = policy_verdicts(program, manifest).results
     assert [finding.verdict for finding, _ in results] == ["enforced", "proved", "proved"]
 
@@ -265,7 +265,7 @@ def test_only_a_required_policy_proof_has_unlimited_effort(tmp_path, monkeypatch
         return original(prover, properties, effort, allowance)
 
     monkeypatch.setattr(Prover, "prove", recording)
-    monkeypatch.setattr("somac.reports.policy_verdicts.find_faults", lambda *_: ([], []))
+    monkeypatch.setattr("somac.reports.policy_verdicts.find_faults", lambda *_: ([], [], None))
     path = write(tmp_path, {"it": DEFEATED["absent"]}, 'rule "unrelated" for n in plans { n > 0 }')
     path.write_text(path.read_text().replace('"own notes"', f'"own notes" {mark}'))
     policy_verdicts(*loaded(path))

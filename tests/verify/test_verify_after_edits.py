@@ -84,6 +84,7 @@ def short_searches_on_one_core():
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("somac.explore.explore", of_rules)
         patch.setattr("somac.reports.policy_verdicts.find_faults", of_policies)
+        patch.setattr("somac.reports.policy_search_cache.find_faults", of_policies)
         patch.setattr(workers, "WORKERS", 1)
         yield
 
@@ -157,7 +158,7 @@ def test_loose_types_in_the_manifest_end_a_cached_proof(warm):
 def test_an_edit_of_a_query_needs_no_solver_and_no_search(warm, first_run, monkeypatch):
     monkeypatch.delattr(Solver, "_send")
     monkeypatch.delattr(GuidedSearch, "run")
-    monkeypatch.delattr("somac.reports.policy_verdicts.find_faults")
+    monkeypatch.delattr("somac.reports.policy_search_cache.find_faults")
     assert verified(SHOP.replace("{ 1 }", "{ [1] }"), warm)[0] == first_run[0]
 
 
