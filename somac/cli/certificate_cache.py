@@ -7,6 +7,7 @@ from typing import Any
 
 from ..frontend.program import Program
 from ..manifest import Manifest
+from ..resolve.effects import reads_files_or_variables
 from ..resolve.python_modules import own_files
 from .result_cache import Digests, digests_read, load_cached, solver_fingerprint, store_with_digests
 
@@ -19,9 +20,13 @@ def cached_verdicts(path: str, program: Program, manifest: Manifest) -> dict[str
     return None
 
 
-def store_verdicts(path: str, program: Program, manifest: Manifest, found: dict[str, Any]) -> None:
+def store_verdicts(
+    path: str, program: Program, manifest: Manifest, summary: dict[str, Any]
+) -> None:
     """Save a summary under the sources as they were read, since a proof can drop a check."""
-    entry = [_inputs(program, manifest), found]
+    if reads_files_or_variables(program):  # The verdicts of its searches depend on them.
+        return
+    entry = [_inputs(program, manifest), summary]
     store_with_digests(str(Path(path).resolve()), _form(), {}, entry, whole=True)
 
 

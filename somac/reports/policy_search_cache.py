@@ -10,7 +10,6 @@ import zlib
 from base64 import b64decode, b64encode
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from typing import Any
 
 from somart.core.errors import SomaError
 from somart.core.storage.value_codec import decode, encode
@@ -50,14 +49,17 @@ def cached_search(
     with suppress(*_DAMAGED):
         if entry is not None:
             edited = {name for name, _ in digests.items() - dict(entry["handlers"]).items()}
-            if is_unaffected(program, manifest, checks, gaps, _decoded(entry), edited):
+            record, idle = _decoded(entry["search"])
+            if is_unaffected(program, manifest, checks, gaps, record, edited):
                 if edited:
                     cache.store(key, entry | {"handlers": digests})
-                return AccessResults([], entry["idle"])
+                return AccessResults([], idle)
     results = find_faults(program, manifest, checks, gaps, budget)
     if results.record and not (results.examples or budget.pace.timed_out):
         with suppress(SomaError):  # An argument cannot be stored.
-            cache.store(key, _encoded(results.record) | {"handlers": digests, "idle": results.idle})
+            cache.store(
+                key, {"search": _encoded(results.record, results.idle), "handlers": digests}
+            )
     return results
 
 
@@ -67,12 +69,12 @@ def _background(program: Program) -> Iterator[Body]:
     yield from (x for job in job_calls(program) for x in (job.callee, job.done, job.failed) if x)
 
 
-def _encoded(record: SearchRecord) -> dict[str, Any]:
-    _, text = encode([list(call) for call in record.calls])
-    calls = b64encode(zlib.compress(text.encode())).decode()
-    return {"inputs": record.inputs, "calls": calls, "varied": record.varied}
+def _encoded(record: SearchRecord, idle: list[str]) -> str:
+    """Return a search as a compressed string, whose checksum also reveals damage."""
+    _, text = encode([record.inputs, [list(call) for call in record.calls], record.varied, idle])
+    return b64encode(zlib.compress(text.encode())).decode()
 
 
-def _decoded(entry: dict[str, Any]) -> SearchRecord:
-    calls = decode("json", zlib.decompress(b64decode(entry["calls"])).decode())
-    return SearchRecord(entry["inputs"], [RecordedCall(*call) for call in calls], entry["varied"])
+def _decoded(search: str) -> tuple[SearchRecord, list[str]]:
+    inputs, calls, varied, idle = decode("json", zlib.decompress(b64decode(search)).decode())
+    return SearchRecord(inputs, [RecordedCall(*call) for call in calls], varied), idle

@@ -22,6 +22,7 @@ from ..manifest import Manifest
 from ..prove.digests import digest_of
 from ..prove.slices import ProgramSlice
 from ..resolve.callgraph import call_graph
+from ..resolve.effects import reads_files_or_variables
 from ..resolve.python_modules import find_module, folder_of, own_files, python_calls
 from ..verify.data_rules import ClientCall
 from ..verify.model_cache import ModelCache
@@ -43,8 +44,10 @@ class SearchCache:
         slices: Sequence[ProgramSlice],
         cache: ModelCache | None,
     ) -> None:
-        self._cache = ModelCache() if cache is None else cache
-        inputs, self._literals = search_inputs(program, manifest), search_literals(program)
+        self._cache = ModelCache() if cache is None or reads_files_or_variables(program) else cache
+        tests = [body.root for body in call_graph(program).bodies if body.is_test]
+        inputs = digest_of(tests, search_inputs(program, manifest))
+        self._literals = search_literals(program)
         self._slices = {name: part for part in slices for name in sorted(part.names)}
         self._keys = {x: f"search {part.digest} {inputs} {x}" for x, part in self._slices.items()}
         entries = {name: self._cache.results.get(key) for name, key in self._keys.items()}
@@ -113,9 +116,8 @@ class SearchCache:
 
 
 def search_inputs(program: Program, manifest: Manifest) -> str:
-    """Return a digest of what a search depends on, apart from its code and its literals."""
-    tests = [body.root for body in call_graph(program).bodies if body.is_test]
-    return digest_of(tests, replace(manifest, source=None), _python_code(program))
+    """Return a digest of what a search depends on, apart from the program's Soma code."""
+    return digest_of(replace(manifest, source=None), _python_code(program))
 
 
 def search_literals(program: Program) -> str:

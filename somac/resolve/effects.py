@@ -57,6 +57,13 @@ def has_external_calls(program: Program) -> bool:
     return any(is_outside(one) or effects.own(one, external) for one in effects.resolution.bodies())
 
 
+def reads_files_or_variables(program: Program) -> bool:
+    """Return whether the program reads files or environment variables, as a search of it does."""
+    effects = effects_of(program)
+    reads = effects.in_bodies(effects.graph.bodies, Effect.READ_FILE | Effect.ENVIRONMENT)
+    return any(read.effects & Effect.READ_FILE or read.name == "env" for read in reads)
+
+
 def call_effects(builtin: Builtin, args: tuple[n.Expr, ...]) -> Effect:
     """Return the effects of calling a builtin with these arguments."""
     method = literal_string(args[0]) if builtin.name == "http_request" and args else None

@@ -9,6 +9,7 @@ import pytest
 from somac.cli import result_cache, verify
 from somac.cli.check import check_program
 from somac.cli.verify import Wanted, verify_files
+from somac.explore import SearchBudget
 
 PROGRAM = 'cell A { state m { a -> b } on f(id: String) { transition(id, "b") } }'
 
@@ -105,3 +106,31 @@ def test_the_search_follows_the_current_test_files(program, capsys) -> None:
     assert "the search skips tests/" in capsys.readouterr().err
     Path("tests/add.cell").write_text('test "t" { add(sha256("tea")) }')
     assert verify_files(["app.cell"], Wanted()) == 1
+
+
+CARDS = """cell Cards {
+    memory { notes: Map<String, String> [persistent]  sizes: Map<String, Int> [persistent] }
+    rule "short" for size in sizes { size < 4 }
+    policy "own notes" for (user, note) in notes { user == caller.user }
+    on add(req: Request, text: String) [POST "/notes", user] { notes.set(req.user, text) }
+    on measure() [POST "/sizes"] { sizes.set("mode", len(MODE)) }
+    on card(user: String) [GET "/cards/{user}", user, bypass_policies] {
+        if MODE == "open" { notes[user] } else { () }
+    }
+}"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("mode", ['(env("CARD_MODE") ?? "")', 'to_string(read_file("mode.txt"))'])
+def test_no_search_that_reads_a_file_or_a_variable_is_cached(mode, program, monkeypatch, capsys):
+    def verified(value):
+        monkeypatch.setenv("CARD_MODE", value)
+        program.with_name("mode.txt").write_text(value, "utf-8")
+        code = verify_files(["app.cell"], Wanted(full=True))
+        return code, "data from a hidden row" in capsys.readouterr().out
+
+    monkeypatch.setattr("somac.reports.policy_verdicts.SearchBudget", lambda: SearchBudget(0.3))
+    program.with_name("soma.toml").write_text('[package]\nname = "a"\nedition = "2028"\n', "utf-8")
+    program.write_text(CARDS.replace("MODE", mode), "utf-8")
+    assert verified("off") == (0, False)
+    assert verified("open") == (1, True)

@@ -68,6 +68,7 @@ REUSED = {
     "response": ('"renamed"', '"renamed as {id}"'),
     "response after a job": ('"unmarked"', '"removed"'),
     "variable": ('"renamed"', 'let result = "renamed"\n result'),
+    "test": ("cell Notes {", 'test "it" { assert "x" != "y" }\ncell Notes {'),
     "query": ("len(note.text)", "len(note.owner)"),
 }
 REPEATED = {
@@ -163,7 +164,7 @@ def test_a_handler_that_has_run_with_revealed_rows_is_searched_again():
     assert not is_reused(source.replace('"open"', '"free"'), cache, first)
 
 
-@pytest.mark.parametrize("damage", [{"calls": "AAAA"}, {"calls": 1}, {"handlers": None}])
+@pytest.mark.parametrize("damage", [{"search": "AAAA"}, {"search": 1}, {"handlers": None}])
 def test_a_damaged_entry_is_replaced(damage, warm, first_search):
     [(key, entry)] = warm.results.items()
     warm.results[key] = entry | damage
