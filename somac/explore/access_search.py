@@ -208,8 +208,8 @@ class _Search:
 
     @property
     def record(self) -> SearchRecord | None:
-        """What the search has done so far, or None if that is too much to keep."""
-        if self.journal.is_full:
+        """What the search has done so far, or None if it could not record all of it."""
+        if not self.journal.is_complete:
             return None
         varied = sorted(map(handler_name, self._model.varied))
         return SearchRecord(self.inputs, self.journal.calls, varied)

@@ -6,7 +6,7 @@ search would make the same calls and have the same result.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from hashlib import sha256
 from typing import Any, NamedTuple
 
@@ -57,33 +57,36 @@ class CallJournal:
         self._origins: dict[State, int] = {node.start: START}
         self._fact_digests: list[int] = []
         self.calls: list[RecordedCall] = []
+        self.is_complete = True
+        """Whether every step so far has been recorded."""
         model.observer = self._record_step
-
-    @property
-    def is_full(self) -> bool:
-        """Whether calls are no longer recorded."""
-        return len(self.calls) >= CALLS_MAX
 
     def _record_step(self, step: Step) -> None:
         event, caller, entry, _ = step.call
         if entry is None:  # Only its state is needed, because any edit of it ends the reuse.
-            self._record(step.before, step.after, _BACKGROUND, [_digest(step.call)], None, ())
+            self._record(step.before, step.after, _BACKGROUND, [_digest(step.call)], None, tuple)
             return
+
+        def clues() -> object:
+            return step.denials, sorted(step.effects), response_clues(step, self._world)
+
         identity = None if caller is SYSTEM else [caller.user, [*caller.roles], caller.claims]
         inputs = [event.cell, event.handler, [*event.args], identity]
-        clues = step.denials, sorted(step.effects), response_clues(step, self._world)
         self._record(step.before, step.after, _CLIENT, inputs, entry, clues)
 
     def record_attempt(self, state: State, step: trace_runner.Step) -> None:
         """Record a call of the guard search, which has just run."""
         event, guards = step.event, self._world.guard_log.guards
+
+        def clues() -> object:
+            return event.draws, [
+                (site, _without_slot(guard) if guard[0] == LOOKUP else guard)
+                for site, guard in guards.items()
+            ]
+
         inputs = [event.cell, event.handler, [*event.args], event.user, [*event.script]]
-        conditions = [
-            (site, _without_slot(guard)) if guard[0] == LOOKUP else (site, guard)
-            for site, guard in guards.items()
-        ]
         entry = self._entries[event.cell, event.handler]
-        self._record(state, step.state, _ATTEMPT, inputs, entry, (event.draws, conditions))
+        self._record(state, step.state, _ATTEMPT, inputs, entry, clues)
 
     def _record(
         self,
@@ -92,14 +95,19 @@ class CallJournal:
         kind: str,
         inputs: list[Any],
         entry: EntryPoint | None,
-        clues: object,
+        clues: Callable[[], object],
     ) -> None:
-        if self.is_full:
+        self.is_complete &= len(self.calls) < CALLS_MAX
+        if not self.is_complete:
             return
         # The order of the writes decides the numbers of new facts, by which the search sorts rows.
         written = self._world.written if entry and after != before else ()
         keys = [(table.name, key) for (table, key), _ in written]
-        outcome = _digest(inputs, self._contents(before), self._contents(after), keys, clues)
+        try:
+            outcome = _digest(inputs, self._contents(before), self._contents(after), keys, clues())
+        except (ValueError, RecursionError):  # A value is too long or too deep to print.
+            self.is_complete = False
+            return
         name = handler_name(entry) if entry else ""
         self.calls.append(RecordedCall(self._origins[before], kind, name, inputs, outcome))
         self._origins.setdefault(after, len(self.calls) - 1)
@@ -117,7 +125,7 @@ class CallJournal:
         states = {START: self._node.start}
         for at in sorted(_with_origins(earlier, edited)):
             after = self._repeat(states[earlier[at].origin], earlier[at])
-            if after is None or self._world.meter.timed_out:
+            if after is None or self._world.meter.timed_out or not self.is_complete:
                 return False
             if self.calls[-1].outcome != earlier[at].outcome:
                 return False
@@ -131,16 +139,14 @@ class CallJournal:
             call = next((call for call in calls if [_digest(call)] == recorded.inputs), None)
             return call and self._model.step(state, call).after
         cell, handler, args, caller, *script = recorded.inputs
-        event = TraceEvent("", cell, handler, tuple(args))
+        entry = self._entries[cell, handler]
         if recorded.kind == _CLIENT:
             identity = SYSTEM if caller is None else Identity(*caller)
-            return self._model.step(
-                state, Call(event, identity, self._entries[cell, handler])
-            ).after
-        action = self._entries[cell, handler].called(self._world, args, caller)
-        step = self._node.step(state, 0, action, tuple(*script))
+            event = TraceEvent("", cell, handler, tuple(args))
+            return self._model.step(state, Call(event, identity, entry)).after
+        step = self._node.step(state, 0, entry.called(self._world, args, caller), tuple(*script))
         self.record_attempt(state, step)
-        return step.state  # type: ignore[no-any-return]
+        return self._node.facts(step.state, 0)
 
 
 def _with_origins(calls: Sequence[RecordedCall], handlers: Collection[str]) -> Iterator[int]:
