@@ -180,8 +180,11 @@ def test_a_search_with_too_many_calls_is_not_cached(monkeypatch):
 
 def test_a_number_that_is_too_long_to_print_does_not_end_the_search():
     huge = "{ on _huge() { reduce(range(0, 14), 10, (n, _) => n * n) }"
-    source = NOTES.replace("Notes {", f"Notes {huge}").replace("note.text != text", "_huge() > id")
-    assert not cached_search(*arguments(source), ModelCache()).examples
+    source = NOTES.replace("Notes {", f"Notes {huge}").replace(
+        "note.text != text", "[_huge()] != [id]"
+    )
+    assert not cached_search(*arguments(source), cache := ModelCache()).examples
+    assert not cache.results
 
 
 MUTATIONS = {
