@@ -2,6 +2,7 @@
 
 import json
 import re
+import sys
 from random import Random
 
 import pytest
@@ -178,6 +179,16 @@ def test_a_search_with_too_many_calls_is_not_cached(monkeypatch):
     assert not cache.results
 
 
+@pytest.fixture
+def limited_digits():
+    """Restores Python's limit on printed digits, which an earlier command may have lifted."""
+    before = sys.get_int_max_str_digits()
+    sys.set_int_max_str_digits(sys.int_info.default_max_str_digits)
+    yield
+    sys.set_int_max_str_digits(before)
+
+
+@pytest.mark.usefixtures("limited_digits")
 def test_a_number_that_is_too_long_to_print_does_not_end_the_search():
     huge = "{ on _huge() { reduce(range(0, 14), 10, (n, _) => n * n) }"
     source = NOTES.replace("Notes {", f"Notes {huge}").replace(

@@ -146,8 +146,8 @@ def test_a_policy_fault_needs_the_same_outcomes_on_a_node(monkeypatch):
     assert verdict() == ("violated", False)
     step = AccessModel.step
 
-    def without_last_write(self, state, call, as_system=False):
-        result = step(self, state, call, as_system)
+    def without_last_write(self, state, call):
+        result = step(self, state, call)
         return result._replace(after=state) if self.world.work_log is not None else result
 
     monkeypatch.setattr(AccessModel, "step", without_last_write)
