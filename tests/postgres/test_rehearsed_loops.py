@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import ExitStack
+from math import inf
 from random import Random
 
 import pytest
@@ -21,6 +22,7 @@ from somart.postgres.store.reader import PostgresPreview
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("stepwise")]
 
 ANN = Identity("ann")
+REHEARSAL_SECONDS = limits.REHEARSAL_SECONDS  # before `untimed` lifts it
 NO_ORDER = "error", "require failed: no order 99: constraint violated"
 SHIP = "for id in ids { _ship(id) }"
 DEPTHS = {  # with the round trips for 20 items on a cold node
@@ -72,6 +74,17 @@ async def call(depot_node, handler, ids):
     except SomaError as error:
         result = "error", str(error)
     return result, metrics[name].round_trips - before[0], metrics[name].rows_read - before[1]
+
+
+@pytest.fixture(autouse=True)
+def untimed(monkeypatch):
+    """Keeps the speed of the machine out of the round trips.
+
+    A slow run would reserve smaller blocks of ids, and a garbage collection could use up the CPU
+    time of the rehearsals.
+    """
+    monkeypatch.setattr(limits, "POSTGRES_ID_SECONDS", inf)
+    monkeypatch.setattr(limits, "REHEARSAL_SECONDS", inf)
 
 
 @pytest.fixture
@@ -146,6 +159,7 @@ def test_rehearsals_start_over_a_few_times_if_they_mislead(database_url, rehears
 
 
 def test_a_rehearsal_that_computes_for_long_is_abandoned(database_url, rehearsals, monkeypatch):
+    monkeypatch.setattr(limits, "REHEARSAL_SECONDS", REHEARSAL_SECONDS)
     body = "for id in ids { for n in range(0, id) { id % 2 }\n _ship(_oldest(id) + 99) }"
 
     async def test():
@@ -217,6 +231,7 @@ def observe(server, databases, seed, capsys, reads_ahead):
                     depot_node, lambda row, share=share: Random(repr(row[1])).random() < share
                 )
                 randomness.generator.seed(n)
+                randomness._FOR_REHEARSALS.seed(1000 + n)  # they must not guess the real draws
                 result, waits, rows = await call(depot_node, f"h{n}", ids)
                 costs.append((waits, rows))
                 drawn = randomness.generator.random(), next(job_ids)
