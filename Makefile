@@ -1,8 +1,12 @@
 # Everything is made from a clone with Python 3.11 or newer and nothing else.
 PYTHON ?= python3
+# It only makes the venv. To scripts and benchmarks, the same name means a Python with packages.
+unexport PYTHON
 VENV ?= .venv
 BIN := $(VENV)/bin
 READY := $(VENV)/.ready
+# SHARD=1/3 runs a third of the test files.
+PYTEST = $(BIN)/python -m pytest -n auto --dist worksteal $(if $(SHARD),--shard $(SHARD))
 
 # The sizes of the campaigns of `make soak`: see docs/contributing/soak.md.
 SECONDS ?= 600
@@ -22,10 +26,10 @@ part = $(shell echo $$(( ($(2) + $(1) - 1) / $(1) )))
 SEED := $(shell date +%s)
 
 .DEFAULT_GOAL := help
-.PHONY: help venv lock demo quick test lint bench soak docs clean
+.PHONY: help venv lock demo quick test test-slow durations lint bench soak docs clean
 
 help: ## show this list
-	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  make %-7s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-9s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 venv: $(READY) ## make .venv with the compiler, the runtime and all tools
 
@@ -46,28 +50,38 @@ demo: $(READY) ## check, verify, build, kill -9, and the paper's six phases on t
 	PATH="$(abspath $(BIN)):$$PATH" $(BIN)/python examples/demo.py
 
 quick: $(READY) ## run three cases of each fast test, or all fast cases of TESTS=tests/check
-	$(BIN)/python -m pytest -n auto --dist worksteal --quick $(or $(TESTS),--cases 3)
+	$(PYTEST) --quick $(or $(TESTS),--cases 3)
 
-test: $(READY) ## run all tests, those of TESTS=tests/cluster, or the part SHARD=1/3
-	$(BIN)/python -m pytest -n auto --dist worksteal $(TESTS) $(if $(SHARD),--shard $(SHARD))
+test: $(READY) ## run all but the costliest tests, or all those of TESTS=tests/cluster
+	$(PYTEST) $(or $(TESTS),--part main)
+
+test-slow: $(READY) ## run the tests that `make test` leaves out
+	$(PYTEST) --part slow $(TESTS)
+
+durations: $(READY) ## run all tests, or those of TESTS, and record their cost in tests/durations.txt
+	$(PYTEST) --record-durations $(TESTS)
 
 lint: $(READY) ## check formatting, style, types and layers
 	$(BIN)/black --check --quiet .
 	$(BIN)/ruff check --quiet .
+	$(BIN)/python tests/project/plain_lines.py somac somart tests bench examples docs
 	$(BIN)/mypy
 	$(BIN)/lint-imports --no-cache
 
 bench: $(READY) ## measure code, storage, serving, proofs and clusters against their peers
 	$(BIN)/python bench/run.py
 	$(BIN)/python bench/verifying.py --large
+	$(BIN)/python bench/verify_loop.py
 	$(BIN)/python bench/exploring.py
 	$(BIN)/python bench/histories.py
 	$(BIN)/python bench/crowd.py
 	$(BIN)/python bench/request_work.py
 	$(BIN)/python bench/typed_route.py
 	$(BIN)/python bench/conduit/run.py
+	$(BIN)/python bench/notes/run.py
 	$(BIN)/python bench/helpdesk/run.py
 	$(BIN)/python bench/reports/run.py
+	$(BIN)/python bench/search/run.py
 	$(BIN)/python bench/bus.py 3
 	$(BIN)/python bench/cluster.py
 	$(BIN)/python bench/tpcc/run.py --target soma-plain,soma-1,soma-3 --clients 64
@@ -90,6 +104,7 @@ soak: $(READY) ## run the long campaigns of fuzzers, simulations and faults
 	$(BIN)/python tests/soak/kill_campaign.py $(KILLS)
 	$(BIN)/python tests/soak/simulate_campaign.py $(SEEDS)
 	$(BIN)/python tests/soak/simulate_campaign.py ring $(RUNS)
+	$(BIN)/python tests/soak/simulate_campaign.py listings $(RUNS)
 	$(BIN)/python tests/soak/simulate_campaign.py strong $(RUNS)
 	$(BIN)/python tests/soak/simulate_campaign.py ticks $(RUNS)
 	$(BIN)/python tests/soak/simulate_campaign.py payments $(RUNS)
@@ -122,6 +137,7 @@ soak: $(READY) ## run the long campaigns of fuzzers, simulations and faults
 	TEST_FORK=0 TEST_SEED=$(SEED) TEST_FACTOR=$(FACTOR) $(BIN)/python -m pytest -n auto --dist worksteal -m soak
 	$(BIN)/python tests/soak/overload.py 30
 	$(BIN)/python tests/soak/overload.py 30 --postgres
+	$(BIN)/python tests/soak/on_call_drill.py
 	$(BIN)/python tests/soak/members_at_scale.py
 	TEST_FORK=0 TEST_SEED=$(SEED) PYTHONPATH=tests/soak $(BIN)/python -m pytest -p more_examples --examples-factor $(FACTOR)
 

@@ -19,9 +19,10 @@ import trio
 
 from somac.cli.compile_cache import load_compiled
 from somart import App
-from somart.core.http.access_log import ServerLog
-from somart.core.http.application import Site, SiteOptions, served_cell
+from somart.core.http.application import SiteOptions, served_cell
 from somart.core.http.message import Request
+from somart.core.operations.access_log import ServerLog
+from somart.core.operations.site import Site
 from somart.core.txn.transaction import drive
 
 HERE = Path(__file__).resolve().parent

@@ -51,7 +51,7 @@ def soma(problem: str) -> tuple[float, float, float]:
     assert program is not None
     place = ProgramExplorer(with_rules(program, manifest)[0], manifest)
     begin = time.thread_time()
-    found = place.walk(SearchBudget(seconds=2, states=10**9), count=4)
+    found = place.search_exhaustively(SearchBudget(seconds=2, states=10**9), count=4)
     seconds = time.thread_time() - begin
     place.world.close()
     return bug, found.calls / seconds, found.states / seconds

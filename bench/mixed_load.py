@@ -4,33 +4,83 @@ import asyncio
 import re
 import time
 from contextlib import suppress
+from functools import reduce
+from itertools import chain
+from operator import add
+from pathlib import Path
+from random import Random
+from typing import NamedTuple
 
 from request_costs import cpu_seconds, print_row
 
 CLIENTS = 32
 BATCH = 250
 """The services take turns after this many requests, so that noise affects all alike."""
+ONE_CLIENT, POISSON, SATURATED = LOADS = "One client", "A third of capacity", "Saturated"
+
+
+class Turn(NamedTuple):
+    """What some requests have taken, in seconds: CPU time, elapsed time, and each one's latency."""
+
+    node: float
+    database: float
+    seconds: float
+    latencies: list[float]
+    bodies: list[bytes]
+
+
+async def _exchange(link, request):
+    """Return the body and the seconds of a response. Raises OSError for an error status."""
+    (reader, writer), began = link, time.monotonic()
+    writer.write(request)
+    head = (await reader.readuntil(b"\r\n\r\n")).lower()
+    length = re.search(rb"content-length: (\d+)", head)
+    body = await reader.readexactly(int(length[1])) if length else b""
+    if int(head[9:12]) >= 300:
+        raise OSError(f"{request[:60]}: {head[9:12]} {body}")
+    return body, time.monotonic() - began
 
 
 async def _send(ports, requests, clients):
-    """Return the body and the seconds of each response. Raises OSError for an error status."""
+    """Send requests in a closed loop: each client has one outstanding."""
     results, unsent = [None] * len(requests), enumerate(requests)
 
     async def client(port):
-        reader, writer = await asyncio.open_connection("127.0.0.1", port)
+        link = await asyncio.open_connection("127.0.0.1", port)
         for number, request in unsent:
-            began = time.monotonic()
-            writer.write(request)
-            head = (await reader.readuntil(b"\r\n\r\n")).lower()
-            body = await reader.readexactly(int(re.search(rb"content-length: (\d+)", head)[1]))
-            if int(head[9:12]) >= 300:
-                raise OSError(f"{request[:60]}: {head[9:12]} {body}")
-            results[number] = body, time.monotonic() - began
-        writer.close()
+            results[number] = await _exchange(link, request)
+        link[1].close()
 
     async with asyncio.timeout(300):
         await asyncio.gather(*(client(ports[n % len(ports)]) for n in range(clients)))
     return results
+
+
+async def _send_at_rate(ports, requests, rate):
+    """Send requests as a Poisson process, however many are outstanding."""
+    idle, rng = {port: [] for port in ports}, Random(requests[0])
+
+    async def send(port, request):
+        link = idle[port].pop() if idle[port] else await asyncio.open_connection("127.0.0.1", port)
+        result = await _exchange(link, request)
+        idle[port].append(link)
+        return result
+
+    due, tasks = time.monotonic(), []
+    async with asyncio.timeout(300):
+        for request in requests:
+            due += rng.expovariate(rate)
+            await asyncio.sleep(due - time.monotonic())
+            tasks.append(asyncio.create_task(send(rng.choice(ports), request)))
+        results = await asyncio.gather(*tasks)
+    for _, writer in chain(*idle.values()):
+        writer.close()
+    return results
+
+
+def _with_children(pid):
+    """Return a server's processes. gunicorn serves from a child."""
+    return [pid, *map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split())]
 
 
 class Service:
@@ -39,8 +89,12 @@ class Service:
     def __init__(self, rig, title, *nodes):
         self.title, self._admin, self._nodes = title, rig.admin, nodes
 
-    def send(self, requests, clients=CLIENTS):
-        return asyncio.run(_send([node.server.port for node in self._nodes], requests, clients))
+    def send(self, requests, clients=CLIENTS, rate=None):
+        """Return the body and the seconds of each response. A `rate` replaces the clients."""
+        ports = [node.server.port for node in self._nodes]
+        if rate is not None:
+            return asyncio.run(_send_at_rate(ports, requests, rate))
+        return asyncio.run(_send(ports, requests, clients))
 
     def _clocks(self):
         name, backends = (self._nodes[0].url or "").rpartition("/")[2], {}
@@ -48,15 +102,18 @@ class Service:
         for (pid,) in self._admin.execute(sessions, [name]):
             with suppress(OSError):  # the connection has just closed
                 backends[pid] = cpu_seconds(pid)
-        return sum(cpu_seconds(node.server.pid) for node in self._nodes), backends
+        pids = (pid for node in self._nodes for pid in _with_children(node.server.pid))
+        return sum(map(cpu_seconds, pids)), backends
 
-    def measure(self, requests):
-        """Return the CPU seconds of the nodes and of the database, and each request's latency."""
+    def measure(self, requests, **load):
+        """Return the `Turn` of some requests. `load` has the options of `send`."""
         nodes_before, before = self._clocks()
-        latencies = [seconds for _, seconds in self.send(requests)]
+        began = time.monotonic()
+        bodies, latencies = zip(*self.send(requests, **load), strict=True)
+        seconds = time.monotonic() - began
         nodes, backends = self._clocks()
-        database = sum(seconds - before.get(pid, 0) for pid, seconds in backends.items())
-        return nodes - nodes_before, database, latencies
+        database = sum(used - before.get(pid, 0) for pid, used in backends.items())
+        return Turn(nodes - nodes_before, database, seconds, [*latencies], [*bodies])
 
 
 def require_agreement(services, requests, comparable):
@@ -68,20 +125,74 @@ def require_agreement(services, requests, comparable):
                 raise SystemExit(f"{service.title}, {request[:60]}: {response} instead of {right}")
 
 
+def _in_turns(requests, loads):
+    """Send each service its requests under its load, and return the sum of its turns."""
+    turns = {service: [] for service in requests}
+    for start in range(0, max(map(len, requests.values())), BATCH):
+        for service, own in requests.items():
+            turns[service].append(service.measure(own[start : start + BATCH], **loads[service]))
+    return {
+        service: Turn(*(reduce(add, field) for field in zip(*own, strict=True)))
+        for service, own in turns.items()
+    }
+
+
+def _percentiles(turn):
+    """Return p50 and p99 in milliseconds."""
+    latencies = sorted(turn.latencies)
+    return [1000 * latencies[len(latencies) * percent // 100] for percent in (50, 99)]
+
+
 def compare(title, services, requests):
-    """Print the cost of a request to each service, and its ratio to that of the first."""
-    batches = (requests[start : start + BATCH] for start in range(0, len(requests), BATCH))
-    turns = [[service.measure(batch) for service in services] for batch in batches]
+    """Print the cost of a request to each saturated service, and its ratio to that of the first."""
+    turns = _in_turns(dict.fromkeys(services, requests), {service: {} for service in services})
     print()
     print_row(title, "CPU ms, server + database", "Ratio", "p50, ms", "p99, ms", header=True)
-    first = None
-    for service, *measured in zip(services, *turns, strict=True):
-        node, database = (sum(turn[n] for turn in measured) * 1000 / len(requests) for n in (0, 1))
-        latencies = sorted(seconds for turn in measured for seconds in turn[2])
-        first = first or node + database
+    first = turns[services[0]]
+    for service, turn in turns.items():
         print_row(
             service.title,
-            f"{node:.2f} + {database:.2f}",
-            f"{(node + database) / first:.2f}",
-            *(round(1000 * latencies[len(requests) * percent // 100]) for percent in (50, 99)),
+            f"{1000 * turn.node / len(requests):.2f} + {1000 * turn.database / len(requests):.2f}",
+            f"{(turn.node + turn.database) / (first.node + first.database):.2f}",
+            *map(round, _percentiles(turn)),
         )
+
+
+def compare_loads(services, steps):
+    """Print a table for each step, with CPU time relative to the first service under each load.
+
+    A step returns a service's requests, given the load and the bodies of the service's responses
+    to the earlier steps. A service's capacity is its own throughput in that step when saturated.
+    """
+    results = {title: {} for title in steps}
+    for load in (SATURATED, ONE_CLIENT, POISSON):
+        bodies = {service: {} for service in services}
+        for title, step in steps.items():
+            requests = {service: step(load, bodies[service]) for service in services}
+            options = {service: _options(load, results[title], service) for service in services}
+            results[title][load] = _in_turns(requests, options)
+            for service, turn in results[title][load].items():
+                bodies[service][title] = turn.bodies
+    for title, by_load in results.items():
+        print()
+        headings = ((f"{load}: CPU", "p50 / p99, ms") for load in LOADS)
+        print_row(title, *chain(*headings), header=True)
+        for service in services:
+            cells = (_cells(by_load[load][service], by_load[load][services[0]]) for load in LOADS)
+            print_row(service.title, *chain(*cells))
+
+
+def _options(load, by_load, service):
+    if load != POISSON:
+        return {"clients": 1 if load == ONE_CLIENT else CLIENTS}
+    saturated = by_load[SATURATED][service]
+    return {"rate": len(saturated.latencies) / saturated.seconds / 3}
+
+
+def _cells(turn, first):
+    """Return a turn's CPU time, per request for the `first` service, and its latencies."""
+    cpu = turn.node + turn.database
+    shown = f"{cpu / (first.node + first.database):.2f}×"
+    if turn is first:
+        shown = f"{1000 * cpu / len(turn.latencies):.2f} ms"
+    return shown, " / ".join(f"{ms:.1f}" if ms < 10 else f"{ms:.0f}" for ms in _percentiles(turn))

@@ -17,11 +17,12 @@ from somac.codegen import generate, load_in_memory
 from somac.load import load_text
 from somac.manifest import load_manifest
 from somart.core.context.call_context import SYSTEM
-from somart.core.http.access_log import ServerLog
-from somart.core.http.application import Site, SiteOptions
+from somart.core.http.application import SiteOptions
 from somart.core.http.auth.credentials import credentials_of
 from somart.core.http.message import Request
 from somart.core.node.lifespan import app_lifespan, storage_of
+from somart.core.operations.access_log import ServerLog
+from somart.core.operations.site import Site
 
 POLICY = 'policy "members" for d in docs { members.has((d.team, caller.user)) }'
 PROGRAM = """

@@ -20,10 +20,11 @@ from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App
 from somart.core.base.gc_tuning import tuned_gc
-from somart.core.http.access_log import ServerLog
-from somart.core.http.application import Site, SiteOptions
+from somart.core.http.application import SiteOptions
 from somart.core.http.limits import DEFAULT_LIMITS
 from somart.core.http.request_parser import RequestParser
+from somart.core.operations.access_log import ServerLog
+from somart.core.operations.site import Site
 
 PROGRAM = """
 cell type Row { a: Int?, b: Int?, c: Int?, d: Int?, e: Int?, f: Int?, g: Int?, h: Int? }

@@ -6,7 +6,7 @@ time.
 
 With `--commands` it measures whole `soma verify` processes, on a pipe and on a terminal (where the
 command also explores calls): the examples with a cold and a warm cache, and twenty cells compared
-with one. With `--helpdesk` it measures that example before and after an edit.
+with one. `verify_loop.py` measures whole services.
 """
 
 from __future__ import annotations
@@ -162,19 +162,6 @@ def commands() -> None:
             path.write_text("".join(CELL.format(number) for number in range(count)), "utf-8")
             times.append(measured(path, folder)[0])
         row("20 eventual cells of one shape against one", times[1], times[0])
-
-
-def help_desk() -> None:
-    """Measure `soma verify` of a whole service, and again after an edit of one handler."""
-    with tempfile.TemporaryDirectory() as name:
-        folder, cache = Path(name) / "helpdesk", Path(name) / "cache"
-        shutil.copytree(Path(__file__).resolve().parents[1] / "examples" / "helpdesk", folder)
-        cold = command(folder / "main.cell", cache)
-        row("the help desk, without a cache", cold)
-        tickets = folder / "lib" / "tickets.cell"
-        before, after = tickets.read_text("utf-8").split("not on the staff")
-        tickets.write_text(f"{before}no member of the staff{after}", "utf-8")
-        row("after an edit, against that", command(folder / "main.cell", cache), cold)
 
 
 def row(name: str, ours: float, other: float | None = None) -> None:
@@ -354,13 +341,9 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--large", action="store_true", help="also a chain of 1,000,000 states")
     parser.add_argument("--commands", action="store_true", help="only `soma verify` as a process")
-    parser.add_argument("--helpdesk", action="store_true", help="only that example, and an edit")
     arguments = parser.parse_args()
     large = arguments.large
     print(f"{'':<46}{'ours (ms)':>10}{'other (ms)':>12}{'ratio':>8}")
-    if arguments.helpdesk:
-        help_desk()
-        return
     if arguments.commands:
         commands()
         return

@@ -59,13 +59,14 @@ def load_text(
     unsaved: Mapping[Path, str] = _SAVED,
     edition: str | None = None,
     also: Sequence[str | Path] = (),
+    parser: Parser = parse,
 ) -> LoadResult:
     """Load a program whose main file contains `text`, resolving imports relative to `path`.
 
     `unsaved` maps absolute paths to contents that override those on disk, and `edition` overrides
     the one in the manifest.
     """
-    return _Loader(unsaved, edition or edition_of(path), parse).run(Source(path, text), also)
+    return _Loader(unsaved, edition or edition_of(path), parser).run(Source(path, text), also)
 
 
 def read_source(path: Path) -> str:
@@ -192,8 +193,10 @@ class _Loader:
             except ImportFailed as failure:
                 self.fail(use.span, *failure.args)
                 continue
-            is_folder = os.path.isdir(path)
-            for file in sorted(filter(Path.is_file, path.glob("*.cell"))) if is_folder else [path]:
+            files = [path]
+            if os.path.isdir(path):
+                files = sorted(filter(Path.is_file, path.glob("*.cell")))
+            for file in files:
                 targets.append((file, home, use.span))
                 self.uses.append((use, file))
         return targets

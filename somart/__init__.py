@@ -7,7 +7,7 @@ single runtime module (such as the verifier) loads only that module.
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from .compat import MOVED_MODULES, AliasImporter
+from .compat import MOVED_MODULES, RENAMED_NAMES, AliasImporter
 
 if TYPE_CHECKING:
     from .api import *  # noqa: F403 (a list of all names stands there)
@@ -25,7 +25,7 @@ def __getattr__(name: str) -> object:
                 raise
     if name == "__all__" or not name.startswith("_"):
         api = import_module(f"{__name__}.api")
-        offered = {known: getattr(api, known) for known in api.__all__}
+        offered = {known: getattr(api, known) for known in (*api.__all__, *RENAMED_NAMES)}
         globals().update(offered, __all__=api.__all__)
         if name in globals():
             return globals()[name]

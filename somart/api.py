@@ -1,5 +1,6 @@
 """The public names of `somart`, for generated packages and Python programs."""
 
+from .compat import RENAMED_NAMES
 from .core import ops, std
 from .core.backends.sqlite.engine import StandaloneEngine
 from .core.errors import (
@@ -21,7 +22,6 @@ from .core.model.calendar_schedule import Calendar
 from .core.model.migration_spec import ConversionSpec, DropSpec, MigrationSpec
 from .core.model.policy_spec import AudienceSpec, PolicySpec
 from .core.model.program_spec import (
-    Arrow,
     EtcdSpec,
     Exposure,
     HandlerInfo,
@@ -40,6 +40,7 @@ from .core.model.program_spec import (
     TestAssert,
     TestProperty,
     TimerInfo,
+    TransitionSpec,
 )
 from .core.model.rule_spec import RulePart, RuleRead, RuleSpec
 from .core.model.workflow_spec import StepSpec, WorkflowSpec
@@ -68,7 +69,6 @@ from .core.values import Lambda, Value, Variant
 __all__ = [
     "FAILURES",
     "App",
-    "Arrow",
     "AudienceSpec",
     "Calendar",
     "Cell",
@@ -110,6 +110,7 @@ __all__ = [
     "TestAssert",
     "TestProperty",
     "TimerInfo",
+    "TransitionSpec",
     "Value",
     "Variant",
     "WorkflowSpec",
@@ -140,3 +141,5 @@ __all__ = [
     "unsupported",
     "wrong_arity",
 ]
+
+globals().update({old: globals()[new] for old, new in RENAMED_NAMES.items()})

@@ -102,7 +102,7 @@ class _Session:
         self._timeout = timeout
         self._idle: deque[HTTPConnection] = deque()
 
-    def _ask(
+    def _request(
         self, name: str, given: Mapping[str, Value], returns: str, sources: Sources = _NO_SOURCES
     ) -> Value:
         """Call a handler by its name or its route, such as `GET /items/{id}`.
@@ -131,6 +131,8 @@ class _Session:
         if response.status >= _REJECTED:
             raise ServiceError(response.status, _parsed(text) if whole else text)
         return self._result(text, returns) if whole else text
+
+    _ask = _request  # the name in clients generated before 0.6.0
 
     def _result(self, text: str, returns: str) -> Value:
         declared = parse_type(returns)
@@ -179,10 +181,12 @@ class BaseClient(_Session):
 class BaseAsyncClient(_Session):
     """A client for asyncio or trio. Calls run in worker threads, so they do not block the loop."""
 
-    async def _ask_async(
+    async def _request_async(
         self, name: str, given: Mapping[str, Value], returns: str, sources: Sources = _NO_SOURCES
     ) -> Value:
-        return await _in_thread(lambda: self._ask(name, given, returns, sources))
+        return await _in_thread(lambda: self._request(name, given, returns, sources))
+
+    _ask_async = _request_async  # the name in clients generated before 0.6.0
 
     async def close(self) -> None:
         """Close the idle connections."""
@@ -247,7 +251,7 @@ def _path(name: str, template: str, given: Mapping[str, Value]) -> str:
         word, is_remainder = _as_word(given[match[1]]), REMAINDER in match[0]
         if not (word or is_remainder):
             raise ValueError(f"a path variable of {name} is empty")
-        return quote(word, safe="/" * is_remainder)
+        return quote(word, safe="/" if is_remainder else "")
 
     return VARIABLE.sub(variable, quote(template, safe="/{}:"))
 

@@ -1,6 +1,6 @@
-"""Compatibility aliases: module names of released versions that programs may still import.
+"""Compatibility aliases: names of released versions that programs may still import.
 
-This file and `somac/compat.py` are the only places where old names appear.
+Old names of modules and of `api` appear only here and in `somac/compat.py`.
 """
 
 from __future__ import annotations
@@ -23,6 +23,9 @@ MOVED_MODULES = {
     "tracing": "core.model.error_location",
     **{name: f"core.{name}" for name in _MOVED_TO_CORE},
 }
+
+RENAMED_NAMES = {"Arrow": "TransitionSpec"}
+"""The former names of `api`, which packages built with `--runtime shared` import."""
 
 
 class AliasImporter:

@@ -12,6 +12,7 @@ import sys
 import tempfile
 from contextlib import suppress
 from importlib import import_module
+from pathlib import Path
 from types import ModuleType
 
 REQUEST_BYTES = 1 << 18
@@ -23,6 +24,17 @@ def preload(name):
     for module in pkgutil.iter_modules(getattr(import_module(name), "__path__", []), f"{name}."):
         if module.name not in RARELY_USED and not module.name.endswith("__main__"):
             preload(module.name)
+
+
+def warm_up():
+    """Build the parsers of commands and of programs, which take a third of a second per process."""
+    from somac.cli.commands import root_command
+    from somac.frontend.parser import parse
+    from somac.frontend.source import Source
+
+    root_command()
+    for path in Path(sys.modules["somac"].__file__).parent.glob("starters/*/main.cell"):
+        parse(Source(path.name, path.read_text("utf-8")), edition="2028")
 
 
 def serve(channel):
@@ -91,6 +103,7 @@ def main():
         import_module(name)
     preload("somart")
     preload("somac")
+    warm_up()
     generators = [value for value in gc.get_objects() if type(value) is random.Random]
     gc.freeze()
     gc.enable()

@@ -29,14 +29,17 @@ def print_module(module: n.Module) -> str:
     parts += (f"type {a.name}{_generic(a)} = {_type(a.type)}" for a in module.aliases)
     parts += map(_setting, module.settings)
     parts += [cell_text(cell) for cell in module.cells]
-    parts += [_section(test, 0) for test in module.tests]
+    sections = *module.tests, *module.scales, *module.migrations
+    parts += [_section(section, 0) for section in sections]
     parts += [_protocol(p) for p in module.protocols]
     return "\n\n".join(parts) + "\n" if parts else ""
 
 
 def _setting(setting: n.Setting) -> str:
     field = setting.field
-    notes = (n.Property("secret", ()),) * setting.secret + field.type.constraints
+    notes = field.type.constraints
+    if setting.secret:
+        notes = (n.Property("secret", ()), *notes)
     return f"setting {_field(replace(field, type=replace(field.type, constraints=notes)))}"
 
 
@@ -146,7 +149,8 @@ def _plain_section(section: n.Section, indent: int) -> str:
         case n.Migration(number, steps, hold, same, skip_rules):
             notes = ["hold"] * hold + ["skip_rules"] * skip_rules
             notes += [f"same({quoted(a)}, {quoted(b)})" for a, b in same]
-            head = f"migrate {number}{_notes(notes, None)}"
+            owner = f" of {section.cell}" if section.cell else ""
+            head = f"migrate {number}{owner}{_notes(notes, None)}"
             return _braces(head, [_migration_step(step, indent + 1) for step in steps], indent)
         case n.Variants(variants):
             return _braces(
@@ -171,7 +175,7 @@ def _row_range(one: n.RowRange) -> str:
 def _run_move(move: n.RunMove) -> str:
     values = ", ".join(f"{name}: {_expr(value, 0)}" for name, value in move.values)
     skips = _notes([f"skip {name}" for name in move.skipped], None)
-    return f"{move.source} -> {move.target}{skips}" + f" {{ {values} }}" * bool(values)
+    return f"{move.source} -> {move.target}{skips}" + (f" {{ {values} }}" if values else "")
 
 
 def _handler(handler: n.Handler, indent: int) -> str:
@@ -200,6 +204,8 @@ def _migration_step(step: n.Conversion | n.StateConversion | n.Drop, indent: int
     into = "" if step.target == step.source else f" into {step.target}"
     words = {"rows": "convert", "revert": "revert"}.get(step.kind, f"convert {step.kind}")
     head = f"{words} {step.source}({params_text(step.function.params)}){into}"
+    if step.result is not None:
+        head += f" -> {_type(step.result)}"
     statements = ExpressionPrinter(indent + 1).statements(step.function.body.statements)
     return _braces(head, statements, indent)
 

@@ -1,4 +1,4 @@
-"""The options that choose a part of the tests: `--quick`, `--cases` and `--shard`."""
+"""The options that choose a part of the tests: `--part`, `--quick`, `--cases` and `--shard`."""
 
 import os
 import socket
@@ -8,6 +8,7 @@ from collections import defaultdict
 from hashlib import sha256
 
 import pytest
+from durations import Recorder, read_durations, slow_cases
 
 SLOW_FIXTURES = {"postgres_server", "run_module"}
 """A test that uses one of these is slow without a mark."""
@@ -15,10 +16,25 @@ SLOW_FIXTURES = {"postgres_server", "run_module"}
 
 def pytest_addoption(parser):
     parser.addoption(
+        "--part",
+        choices=("main", "slow"),
+        help="run the cases of `make test`, or those that it leaves to `make test-slow`",
+    )
+    parser.addoption(
+        "--record-durations",
+        action="store_true",
+        help="update durations.txt for the cases that run",
+    )
+    parser.addoption(
         "--quick", action="store_true", help="omit slow tests, and forbid servers and subprocesses"
     )
     parser.addoption("--cases", type=int, help="run at most this many cases of each test function")
     parser.addoption("--shard", type=_shard, help="run one part of the test files, such as 2/3")
+
+
+def pytest_configure(config):
+    if config.option.record_durations:
+        config.pluginmanager.register(Recorder())
 
 
 def _shard(text):
@@ -49,6 +65,10 @@ def pytest_itemcollected(item):
 @pytest.hookimpl(trylast=True)  # after `-m` and `-k`
 def pytest_collection_modifyitems(config, items):
     chosen = set(items)
+    if config.option.part:
+        slow = slow_cases(read_durations())
+        wants_slow = config.option.part == "slow"
+        chosen = {item for item in chosen if (item.nodeid in slow) == wants_slow}
     if config.option.quick:
         chosen = {item for item in chosen if not item.get_closest_marker("slow")}
     if config.option.shard:

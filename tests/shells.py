@@ -25,10 +25,10 @@ class Bystander:
     def changed(self, change):
         return
 
-    def missed(self, peer):
+    def on_lost_member_claim(self, peer):
         return ""
 
-    def is_called_on(self):
+    def has_pending_handshake(self):
         return False
 
 

@@ -1,4 +1,4 @@
-"""Divides the cases of a slow test between CI, which has 35 minutes, and `make soak`."""
+"""Divides the cases of a slow test between CI and `make soak`."""
 
 import math
 import os

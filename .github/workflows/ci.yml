@@ -5,12 +5,15 @@ on:
     branches: [main]
     tags: ["v*"]
   pull_request:
+  schedule:
+    - cron: "17 2 * * 0"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
@@ -64,4 +67,23 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: .ci/run test SHARD=${{ matrix.shard }}/${{ strategy.job-total }}
+      - run: .ci/run test test-slow SHARD=${{ matrix.shard }}/${{ strategy.job-total }}
+
+  soak:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    container:
+      image: python:3.11-bookworm
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      # A job may run for six hours, so the campaigns have about a tenth of their default sizes.
+      - run: >-
+          .ci/run soak SECONDS=60 KILLS=4 FACTOR=2 SEEDS=500 KEYS=100000 MINUTES=2
+          PROGRAMS=500 RUNS=100 MODELS=30 LAWS=50 ROWS=10000

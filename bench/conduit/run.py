@@ -1,6 +1,6 @@
-"""Conduit with many users, Zipf-distributed pages and 5% writes, beside FastAPI. Requires Linux.
+"""Conduit with many users, Zipf-distributed pages and 5% writes, beside FastAPI and Django.
 
-Exit status: 1 if a request fails, or if the services' responses differ.
+Requires Linux. Exit status: 1 if a request fails, or if the services' responses differ.
 """
 
 import argparse
@@ -14,10 +14,15 @@ HERE = Path(__file__).resolve().parent
 sys.path.append(str(HERE.parent))
 
 from mix import MIX, SECRET, TAGS, data, requests  # noqa: E402
-from mixed_load import Service, compare, require_agreement  # noqa: E402
+from mixed_load import Service, compare, compare_loads, require_agreement  # noqa: E402
 from request_costs import running_rig  # noqa: E402
 
 PROGRAM = HERE.parents[1] / "examples" / "conduit" / "main.cell"
+PEERS = {
+    "sql": "FastAPI with SQL",
+    "orm": "FastAPI with SQLAlchemy",
+    "django": "Django with its ORM",
+}
 ANONYMOUS = 0.3
 """The share of public pages that are requested without a token."""
 
@@ -38,7 +43,7 @@ def sql_tables(rows):
 
 
 def start_services(rig, rows):
-    for name, title in (("sql", "FastAPI with SQL"), ("orm", "FastAPI with SQLAlchemy")):
+    for name, title in PEERS.items():
         url = rig.load_sql(rig.database(name), (HERE / "schema.sql").read_text(), sql_tables(rows))
         yield Service(rig, title, rig.node([sys.executable, HERE / f"peer_{name}.py", url], url))
     url, shared = rig.load(PROGRAM, rows), rig.database("shared", "loaded")
@@ -71,8 +76,8 @@ def main():
     with running_rig(options.port) as rig:
         services = list(start_services(rig, data(options.users, options.articles)))
         require_agreement(services, batch("before", 200), comparable)
-        for phase in ("After a restart", "Later"):
-            compare(phase, services, batch(phase, options.requests))
+        compare("After a restart", services, batch("After a restart", options.requests))
+        compare_loads(services, {"Conduit": lambda load, _: batch(load, options.requests)})
         # These pages do not depend on the order of concurrent writes, so they show a stale cache.
         require_agreement(services, batch("after", 200, {"article": 2, "favorited": 1}), comparable)
         for page in options.pages:

@@ -29,7 +29,7 @@ ORGS, USERS, TICKETS = 100, 1000, 5000
 SCHEMA = """create table members (org int, member text, role text, primary key (org, member));
     create table revocations (member text primary key);
     create table tickets (id int primary key, org int, author text, title text, body text,
-        priority text, due text, assignee text, created_at text, words text[],
+        priority text, due text, assignee text, created_at text,
         status text default 'open');
     create index on tickets (org, id)"""
 
@@ -45,7 +45,7 @@ def data(growth):
         "tickets": [
             {"id": n, "org": n % ORGS, "author": f"user{n % USERS if n < TICKETS else n}"}
             | {"title": "Help", "body": "Help " * 40, "priority": "normal", "due": None}
-            | {"assignee": None, "created_at": "2025-01-01T00:00:00.000Z", "words": ["help"]}
+            | {"assignee": None, "created_at": "2025-01-01T00:00:00.000Z"}
             for n in range(TICKETS * growth)
         ],
     }

@@ -13,7 +13,6 @@ from pathlib import Path
 
 from somart import (
     App,
-    Arrow,
     Cell,
     MachineDecl,
     ManifestSpec,
@@ -21,6 +20,7 @@ from somart import (
     Prop,
     SlotDecl,
     StandaloneEngine,
+    TransitionSpec,
     Value,
     handler,
     ops,
@@ -76,7 +76,12 @@ class Lamps(Cell):
     soma_name = "Lamps"
     soma_scale = ScaleSpec(replicas=3, consistency=CONSISTENCY) if SHARED else None
     store = SlotDecl("store", "Map<String, Int>", (Prop("persistent"),))
-    lamp = MachineDecl("lamp", "dark", (Arrow("dark", "lit"), Arrow("lit", "dark")), shared=SHARED)
+    lamp = MachineDecl(
+        "lamp",
+        "dark",
+        (TransitionSpec("dark", "lit"), TransitionSpec("lit", "dark")),
+        shared=SHARED,
+    )
 
     @handler("put", "k", "v")
     def put(self, k: Value, v: Value) -> Value:

@@ -76,7 +76,11 @@ class Measurement:
 
     def run(self, route, mix, clients):
         target = self.target
-        name = " ".join([target.name] + [route] * (route != "spread") + [mix] * (mix != "all"))
+        name = target.name
+        if route != "spread":
+            name += f" {route}"
+        if mix != "all":
+            name += f" {mix}"
         forwarded, runs, before = target.forwarded(), target.logged_runs(), target.cpu()
         began, own = time.monotonic(), time.process_time()
         weights = MIX if mix == "all" else {mix: 1}

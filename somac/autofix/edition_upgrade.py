@@ -12,7 +12,6 @@ from ..check.names.ambiguous_names import ambiguous_calls
 from ..check.names.interpolations import literal_interpolations
 from ..codegen.effect_analysis import EffectAnalysis
 from ..codegen.routines import Routine, Routines
-from ..codegen.specialization import SpecializedTypes
 from ..codegen.type_inference import FLOAT, INT, INTS, TypeInference
 from ..frontend import nodes as n
 from ..frontend.editions import negates_all
@@ -50,7 +49,9 @@ def upgrade_fixes(program: Program) -> Iterator[tuple[str, Fix]]:
             span = _with_parentheses(routine.body.span)
             edits = _around(span, "try { ", " }.value ?? true")
             yield _fix(span, "made explicit that the invariant passes on an error", *edits)
-        for node in () if routine.native else routine.nodes:
+        if routine.native:
+            continue
+        for node in routine.nodes:
             if isinstance(node, n.Assign):
                 yield from _division(node, routine, types)
             elif isinstance(node, n.Not) and negates_all(node):
@@ -78,7 +79,7 @@ def _division(node: n.Assign, routine: Routine, types: TypeInference) -> Iterato
     declared = {p.name: p.type for p in routine.handler.params} if routine.handler else {}
     params = (v for v in routine.scopes.function.variables if v.origin == "param")
     numbers = {v: _NUMBERS[t] for v in params if (t := declared.get(v.name)) and t in _NUMBERS}
-    types = SpecializedTypes(types, routine, numbers)
+    types = types.assuming(routine, numbers)
     kinds = [types.variable(var), types.expr(routine, divisor)]
     if FLOAT in kinds:
         return

@@ -39,7 +39,7 @@ _REPLACEMENTS = {
     r"\b(?:var|val|const)(?= +\w+ *=)|\blet +mut(?= +\w)": "let",
     r"(?<!\S)#(?= |\n)": "//",
     # Without its semicolon, a statement would continue into a following `(` or `-`.
-    r"""(?<=[\w)\]}"'])(?<!\breturn);(?=(?:\s|//|#)*+[\w}"'])""": "",
+    r"""(?<=[\w)\]}"'])(?<!\breturn);(?=(?>\s|//|#)*+[\w}"'])""": "",
     # Prefixed and adjacent literals, such as b'x' and 'it''s', mean something else.
     r"""(?<![\w'"])'_*'(?!\s*['"])""": '"',
     "[–−]": "-",

@@ -35,16 +35,20 @@ def typed_helper_fixes(program: Program) -> Iterator[list[tuple[str, Fix]]]:
         for node in walk(module, lambda node: not isinstance(node, n.Handler))
         if isinstance(node, n.Handler) and node.type_params
     }
-    for call in lossy_calls(types) if written and types.are_enforced else ():
-        handler = written[call.instance.body.root.span]
-        edits = _edits(types.declarations, handler, call)
-        if edits and edits.keys().isdisjoint(program.imports.libraries):
-            listed = " and ".join(map(str, call.instance.bound.values()))
-            message = f"specialized '{handler.name}' for {listed} in"
-            yield [
-                (file.path, Fix("type", f"{message} {file.path}", _line(file, own[0]), tuple(own)))
-                for file, own in edits.items()
-            ]
+    if written and types.are_enforced:
+        for call in lossy_calls(types):
+            handler = written[call.instance.body.root.span]
+            edits = _edits(types.declarations, handler, call)
+            if edits and edits.keys().isdisjoint(program.imports.libraries):
+                listed = " and ".join(map(str, call.instance.bound.values()))
+                message = f"specialized '{handler.name}' for {listed} in"
+                yield [
+                    (
+                        file.path,
+                        Fix("type", f"{message} {file.path}", _line(file, own[0]), tuple(own)),
+                    )
+                    for file, own in edits.items()
+                ]
 
 
 def _line(file: Source, edit: Edit) -> int:

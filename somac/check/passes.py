@@ -9,6 +9,7 @@ from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.editions import under_edition
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
+from ..typecheck.lost_types import lost_types
 from .context import CheckContext
 from .contracts.enforced_rules import check_enforced_rules
 from .contracts.face_contracts import check_faces, check_interior
@@ -44,6 +45,7 @@ from .names.visibility import check_visibility
 from .state_machines.transitions import check_state_comparisons, check_state_machines
 from .state_machines.volatile_state_machines import check_durability
 from .storage.former_names import check_former_names
+from .storage.id_uses import check_id_uses
 from .storage.migrations import check_migrations, with_written_names
 from .storage.query_costs import check_queries
 from .storage.scale import check_agent, check_program_scale, check_scale, check_single_shard
@@ -51,6 +53,7 @@ from .storage.slot_properties import check_key_components, check_slots
 from .storage.unique_constraints import check_unique
 from .storage.unshared_cells import check_unshared_cells
 from .traps.passes import unreported_traps, without_consequences
+from .types.computed_names import check_computed_names, without_listed_names
 from .types.constraints import check_constraints
 from .types.declared_types import check_decimals, check_types
 from .types.literal_types import check_values
@@ -112,6 +115,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_program_scale,
     check_program_budget,
     check_unshared_cells,
+    check_id_uses,
     check_python,
     check_routes,
     check_token_issuer,
@@ -123,6 +127,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_state_machines,
     check_requires,
     check_times,
+    check_computed_names,
     check_time_units,
     check_job_timeouts,
     advise,
@@ -146,7 +151,6 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_hidden_rows,
     check_settings,
     check_exposure,
-    check_queries,
 )
 
 
@@ -158,22 +162,61 @@ def check_cell(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
 
 def check(program: Program, manifest: Manifest, warns: bool = True) -> tuple[Diagnostic, ...]:
     """Return all diagnostics for a program in pass order, with most advice last."""
-    return as_released(program, lambda version: _diagnostics(version, manifest, warns))
+    return Checker(program, manifest, warns).diagnostics()
 
 
-def _diagnostics(program: Program, manifest: Manifest, warns: bool) -> tuple[Diagnostic, ...]:
-    context = CheckContext(program, manifest, warns)
-    found = list(check_sum_types(context))
-    for cell in program.live:
-        found.extend(check_cell(cell, context))
+class Checker:
+    """Checks a program in two phases, so that an editor can show most errors early.
+
+    The slow phase plans the queries and searches for lost types.
+    """
+
+    def __init__(self, program: Program, manifest: Manifest, warns: bool = True) -> None:
+        self._context = CheckContext(program, manifest, warns)
+        self._from_passes: list[Diagnostic] | None = None
+
+    def early_diagnostics(self) -> tuple[Diagnostic, ...]:
+        """Return the diagnostics without those of the slow phase."""
+        return self._as_released(is_complete=False)
+
+    def diagnostics(self) -> tuple[Diagnostic, ...]:
+        """Return all diagnostics. The passes that `early_diagnostics` has run are not repeated."""
+        return self._as_released(is_complete=True)
+
+    def _as_released(self, is_complete: bool) -> tuple[Diagnostic, ...]:
+        program, manifest = self._context.program, self._context.manifest
+
+        def check_version(version: Program) -> tuple[Diagnostic, ...]:
+            checker = (
+                self if version is program else Checker(version, manifest, self._context.warns)
+            )
+            return checker._collect(is_complete)
+
+        return as_released(program, check_version)
+
+    def _collect(self, is_complete: bool) -> tuple[Diagnostic, ...]:
+        context, program = self._context, self._context.program
+        if self._from_passes is None:
+            self._from_passes = list(_run_passes(context))
+        reported = list(self._from_passes)
+        if is_complete:
+            reported.extend(check_queries(context))
+        lost = without_listed_names(context, lost_types(program)) if is_complete else []
+        reported = without_consequences(with_type_errors(reported, context, lost), context)
+        reported = [under_edition(d, program.edition) for d in reported]
+        traps = (under_edition(d, program.edition) for d in unreported_traps(reported, context))
+        in_steps = worded_in_steps(program, (*reported, *traps))
+        worded = (with_written_names(program, d) for d in in_steps)
+        # A policy's copy of a helper repeats the helper's diagnostics.
+        return tuple({(d.code, d.message, d.span): d for d in worded}.values())
+
+
+def _run_passes(context: CheckContext) -> Iterator[Diagnostic]:
+    yield from check_sum_types(context)
+    for cell in context.program.live:
+        yield from check_cell(cell, context)
     for find in PROGRAM_PASSES:
-        found.extend(find(context))
-    found = without_consequences(with_type_errors(found, context), context)
-    found = [under_edition(one, program.edition) for one in found]
-    traps = (under_edition(one, program.edition) for one in unreported_traps(found, context))
-    worded = (with_written_names(program, d) for d in worded_in_steps(program, (*found, *traps)))
-    # A policy's copy of a helper repeats the helper's diagnostics.
-    return tuple({(d.code, d.message, d.span): d for d in worded}.values())
+        yield from find(context)
 
 
 def trap_errors(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:

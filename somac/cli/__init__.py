@@ -11,7 +11,9 @@ import sys
 
 def main() -> None:
     """Run the console script and exit the process."""
-    from .process_setup import CliUsageError, exit_process, explain_failure, prepare_streams
+    from somart.operator_commands.terminal import prepare_streams
+
+    from .process_setup import CliUsageError, exit_process, explain_failure
 
     prepare_streams()
     try:

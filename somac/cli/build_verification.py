@@ -48,15 +48,17 @@ def verification_of(unit: CompilationUnit, everything: bool) -> Summary:
         is_current = not any(True for _ in python_calls(program))
         if not known["passed"] or (everything and is_current):
             return known
-    with model_cache() as cache:
+    with model_cache(path) as cache:
         report = verify([program], manifest, delivers, cache)
         if not any(d.severity is Severity.ERROR for d in report.diagnostics):
-            if everything or not report.passed:
+            if not (everything or report.passed):
                 report = with_liveness(report, program, manifest, cache)
             if not everything and not _unproved(required := _required_only(unit, report, cache)):
                 return required
             # A required proof may rest on the other rules.
-            report = with_verdicts(report, program, manifest, None, False, cache)
+            report = with_verdicts(
+                report, program, manifest, cache=cache, decides_liveness=everything
+            )
     complete = summary(report)
     if TIMED_OUT not in report.advice:
         store_verdicts(path, program, manifest, complete)

@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from .bus_client import NodeEndpoint, with_bus
+from somart.operator_commands.bus_client import NodeEndpoint, with_bus
+
 from .terminal import print_stderr, print_stdout
 
 if TYPE_CHECKING:
@@ -51,7 +52,7 @@ def _as_json(traffic: Traffic) -> str:
 
 
 def _as_line(traffic: Traffic) -> str:
-    from somart.core.http.access_log import printable
+    from somart.core.base.log_escaping import printable
 
     time = datetime.fromtimestamp(traffic.time / 1000).strftime("%H:%M:%S.%f")[:-3]
     arrow = "→" if traffic.direction == "out" else "←"

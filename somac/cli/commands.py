@@ -3,32 +3,36 @@
 from __future__ import annotations
 
 from contextlib import AbstractContextManager, nullcontext
+from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, cast
 
 import typer
+from typer.core import TyperGroup
+
+from somart.operator_commands.bus_client import NodeEndpoint
+from somart.operator_commands.parameters import database_instead, stated_user
 
 from .. import __version__
-from .bus_client import NodeEndpoint
 from .help_groups import GroupedCommands
+from .operator_commands import add_operator_commands
 from .options import (
-    AllJobs,
     Anonymous,
     Claims,
     Connect,
     Databases,
+    DiscardRehearsal,
     File,
     FileOrHandler,
     Files,
     HttpAddress,
-    JobKey,
     Json,
     KeyFile,
     Roles,
     User,
     connects_to_node,
     has_bus_options,
-    stated_user,
+    usage_errors,
 )
 from .process_setup import exit_code
 from .shell_completion import (
@@ -53,11 +57,16 @@ app = typer.Typer(
 )
 
 
+@cache
+def root_command() -> TyperGroup:
+    """Return the parser of all commands. Building it takes longer than a small command does."""
+    return cast(TyperGroup, typer.main.get_command(app))
+
+
 def invoke(argv: list[str]) -> int:
     """Run one command line and return its exit code, which is 2 for a usage error."""
-    command = typer.main.get_command(app)
     try:
-        code = command.main(args=argv, prog_name="soma", standalone_mode=True)
+        code = root_command().main(args=argv, prog_name="soma", standalone_mode=True)
     except SystemExit as leaving:
         return exit_code(leaving)
     return code if isinstance(code, int) else 0
@@ -123,7 +132,8 @@ def run(
         raise typer.BadParameter("cannot be used with --database", param_hint="--fresh")
     if key_file and not database:
         raise typer.BadParameter("needs --database", param_hint="--key-file")
-    caller = stated_user(user, role, claims, anonymous)
+    with usage_errors():
+        caller = stated_user(user, role, claims, anonymous)
     store = Database(database, key_file) if database else None
     program, words = split_words([*([] if file is None else [file]), *(args or [])])
     _done(run_program(program, words, signal, record, fresh, caller, store))
@@ -210,7 +220,12 @@ def lint(file: File = None, json: Json = False) -> None:
 def verify(
     files: Files = None,
     json: Json = False,
-    strict: Annotated[bool, typer.Option("--strict", help="Fail on warnings, too.")] = False,
+    thorough: Annotated[
+        bool, typer.Option("--thorough", help="Search longer for counterexamples.")
+    ] = False,
+    strict: Annotated[
+        bool, typer.Option("--strict", help="Search longer, and fail on warnings, too.")
+    ] = False,
     explain: Annotated[int | None, typer.Option(metavar="N", help="Explain problem N.")] = None,
     full: Annotated[bool, typer.Option("--full", help="Show the full report.")] = False,
     emit_tests: Annotated[
@@ -221,7 +236,8 @@ def verify(
     """Verify properties, or find counterexamples."""
     from .verify import Wanted, verify_files
 
-    _done(verify_files(program_paths(files), Wanted(json, strict, full, explain, emit_tests, deep)))
+    options = Wanted(json, strict, full, explain, emit_tests, deep, thorough)
+    _done(verify_files(program_paths(files), options))
 
 
 @app.command()
@@ -347,11 +363,14 @@ def deploy(
     postgres: Annotated[
         bool, typer.Option("--postgres", help="Stateless nodes with their data in PostgreSQL.")
     ] = False,
+    extras: Annotated[
+        bool, typer.Option("--extras", help="Also write alert rules, and systemd's backup timer.")
+    ] = False,
 ) -> None:
     """Generate files for Docker, Kubernetes or systemd."""
     from .deploy import deploy
 
-    _done(deploy(kind, program_path(file), out, force, postgres))
+    _done(deploy(kind, program_path(file), out, force, postgres, extras))
 
 
 @app.command()
@@ -558,139 +577,7 @@ def auth_new(
     _done(new_key(user, role or [], keys, claims))
 
 
-calls = _group("calls", "Inspect background jobs and the dead-letter queue.")
-
-
-@calls.command("list")
-@connects_to_node
-def calls_list(endpoint: NodeEndpoint, json: Json = False) -> None:
-    """List jobs, starting with the dead-letter queue."""
-    from .jobs import show_jobs
-
-    _done(show_jobs(endpoint, json))
-
-
-@calls.command("retry")
-@connects_to_node
-def calls_retry(endpoint: NodeEndpoint, key: JobKey = None, all_jobs: AllJobs = False) -> None:
-    """Retry a job in the dead-letter queue."""
-    from .jobs import retry_or_drop
-
-    _done(retry_or_drop(endpoint, "retry", key, all_jobs))
-
-
-@calls.command("drop")
-@connects_to_node
-def calls_drop(endpoint: NodeEndpoint, key: JobKey = None, all_jobs: AllJobs = False) -> None:
-    """Delete a job that is waiting or in the dead-letter queue."""
-    from .jobs import retry_or_drop
-
-    _done(retry_or_drop(endpoint, "drop", key, all_jobs))
-
-
-@calls.command("pause")
-@connects_to_node
-def calls_pause(endpoint: NodeEndpoint) -> None:
-    """Stop one node from starting jobs. Running jobs finish."""
-    from .jobs import pause_or_resume
-
-    _done(pause_or_resume(endpoint, pause=True))
-
-
-@calls.command("resume")
-@connects_to_node
-def calls_resume(endpoint: NodeEndpoint) -> None:
-    """Let a paused node start jobs again."""
-    from .jobs import pause_or_resume
-
-    _done(pause_or_resume(endpoint, pause=False))
-
-
-cluster = _group("cluster", "Inspect and manage a running cluster.")
-
-
-@cluster.command("status")
-@connects_to_node
-def cluster_status(endpoint: NodeEndpoint, json: Json = False) -> None:
-    """Show members, leader and replica lag, as one node sees them."""
-    from .cluster import show_status
-
-    _done(show_status(endpoint, json))
-
-
-@cluster.command("complete")
-@connects_to_node
-def cluster_complete(
-    endpoint: NodeEndpoint,
-    force: Annotated[
-        bool, typer.Option("--force", help="Fence other versions that still run.")
-    ] = False,
-) -> None:
-    """Complete the deploy of the version that a node runs."""
-    from somart.core.protocols.wire.messages import COMPLETE, FORCE
-
-    from .cluster import run_admin_command
-
-    _done(run_admin_command(endpoint, COMPLETE, FORCE if force else ""))
-
-
-@cluster.command("remove")
-@connects_to_node
-def cluster_remove(
-    endpoint: NodeEndpoint,
-    member: Annotated[str, typer.Argument(metavar="ID", help="A dead or stopped member.")],
-) -> None:
-    """Remove a dead or stopped member from the cluster."""
-    from .cluster import run_admin_command
-
-    _done(run_admin_command(endpoint, "remove", member))
-
-
-@cluster.command("recover")
-@connects_to_node
-def cluster_recover(
-    endpoint: NodeEndpoint,
-    lost: Annotated[
-        list[str] | None, typer.Option(metavar="ID", help="A permanently lost member.")
-    ] = None,
-) -> None:
-    """Recover from permanent loss of quorum (a dry run without --lost)."""
-    from .cluster import run_admin_command
-
-    _done(run_admin_command(endpoint, "recover", ",".join(lost or [])))
-
-
-@cluster.command("leave")
-@connects_to_node
-def cluster_leave(endpoint: NodeEndpoint) -> None:
-    """Decommission a node: hand over its data, then stop it."""
-    from .cluster import run_admin_command
-
-    _done(run_admin_command(endpoint, "leave"))
-
-
-@app.command()
-@has_bus_options
-def backup(
-    connect: Connect,
-    output: Annotated[
-        str, typer.Option("-o", "--output", metavar="FILE", help="The backup file to write.")
-    ],
-    address: Annotated[
-        str | None, typer.Argument(metavar="HOST:PORT", help="Bus or HTTP address, or URL.")
-    ] = None,
-    database: Databases = None,
-    key_file: KeyFile = None,
-) -> None:
-    """Write a consistent backup of a running node or a database."""
-    from .backup import back_up
-
-    if address is not None and address.startswith("postgres") and "://" in address:
-        database, address = [address], None  # an error about the address would show the password
-    if address is None or database is not None:
-        _done(back_up(_database_instead(database, "HOST:PORT", address), output, key_file))
-    else:
-        _done(back_up(connect(address), output))
+add_operator_commands(app)
 
 
 @app.command()
@@ -736,7 +623,8 @@ def export(
         database, source = [source], None  # an error about the address would show the password
     origin: NodeEndpoint | DatabaseUrl | Path
     if source is None or database is not None:
-        origin = _database_instead(database, "HOST:PORT", source)
+        with usage_errors():
+            origin = database_instead(database, "HOST:PORT", source)
     elif Path(source).is_file():
         origin = Path(source)
     elif ":" not in source:
@@ -789,6 +677,7 @@ def import_data(
     existing: Annotated[
         str, _text("ACTION", "For stored rows: keep, replace, append, or mirror (also deletes).")
     ] = "",
+    discard_rehearsal: DiscardRehearsal = False,
     defer_rules: Annotated[
         bool, typer.Option("--defer-rules", help="Validate rules only after the last row.")
     ] = False,
@@ -821,44 +710,11 @@ def import_data(
         json_columns=json_column or [],
         accepted_losses=accept_loss or [],
         trim=trim,
+        discards_rehearsal=discard_rehearsal,
     )
     if project := project_of(endpoint):
         program = program or entry_of(project)
     _done(run_import(endpoint, options, program_path(program) if dry_run else None, key_file))
-
-
-@app.command("eval")
-@connects_to_node
-def evaluate(
-    endpoint: NodeEndpoint,
-    code: Annotated[
-        str | None,
-        typer.Argument(metavar="CODE", help="Soma code, or - for stdin. Without it, a REPL."),
-    ] = None,
-    write: Annotated[bool, typer.Option("--write", help="Commit the code's changes.")] = False,
-    skip_rules: Annotated[
-        bool, typer.Option("--skip-rules", help="Check only the enforced rules.")
-    ] = False,
-    cell: Annotated[
-        str, typer.Option(metavar="NAME", help="The cell to run in.", show_default=False)
-    ] = "",
-    user: User = None,
-    role: Roles = None,
-    claims: Claims = None,
-    anonymous: Anonymous = False,
-    json: Json = False,
-) -> None:
-    """Run Soma code on a node's data, as one transaction."""
-    import sys
-
-    from .remote_eval import RemoteSession
-
-    caller = stated_user(user, role, claims, anonymous)
-    session = RemoteSession(endpoint, cell, write, json, skip_rules, caller)
-    if code is None:
-        _done(session.interact())
-    else:
-        _done(session.run(sys.stdin.read() if code == "-" else code))
 
 
 @app.command()
@@ -873,24 +729,6 @@ def purge(
     from .purge import purge_cluster
 
     _done(purge_cluster(endpoint, vacuum))
-
-
-@app.command()
-def restore(
-    file: Annotated[str, typer.Argument(metavar="FILE", help="A file from `soma backup`.")],
-    data: Annotated[
-        str | None, typer.Option(metavar="DIR", help="A new or empty data directory.")
-    ] = None,
-    database: Databases = None,
-    key_file: KeyFile = None,
-) -> None:
-    """Restore a backup into a new data directory or database."""
-    from .backup import restore_data, restore_into_database
-
-    if data is None or database is not None:
-        _done(restore_into_database(file, _database_instead(database, "--data", data), key_file))
-    else:
-        _done(restore_data(file, data))
 
 
 @app.command()
@@ -921,19 +759,6 @@ def reshard(
     _done(reshard(url, added.all if added else (), drain or (), accept_stale or ()))
 
 
-def _database_instead(given: list[str] | None, alternative: str, value: str | None) -> DatabaseUrl:
-    """Return the database of `--database` or the environment, unless `value` contradicts it."""
-    from somart.core.node.options import database_of
-
-    try:
-        url = database_of(given)
-    except ValueError as error:
-        raise typer.BadParameter(str(error)) from None
-    if url is None or value is not None:
-        raise typer.BadParameter(f"pass either {alternative} or --database (or SOMA_DATABASE_URL)")
-    return url
-
-
 @app.command()
 @has_bus_options
 def migrate(
@@ -943,16 +768,19 @@ def migrate(
         typer.Argument(
             metavar="OLD",
             help="The deployed .cell file or git revision, a data directory, a backup, a node's "
-            "HOST:PORT, or a PostgreSQL URL (those of shards separated by spaces). Default: HEAD.",
+            "HOST:PORT, or a PostgreSQL URL (those of shards separated by spaces). "
+            "Default: the schema file and HEAD.",
         ),
     ] = None,
     new: Annotated[
         str | None,
         typer.Argument(metavar="NEW", help="The new .cell file. Default: the project's entry."),
     ] = None,
-    check: Annotated[bool, typer.Option("--check", help="Report what would change.")] = False,
+    check: Annotated[
+        bool, typer.Option("--check", help="Report what would change, and what is missing.")
+    ] = False,
     write: Annotated[
-        bool, typer.Option("--write", help="Write the missing migrations into migrations/.")
+        bool, typer.Option("--write", help="Write the missing migrations and the schema file.")
     ] = False,
     replace: Annotated[
         bool, typer.Option("--replace", help="With --write: rewrite those that OLD lacks.")
@@ -981,16 +809,37 @@ def migrate(
     if (write and (checks or json)) or (not write and (replace or convert)):
         raise typer.BadParameter("--write takes only --replace, --convert and --key-file")
     program = program_path(None) if new is None else new
-    if write and old is not None and Path(old).resolve() == Path(program).resolve():
-        raise typer.BadParameter("OLD is the new program itself: omit it, or pass HEAD")
-    with _previous_version(old, program, connect) as source:
-        if write:
-            from .migrate_write import write_migrations
+    if write:
+        from .migrate_write import write_migrations
 
-            arguments = source, program, key_file, convert or (), replace
+        if old is not None and Path(old).resolve() == Path(program).resolve():
+            raise typer.BadParameter("OLD is the new program itself: omit it, or pass HEAD")
+        with _previous_version(old, program, connect) if old else nullcontext() as named:
+            _note_unmerged(old, named, program)
+            arguments = named, program, key_file, convert or (), replace
             _done(with_deep_stack(lambda: write_migrations(*arguments)))
-        form: Form = "json" if json else "draft" if draft else "text"
-        _done(check_migration(source, program, form, key_file, checks, require_rolling, rollback))
+    form: Form = "json" if json else "draft" if draft else "text"
+    if old is None and checks and not (draft or rollback):
+        from ..data.schema_file import schema_path
+        from .migrate_project import check_project
+
+        if schema_path(program).exists():
+            _done(with_deep_stack(lambda: check_project(program, form, require_rolling)))
+    with _previous_version(old, program, connect) as source:
+        flags = checks, require_rolling, rollback, _note_unmerged(old, source, program)
+        _done(check_migration(source, program, form, key_file, *flags))
+
+
+def _note_unmerged(old: str | None, source: object, program: str) -> bool:
+    """Say so if OLD is a revision of another branch, whose additions look like removals here."""
+    from .git_revision import has_unmerged_commits
+    from .terminal import print_stderr
+
+    is_checked_out = isinstance(source, Path) and source != Path(old or "")
+    if old and is_checked_out and has_unmerged_commits(old, program):
+        print_stderr(f"~ {old} has commits that this branch lacks: merge it before you compare")
+        return True
+    return False
 
 
 def _previous_version(
@@ -1004,7 +853,8 @@ def _previous_version(
             raise typer.BadParameter("there is no git commit to compare with: pass OLD and NEW")
         return checked_out("HEAD", program)
     if old.startswith("postgres") and "://" in old:
-        return nullcontext(_database_instead(old.split(), "OLD", None))
+        with usage_errors():
+            return nullcontext(database_instead(old.split(), "OLD", None))
     if not Path(old).exists() and is_revision(old, program):
         return checked_out(old, program)
     if ("://" in old or old.rpartition(":")[2].isdigit()) and not Path(old).exists():

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from somart.cluster.data_preflight import DataPreflight
+from somart.core.backends.backup_file import BackupError
 from somart.core.backends.sqlite.closed_directory import closed_directory
 from somart.core.backends.sqlite.database import DATABASE
 from somart.core.backends.sqlite.encryption import load_key
@@ -16,12 +17,10 @@ from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.errors import SomaError
 from somart.core.node.options import key_file_of
 from somart.core.protocols.wire.messages import Status
-from somart.standalone.backup import BackupError
+from somart.operator_commands.backup import back_up
+from somart.operator_commands.bus_client import NodeEndpoint
+from somart.operator_commands.cluster import query_node
 from somart.standalone.restore import restore
-
-from .backup import back_up
-from .bus_client import NodeEndpoint
-from .cluster import query_node
 
 if TYPE_CHECKING:
     from somart.core.node.database_url import DatabaseUrl

@@ -9,7 +9,9 @@ from .compile_pipeline import read_runnable
 from .terminal import print_error, print_stderr, print_stdout, report_diagnostics
 
 
-def deploy(kind: str, path: str, out: str | None, force: bool, postgres: bool = False) -> int:
+def deploy(
+    kind: str, path: str, out: str | None, force: bool, postgres: bool = False, extras: bool = False
+) -> int:
     """Write the files to `out` or the program's folder. Return 1 if an edited file was kept."""
     from ..check.context import CheckContext
     from ..check.storage.unshared_cells import check_unshared_cells
@@ -45,7 +47,7 @@ def deploy(kind: str, path: str, out: str | None, force: bool, postgres: bool = 
     kept = 0
     try:
         folder.mkdir(parents=True, exist_ok=True)
-        for name, text in files_for(kind, with_existing_volume(facts, folder)).items():
+        for name, text in files_for(kind, with_existing_volume(facts, folder), extras).items():
             outcome = write_generated(folder / name, text, force)
             print_stdout(f"{outcome.value:9} {folder / name}")
             kept += outcome is WriteOutcome.KEPT

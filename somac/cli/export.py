@@ -11,12 +11,13 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, NamedTuple
 
+from somart.core.backends.backup_file import BackupError, verify
 from somart.core.errors import SomaError
 from somart.core.executor.app import App
 from somart.core.node.database_url import DatabaseUrl
 from somart.core.node.options import key_file_of
-from somart.standalone.backup import BackupError
-from somart.standalone.restore import verify
+from somart.operator_commands.backup import copy_backup, reason_of
+from somart.operator_commands.bus_client import MISUSE, NodeEndpoint
 
 from ..data.export.backup_lines import BackupLines
 from ..data.export.backup_rows import BackupRows, Batch
@@ -25,8 +26,6 @@ from ..data.export.tables import Tables
 from ..data.export.text_files import write_csv, write_json_lines
 from ..data.sql.snapshot import is_postgres
 from ..data.table_cells import sql_cell, text_cell
-from .backup import copy_backup, reason_of
-from .bus_client import MISUSE, NodeEndpoint
 from .data_copy import copy_data
 from .process_setup import with_deep_stack
 from .terminal import print_error, print_stderr, print_stdout, progress

@@ -28,6 +28,37 @@ def is_revision(name: str, program: str) -> bool:
     return True
 
 
+def has_program(revision: str, program: str) -> bool:
+    """Return whether a revision exists, and has a program or the manifest beside it."""
+    files = (Path(program), Path(program).with_name(MANIFEST))
+    return any(file_at(revision, file) is not None for file in files)
+
+
+def has_unmerged_commits(revision: str, program: str) -> bool:
+    """Return whether a revision has commits that the working tree lacks."""
+    arguments = "-n1", "--ignore-missing", "^HEAD", "^MERGE_HEAD", "--end-of-options", revision
+    return bool(_git(Path(program).parent, "rev-list", *arguments, "--"))
+
+
+def file_at(revision: str, path: Path) -> str | None:
+    """Return the text of a file in a revision, or in a stage such as `:2`, or None."""
+    try:
+        content = _git(path.parent, "cat-file", "blob", f"{revision}:./{path.name}")
+    except (OSError, subprocess.CalledProcessError):
+        return None
+    return content.decode("utf-8", "replace")
+
+
+def revisions_of(path: Path) -> list[str]:
+    """Return the commits that have changed a file, in all merged branches, the latest first."""
+    options = "--topo-order", "--full-history", "--ignore-missing"
+    try:
+        commits = _git(path.parent, "rev-list", *options, "HEAD", "MERGE_HEAD", "--", path.name)
+    except (OSError, subprocess.CalledProcessError):
+        return []
+    return commits.decode().split()
+
+
 @contextmanager
 def checked_out(revision: str, program: str) -> Iterator[Path]:
     """Yield the main file of a program in a temporary copy of a revision. Raises CliUsageError."""

@@ -21,20 +21,20 @@ from somart.core.node.options import DEFAULT_DATA, database_of
 from somart.core.protocols.wire.messages import IMPORT, Command, Done, Status
 from somart.data_commands.row_import import ImportRequest, ImportResponse, import_rows
 from somart.embedded import EmbeddedApp
+from somart.operator_commands.backup import reason_of
+from somart.operator_commands.bus_client import MISUSE, NodeEndpoint, operator_name
+from somart.operator_commands.cluster import query_node
+from somart.operator_commands.http_commands import one_connection
+from somart.operator_commands.terminal import INTERRUPTED
 
 from ..data.bulk_load import BulkLoad
 from ..data.import_checksums import Comparison
 from ..data.import_options import ImportOptions
 from ..data.importer import Importer
 from ..data.source_record import RECORD_FILE
-from .backup import reason_of
-from .bus_client import MISUSE, NodeEndpoint
-from .cluster import query_node
 from .data_copy import DataCopy, copy_data
 from .export import compiled_program
-from .http_commands import one_connection
-from .process_setup import INTERRUPTED, with_deep_stack
-from .remote_eval import operator_name
+from .process_setup import with_deep_stack
 from .source_discovery import entry_of
 from .terminal import print_error, print_stderr, print_stdout, progress
 
@@ -76,11 +76,15 @@ def _run(node: NodeEndpoint, options: ImportOptions, program: str | None, key: P
                 importer.run()
     except (SomaError, OSError, ValueError) as error:
         print_error(_shown(reason_of(error)))
+        if importer and importer.discarded and not program:
+            print_stderr("only the rehearsal's jobs, runs and states are already discarded")
         if importer and importer.counts["stored"] and not program:
             stored = f"at least {importer.counts['stored']:,} rows are stored"
             action = options.existing if options.existing in ("replace", "mirror") else "keep"
             print_stderr(f"{stored}: run the command again with --existing {action} to resume")
         return 1
+    for line in importer.discarded:
+        print_stdout(printable(f"{'would discard' if program else 'discarded'} {line}"))
     for line in importer.deletions:
         print_stdout(printable(f"{'would delete' if program else 'deleted'} {line}"))
     for comparison in importer.comparisons:
@@ -89,7 +93,8 @@ def _run(node: NodeEndpoint, options: ImportOptions, program: str | None, key: P
         print_stdout(f"next_id() continues above {options.last_id}")
     if options.source:
         rest = f"{counts['unchanged']:,} already stored, {counts['rejected']:,} rejected"
-        print_stdout(f"{verb} {counts['stored']:,} row{'s' * (counts['stored'] != 1)} ({rest})")
+        noun = "row" if counts["stored"] == 1 else "rows"
+        print_stdout(f"{verb} {counts['stored']:,} {noun} ({rest})")
     differs = _report_differences(importer.comparisons, options.existing)
     return 1 if counts["rejected"] or differs else 0
 
@@ -98,8 +103,9 @@ def _report_differences(comparisons: Sequence[Comparison], existing: str) -> boo
     """Return whether a slot differs from its table in a way that the user has not asked for."""
     allows_surplus = existing == "append"
     surplus = [table for table in comparisons if table.surplus]
-    for table in surplus if allows_surplus else ():
-        _report(f"warning: {table.line}")
+    if allows_surplus:
+        for table in surplus:
+            _report(f"warning: {table.line}")
     differing = [x for x in comparisons if x.missing or (x.surplus and not allows_surplus)]
     if differing:
         print_error(f"{len(differing)} of {len(comparisons)} tables differ from the source")

@@ -6,7 +6,7 @@ import json
 from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from .process_setup import with_deep_stack
 from .terminal import print_error, print_stderr, print_stdout, progress, report_diagnostics
@@ -15,11 +15,12 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from somart.core.node.database_url import DatabaseUrl
+    from somart.operator_commands.bus_client import NodeEndpoint
 
     from ..data.data_check import DataCheck
     from ..data.deploy_plan import DeployPlan
     from ..data.findings import MigrationFinding
-    from .bus_client import NodeEndpoint
+    from ..frontend.program import Program
     from .compile_pipeline import CompilationUnit
 
 Form = Literal["text", "json", "draft"]
@@ -27,6 +28,7 @@ Form = Literal["text", "json", "draft"]
 _WORDS = {"breaks": "breaks", "stop": "no rolling upgrade", "adds": "adds"}
 _ROLLING = "compatible: nodes can be upgraded one by one"
 _FITS = "compatible: the stored data fits this program"
+_UNMERGED = "OLD has commits that this branch lacks, and may have added it: merge OLD first"
 
 
 class Report(NamedTuple):
@@ -44,11 +46,12 @@ def check_migration(
     check: bool,
     require_rolling: bool = False,
     is_rollback: bool = False,
+    is_unmerged: bool = False,
 ) -> int:
     """Print the differences that affect stored data. Return 1 if any is a breaking change.
 
     With `require_rolling`, so is one that needs downtime. Stored data tells by itself whether the
-    deploy `is_rollback`.
+    deploy `is_rollback`. `old` `is_unmerged` if it is a revision of another branch.
     """
     is_source = isinstance(old, Path) and is_source_file(old)
     if is_source and not check:
@@ -56,11 +59,14 @@ def check_migration(
         return 2
     examine = partial(_try_on_data, old, new, key_file)
     if is_source:
-        examine = partial(_compare_sources, str(old), new, is_rollback)
-    return with_deep_stack(lambda: _conclude(examine(), form, is_source, require_rolling))
+        examine = partial(compare_sources, str(old), new, is_rollback, is_unmerged)
+        if Path(str(old)).resolve() == Path(new).resolve():
+            examine = partial(_compare_with_itself, new)
+    return with_deep_stack(lambda: conclude(examine(), form, is_source, require_rolling))
 
 
-def _conclude(report: Report | None, form: Form, is_source: bool, require_rolling: bool) -> int:
+def conclude(report: Report | None, form: Form, is_source: bool, require_rolling: bool) -> int:
+    """Print a report, and return the exit code."""
     if report is None:
         return 1
     _show(report, form, is_source)
@@ -70,25 +76,66 @@ def _conclude(report: Report | None, form: Form, is_source: bool, require_rollin
     return 0 if report.plan else 1
 
 
-def _compare_sources(old: str, new: str, is_rollback: bool) -> Report | None:
+def compare_sources(
+    old: str, new: str, is_rollback: bool = False, is_unmerged: bool = False
+) -> Report | None:
     """Return the report for two programs, or print their errors and return None."""
     from ..data.deploy_plan import Deployed, plan_of
     from ..data.exposed_fields import exposed_fields
+    from ..data.findings import NOTHING_COMPARED
     from ..data.migration_check import compare, findings_of, versions_of
+    from ..data.removals import removals_between, without_removals
+    from ..data.schema_file import acknowledged_removals
     from .compile_pipeline import compile_in_memory, read_runnable
 
     before, after = read_runnable(old), read_runnable(new)
     if before is None or after is None:
         return None
     deployed, spec = compile_in_memory(before), compile_in_memory(after)
-    findings = findings_of(versions := versions_of(deployed, spec, is_rollback))
+    versions = versions_of(deployed, spec, is_rollback)
+    removals = [] if is_rollback else removals_between(versions.old, versions.new)
+    names = acknowledged_removals(new) if removals else {}
+    acknowledged = [removal for removal in removals if removal.name in names]
+    versions = replace(versions, old=without_removals(versions.old, versions.new, acknowledged))
+    findings = [*findings_of(versions), *(removal.finding for removal in acknowledged)]
     for warning in exposed_fields(before.program, after.program):
         print_stderr(f"warning: {warning}")
     if not _breaks(findings):
-        return Report(findings, plan_of(Deployed.from_source(deployed), versions, findings))
+        plan = plan_of(Deployed.from_source(deployed), versions, findings)
+        has_news = any(finding.is_warning or finding.weight != "adds" for finding in findings)
+        if is_same_version(before.program, after.program) and not has_news:  # from soma.toml
+            findings.append(NOTHING_COMPARED)
+        return Report(findings, plan)
+    if is_unmerged:
+        findings = [
+            (
+                replace(x, hint=_UNMERGED, draft="")
+                if x.weight == "breaks" and "[was " in x.hint
+                else x
+            )
+            for x in findings
+        ]
+    elif len(acknowledged) < len(removals):
+        print_stderr("~ `soma migrate --write OLD` acknowledges removed jobs, workflows and states")
     if not (is_rollback or _breaks(compare(spec, deployed))):
         print_stderr(f"~ if {new} has run before and this is a rollback, add --rollback")
     return Report(findings, None)
+
+
+def _compare_with_itself(program: str) -> Report | None:
+    """Compare a file that is named as OLD too. Released versions have fixed what that prints."""
+    from ..data.findings import NOTHING_COMPARED
+
+    if (report := compare_sources(program, program)) is None:
+        return None
+    print_stderr(f"warning: {NOTHING_COMPARED.text}")
+    return report._replace(findings=[x for x in report.findings if x != NOTHING_COMPARED])
+
+
+def is_same_version(old: Program, new: Program) -> bool:
+    """Return whether two programs have the same sources and behaviours."""
+    texts = [sorted(source.text for source in program.sources) for program in (old, new)]
+    return texts[0] == texts[1] and old.has == new.has
 
 
 def _breaks(findings: Sequence[MigrationFinding]) -> bool:
@@ -194,8 +241,8 @@ def _assumptions(unit: CompilationUnit) -> dict[str, object]:
     from ..frontend.diagnostics import Severity
     from ..frontend.nodes import DataRule
     from ..frontend.program import sections
-    from ..prove import prove
-    from ..verify.data_rules import has_manifest_properties
+    from ..reports.rule_verification import proofs_of
+    from ..verify.data_rules import has_manifest_properties, has_properties
     from .result_cache import model_cache
 
     program, manifest = unit.program, unit.manifest
@@ -205,9 +252,20 @@ def _assumptions(unit: CompilationUnit) -> dict[str, object]:
         return {}  # no guarantee rests on a proof
     if any(one.severity is Severity.ERROR for one in check(program, manifest)):
         return {}
-    with progress("proving the rules"), model_cache() as cache:
-        proofs = prove(program, manifest, cache)
-    return {name: json.loads(proof.facts) for name, proof in proofs.items() if proof.facts}
+    if not has_properties(program, manifest):
+        return {}
+    assumptions: dict[str, Any] = {}
+
+    def prove() -> int:
+        with progress("proving the rules"), model_cache(str(unit.path)) as cache:
+            proofs = proofs_of(program, manifest, cache)
+        assumptions.update({name: json.loads(x.facts) for name, x in proofs.items() if x.facts})
+        return 0
+
+    # This thread runs the dry run's event loop, and the search for counterexamples starts its own.
+    if code := with_deep_stack(prove):
+        raise SystemExit(code)
+    return assumptions
 
 
 def _print_drafts(found: Sequence[MigrationFinding]) -> None:
@@ -235,13 +293,15 @@ def _print_plan(plan: DeployPlan) -> None:
 
 def _print(findings: Sequence[MigrationFinding], plan: DeployPlan | None, compatible: str) -> None:
     from ..data.access_findings import SIGN_IN_AGAIN
-    from ..data.findings import DEPENDS_ON_DATA, NO_OLD_FORM, NOT_READY
+    from ..data.findings import DEPENDS_ON_DATA, NO_OLD_FORM, NOT_READY, NOTHING_COMPARED
 
     for finding in findings:
         word = "warning" if finding.is_warning else _WORDS[finding.weight]
         print_stdout(f"{word}: {finding.text}{_rows(finding.rows)}")
         if finding.hint:
             print_stdout(f"  = hint: {finding.hint}")
+    if NOTHING_COMPARED in findings:
+        return
     if plan and (findings or plan.steps or plan.downtime or plan.rollback != "yes"):
         _print_plan(plan)
     weights = [finding.weight for finding in findings]

@@ -1,4 +1,4 @@
-"""`soma migrate --write`: writes the migration files that a changed program needs."""
+"""`soma migrate --write`: writes the migrations that a changed program needs, and its schema."""
 
 from __future__ import annotations
 
@@ -12,38 +12,45 @@ from typing import TYPE_CHECKING
 
 from somart.core.backends.placement import SCHEMA
 from somart.core.errors import SomaError
+from somart.core.migrations.history import Fence
 from somart.core.model.slot_properties import SlotRules
+from somart.core.schema.difference import Difference
+from somart.core.schema.migrated import PendingMigrations
 from somart.core.schema.model import KEY, SLOT, Schema, decode_record, schema_of
 
 from ..check import check
 from ..check.names.visibility import use_edit
 from ..data.field_changes import removals
-from ..data.missing_migrations import MissingMigrations, Previous, migrations_in
+from ..data.findings import NOTHING_COMPARED, finding_of
+from ..data.missing_migrations import Previous, migrations_in
+from ..data.removals import Removal, removable_names, removals_between
+from ..data.schema_entries import entries_of, schema_from
+from ..data.schema_file import SchemaFile, read_schema_file, schema_path
 from ..frontend import nodes as n
-from ..frontend.ast_walk import rewrite
 from ..frontend.diagnostics import Severity
 from ..frontend.import_paths import MIGRATIONS, Root, use_text
-from ..frontend.parser import ParseResult, parse
+from ..frontend.migration_files import as_written
 from ..frontend.program import Program
 from ..frontend.source import Source
 from ..frontend.text_edits import apply_edits
 from ..load import load
 from .atomic_write import write_in_place
-from .compile_pipeline import CompilationUnit, compile_in_memory, read
+from .compile_pipeline import CompilationUnit, compile_in_memory
 from .data_copy import copy_data
 from .migrate import is_source_file
+from .migrate_baseline import Baseline, Version, default_baseline, read_version, source_baseline
 from .terminal import print_error, print_stdout, report_diagnostics
 
 if TYPE_CHECKING:
     from somart.core.node.database_url import DatabaseUrl
     from somart.core.txn.program import ProgramSpec
+    from somart.operator_commands.bus_client import NodeEndpoint
 
     from ..data.migration_file import MigrationFile
-    from .bus_client import NodeEndpoint
 
 
 def write_migrations(
-    old: Path | NodeEndpoint | DatabaseUrl,
+    old: Path | NodeEndpoint | DatabaseUrl | None,
     new: str,
     key_file: Path | None,
     forced: Sequence[str],
@@ -54,74 +61,65 @@ def write_migrations(
     A file that has a `todo` cannot have run, so it is written again if it is out of date. With
     `replaces`, so is each one that `old` lacks.
     """
-    unit = read(new)
-    spec = _without_history(unit, is_checked=True) if unit else None
-    if unit is None or spec is None:
+    if (version := read_version(new, is_checked=True)) is None:
         return 1
-    program, schema = unit.program, schema_of(spec)
     try:
-        if (previous := _previous(old, program, spec, key_file)) is None:
-            return 1
-        _check_request(previous.schema, schema, program, forced)
-        missing = MissingMigrations(previous, schema, program, forced)
-        outdated = _outdated(previous.schema, schema, program, missing.files, replaces)
-        if outdated:
-            missing = MissingMigrations(previous, schema, program, forced, outdated)
-        changed = _save(program, missing.files.values(), outdated)
+        if not version.program.has.file_scopes:
+            raise SomaError("it needs edition 2028: run `soma fix`, or print one with --draft")
+        baseline = _baseline(old, version, key_file, replaces)
+        return 1 if baseline is None else _write(baseline, version, forced, replaces)
     except (SomaError, OSError) as error:
         print_error(f"cannot write the migration: {error}")
         return 1
-    finished = _checked(unit)
-    if finished is not None:
-        if not (changed or missing.unsettled):
+
+
+def _write(baseline: Baseline, version: Version, forced: Sequence[str], replaces: bool) -> int:
+    previous, program, schema = baseline.previous, version.program, version.schema
+    working = read_schema_file(version.unit.path)
+    _check_request(previous.schema, schema, program, forced)
+    missing = version.missing_since(previous, forced)
+    outdated = _outdated(previous, schema, program, missing.files, replaces)
+    if outdated:
+        missing = version.missing_since(previous, forced, outdated)
+    changed = _save(program, missing.files.values(), outdated)
+    unsettled = missing.unsettled
+    if (finished := _checked(version.unit)) is not None:
+        version = Version(replace(version.unit, program=finished), version.spec)
+        unsettled = [*unsettled, *_misfits(version, previous.schema)]
+        if not (changed or unsettled):
             print_stdout("nothing to write: no change needs a further migration")
         _print_files(finished, previous.schema, changed)
-    for difference in missing.unsettled:
-        print_stdout(f"breaks: {difference.text}\n  = hint: {difference.remedy}")
-    return int(finished is None or bool(missing.unsettled))
+    for difference in unsettled:
+        print_stdout(f"breaks: {as_written(difference.text)}\n  = hint: {difference.remedy}")
+    if finished is None:
+        return 1
+    if baseline.is_itself and not changed:
+        hint = "if data was stored by an earlier version, pass that revision or the data as OLD"
+        print_stdout(f"warning: {NOTHING_COMPARED.text}\n  = hint: {hint}")
+    recorded = baseline.recorded
+    # A file that records a replaced or deleted migration says nothing about stored data.
+    if working and not (recorded or outdated or working.lacking_migration(version.history)):
+        recorded = working
+    if recorded and not version.follows(recorded):
+        _explain_kept_file(schema_path(version.unit.path))
+        return int(bool(unsettled))
+    is_answered = _record_schema(previous.schema, recorded, working, version)
+    return int(bool(unsettled) or not is_answered)
 
 
 # --- the two versions -----------------------------------------------------------------------------
 
 
-def _without_history(unit: CompilationUnit, is_checked: bool) -> ProgramSpec | None:
-    """Compile a program without its migrations, which may not fit it until the next is written."""
-    loaded = load(unit.path, parser=_parse_without_migrations)
-    if report_diagnostics(loaded.diagnostics) or loaded.program is None:
-        return None
-    diagnostics = check(loaded.program, unit.manifest, warns=False) if is_checked else ()
-    if report_diagnostics(d for d in diagnostics if d.severity is Severity.ERROR):
-        return None
-    return compile_in_memory(replace(unit, program=loaded.program))
-
-
-def _parse_without_migrations(source: Source, edition: str | None) -> ParseResult:
-    def stripped(node: n.Node) -> n.Node:
-        if isinstance(node, n.Module) and node.migrations:
-            return n.Module((), (), span=node.span)
-        if isinstance(node, n.Cell):
-            parts = (part for part in node.sections if not isinstance(part, n.Migration))
-            return replace(node, sections=tuple(parts))
-        return node
-
-    parsed = parse(source, edition=edition)
-    return ParseResult(parsed.module and rewrite(parsed.module, stripped), parsed.diagnostics)
-
-
-def _previous(
-    old: Path | NodeEndpoint | DatabaseUrl, new: Program, spec: ProgramSpec, key: Path | None
-) -> Previous | None:
+def _baseline(
+    old: Path | NodeEndpoint | DatabaseUrl | None, new: Version, key: Path | None, replaces: bool
+) -> Baseline | None:
     """Return the previous version, or print the errors in its source and return None."""
+    if old is None:
+        return default_baseline(new, replaces)
     if not (isinstance(old, Path) and is_source_file(old)):
-        return Previous(_stored_schema(old, spec, key))
-    unit = read(str(old))
-    compiled = _without_history(unit, is_checked=False) if unit else None
-    if unit is None or compiled is None:
-        return None
-    numbers = {path: migration.number for path, _, migration in migrations_in(unit.program)}
-    files = {Path(source.path).resolve() for source in unit.program.migration_files}
-    shared = [file.path for file in new.migration_files if Path(file.path).resolve() in files]
-    return Previous(replace(schema_of(compiled), migrations=numbers), shared)
+        return Baseline(Previous(_stored_schema(old, new.spec, key)))
+    source = read_version(str(old), is_checked=False)
+    return None if source is None else source_baseline(source, new)
 
 
 def _stored_schema(
@@ -142,12 +140,13 @@ def _stored_schema(
 
 def _check_request(old: Schema, new: Schema, program: Program, forced: Sequence[str]) -> None:
     """Raise SomaError if no file can be written for these versions."""
-    if not program.has.file_scopes:
-        raise SomaError("it needs edition 2028: run `soma fix`, or print one with --draft")
     last = {path: migration.number for path, _, migration in migrations_in(program)}
     for path, number in old.migrations.items():
         if path in new.cells and number > last.get(path, 0):
-            raise SomaError(f"OLD has migration {number} of {path}, which NEW lacks")
+            raise SomaError(
+                f"OLD has migration {number} of {path}, which NEW lacks: restore its file and"
+                f" `use {MIGRATIONS}`, or merge the branch that has it"
+            )
     slots = (table for name, table in new.tables.items() if name in old.tables)
     stored = {table.name for table in slots if table.kind == SLOT and table.kept}
     for name in (name for name in forced if name not in stored):
@@ -158,15 +157,17 @@ def _check_request(old: Schema, new: Schema, program: Program, forced: Sequence[
 
 
 def _outdated(
-    old: Schema, new: Schema, program: Program, changed: Collection[str], replaces: bool
+    old: Previous, new: Schema, program: Program, changed: Collection[str], replaces: bool
 ) -> list[Source]:
     """Return the files to write again. `changed` are the cells whose migrations do not suffice."""
     outdated: dict[Source, str] = {}
     for path, _, migration in migrations_in(program):
         drops = (step.name for step in migration.steps if isinstance(step, n.Drop))
         is_stale = path in changed or any(f"{path}.{name}" in new.tables for name in drops)
-        is_replaced = replaces and migration.number > old.migrations.get(path, 0)
-        if path in outdated.values() or is_replaced or (migration.holes and is_stale):
+        is_new = migration.number > old.schema.migrations.get(path, 0)
+        # Only a version from before a migration has what it takes to write that again.
+        is_unfinished = migration.holes and (is_new or migration.span.source.path in old.shared)
+        if path in outdated.values() or (replaces and is_new) or (is_unfinished and is_stale):
             if not migration.cell:
                 raise SomaError(f"migration {migration.number} of {path} is not in its own file")
             outdated[migration.span.source] = path
@@ -182,10 +183,13 @@ def _save(
     folder = next(iter(folders), main.parent / MIGRATIONS)
     texts = {folder / file.name: file.text() for file in files}
     imported = {Path(source.path) for source in program.sources}
-    for stranger in sorted({*folder.glob("*.cell")} - imported) if texts and not folders else ():
-        raise SomaError(
-            f"{main} does not import {stranger}: add `use {MIGRATIONS}`, or move that file"
+    if not folders and (strangers := sorted({*folder.glob("*.cell")} - imported)):
+        problem = (
+            f"{main} does not import {strangers[0]}: add `use {MIGRATIONS}`, or move that file"
         )
+        if texts:
+            raise SomaError(problem)
+        print_stdout(f"warning: {problem}")
     replaced = [Path(old.path) for old in outdated if texts.get(Path(old.path)) != old.text]
     for path in replaced:
         names = (Path(f"{path}.orig{at or ''}") for at in count())
@@ -232,6 +236,19 @@ def _checked(unit: CompilationUnit) -> Program | None:
     return loaded.program
 
 
+def _misfits(version: Version, old: Schema) -> list[Difference]:
+    """Return the rows of `old` that the pending migrations do not expect, as after a merge."""
+    migrations = [(path, migration) for path, _, migration in migrations_in(version.program)]
+    is_pending = any(x.number > old.migrations.get(path, 0) for path, x in migrations)
+    if not is_pending or any(migration.holes for _, migration in migrations):
+        return []
+    spec = compile_in_memory(version.unit)
+    new = schema_of(spec)
+    fences = {path: Fence(*[old.migrations.get(path, 0)] * 3) for path in new.migrations}
+    misfits = PendingMigrations(spec, new, fences).remaining(old, [], is_new=True)
+    return [x for x in misfits if finding_of(old, new, x).weight == "breaks"]
+
+
 def _print_files(program: Program, old: Schema, changed: Collection[Path]) -> None:
     """Print what the new files remove, or else those that `old` lacks, and each `todo`."""
     written, has_kept = {path.resolve() for path in changed}, False
@@ -248,3 +265,50 @@ def _print_files(program: Program, old: Schema, changed: Collection[Path]) -> No
             print_stdout(f"to do: {file}:{hole.span.line}: {hole.text}")
     if has_kept:
         print_stdout("  = hint: if these files have run nowhere, `--replace` writes them again")
+
+
+# --- the schema file ------------------------------------------------------------------------------
+
+
+def _explain_kept_file(path: Path) -> None:
+    print_stdout(f"kept {path}, because the data of its version would not fit")
+    print_stdout(
+        "  = hint: settle what `soma migrate --check` reports; if no such data exists, delete the"
+        " file and run `soma migrate --write` again"
+    )
+
+
+def _record_schema(
+    previous: Schema, recorded: SchemaFile | None, working: SchemaFile | None, version: Version
+) -> bool:
+    """Update the `working` file. Return False if the user must first say what was renamed."""
+    path = schema_path(version.unit.path)
+    removed = (recorded.removed if recorded else {}) | (working.removed if working else {})
+    earlier = [previous, *([schema_from(recorded.cells)] if recorded else [])]
+    gone = {x.name: x for old in earlier for x in removals_between(old, version.schema)}
+    unclear = [x for x in gone.values() if x.heir and x.name not in removed]
+    for removal in unclear:
+        _ask_about(removal, path)
+    if unclear and path.exists():
+        return False
+    for removal in gone.values():
+        if removal.name not in removed and not removal.heir:
+            print_stdout(f"removes: {removal}; the program does not start while it has rows")
+            removed[removal.name] = removal.kind
+    declared = removable_names(version.schema) - gone.keys()
+    removed = {name: kind for name, kind in removed.items() if name not in declared}
+    content = SchemaFile(entries_of(version.schema, version.history), removed)
+    if content != working:
+        path.touch()
+        write_in_place(path, content.text())
+        print_stdout(f"recorded the schema in {path}")
+    return not unclear
+
+
+def _ask_about(removal: Removal, path: Path) -> None:
+    """Print the question whether a removal is a rename, which the user has to answer."""
+    print_stdout(f"breaks: {removal} was removed, and '{removal.heir}' is new")
+    print_stdout(
+        f"  = hint: if it was renamed, declare `[was {removal.name.rpartition('.')[2]}]`; or else"
+        f' add `"{removal.name}" = "{removal.kind}"` below `[removed]` in {path}'
+    )

@@ -76,7 +76,9 @@ def _from_database(folder: Path, source: str, selection: Selection | None) -> in
     notes = notes and ["Not carried over:", *notes]
     names = [f"  {printable(line)}" for line in respelled_names(database)]
     lines = [*notes, "Names in the database:", *names] if names else notes
-    comment = "".join(f"// {line}\n" for line in lines) + "\n" * bool(lines)
+    comment = "".join(f"// {line}\n" for line in lines)
+    if lines:
+        comment += "\n"
     folder.mkdir(parents=True, exist_ok=True)
     _write_manifest(folder, MANIFEST)
     (folder / "main.cell").write_text(comment + program.source, "utf-8")

@@ -2,52 +2,44 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import partial, wraps
 from inspect import Signature, signature
 from pathlib import Path
-from typing import Annotated, Any, NamedTuple
+from typing import Annotated, Any
 
 import typer
 
-from .bus_client import NodeEndpoint
+from somart.operator_commands import parameters as common
+from somart.operator_commands.bus_client import NodeEndpoint
+from somart.operator_commands.parameters import Parameter, UsageError
+
 from .shell_completion import cell_files, programs_or_handlers
 
-Json = Annotated[bool, typer.Option("--json", help="Print JSON.")]
-BusAddress = Annotated[
-    str, typer.Argument(metavar="HOST:PORT", help="Bus or HTTP address, or URL.")
+
+def declaration(parameter: Parameter) -> object:
+    """Return Typer's declaration of a parameter that built packages have too."""
+    declare = typer.Option if parameter.flags else typer.Argument
+    return declare(*parameter.flags, metavar=parameter.metavar, help=parameter.help)
+
+
+Json = Annotated[bool, declaration(common.JSON)]
+BusAddress = Annotated[str, declaration(common.ADDRESS)]
+SecretFile = Annotated[str | None, declaration(common.SECRET_FILE)]
+TlsCert = Annotated[str | None, declaration(common.TLS_CERT)]
+TlsKey = Annotated[str | None, declaration(common.TLS_KEY)]
+TlsCa = Annotated[str | None, declaration(common.TLS_CA)]
+Databases = Annotated[list[str] | None, declaration(common.DATABASES)]
+DiscardRehearsal = Annotated[
+    bool, typer.Option("--discard-rehearsal", help="With mirror: delete all jobs, runs and states.")
 ]
-SecretFile = Annotated[str | None, typer.Option(metavar="FILE", help="The cluster secret.")]
-TlsCert = Annotated[
-    str | None, typer.Option(metavar="FILE", help="Client certificate for a bus with TLS.")
-]
-TlsKey = Annotated[str | None, typer.Option(metavar="FILE", help="The certificate's private key.")]
-TlsCa = Annotated[
-    str | None, typer.Option(metavar="FILE", help="The cluster's certificate authority.")
-]
-Databases = Annotated[
-    list[str] | None,
-    typer.Option(
-        metavar="URL",
-        help="PostgreSQL database (or SOMA_DATABASE_URL); repeat for each shard, in order.",
-    ),
-]
-KeyFile = Annotated[Path | None, typer.Option(metavar="FILE", help="Key of [encrypted] slots.")]
+KeyFile = Annotated[Path | None, declaration(common.KEY_FILE)]
+User = Annotated[str | None, declaration(common.USER)]
+Roles = Annotated[list[str] | None, declaration(common.ROLES)]
+Claims = Annotated[str | None, declaration(common.CLAIMS)]
+Anonymous = Annotated[bool, declaration(common.ANONYMOUS)]
 HttpAddress = Annotated[str, typer.Argument(metavar="HOST:PORT", help="A node's address or URL.")]
-JobKey = Annotated[str | None, typer.Argument(metavar="KEY", help="A key from `soma calls list`.")]
-AllJobs = Annotated[bool, typer.Option("--all", help="The whole dead-letter queue.")]
-User = Annotated[
-    str | None, typer.Option(metavar="NAME", help="Call as this user, under the access rules.")
-]
-Roles = Annotated[
-    list[str] | None, typer.Option(metavar="NAME", help="A role of --user; may be repeated.")
-]
-Claims = Annotated[
-    str | None, typer.Option(metavar="JSON", help="The claims of --user, as a JSON object.")
-]
-Anonymous = Annotated[
-    bool, typer.Option("--anonymous", help="Call without a user, under the access rules.")
-]
 
 _ENTRY = "The .cell file (in a project: the entry of soma.toml)."
 _file = partial(typer.Argument, metavar="FILE", show_default=False, autocompletion=cell_files)
@@ -59,23 +51,13 @@ Command = Callable[..., None]
 Connect = Callable[[str], NodeEndpoint]
 
 
-class StatedUser(NamedTuple):
-    """The options `--user`, `--role` and `--claims`. With `--anonymous`, there is no name."""
-
-    name: str | None
-    roles: list[str]
-    claims: str
-
-
-def stated_user(
-    user: str | None, roles: list[str] | None, claims: str | None, anonymous: bool
-) -> StatedUser | None:
-    """Return the caller that the options name, or None for the system."""
-    if not user and (roles or claims or user is not None):
-        raise typer.BadParameter("name the user who calls", param_hint="--user")
-    if user and anonymous:
-        raise typer.BadParameter("cannot be used with --user", param_hint="--anonymous")
-    return StatedUser(user, roles or [], claims or "{}") if user or anonymous else None
+@contextmanager
+def usage_errors() -> Iterator[None]:
+    """Let Typer report a UsageError of the block."""
+    try:
+        yield
+    except UsageError as error:
+        raise typer.BadParameter(str(error), param_hint=error.option) from None
 
 
 def _connect(

@@ -1,31 +1,20 @@
-"""Process-level setup: standard streams, exit, the deep-stack thread and interrupts."""
+"""Process-level setup: exit, the deep-stack thread and interrupts."""
 
 from __future__ import annotations
 
-import io
 import os
 import sys
 import threading
 from collections.abc import Callable
 from typing import NoReturn
 
-from somart.core.base.standard_streams import replace_closed_streams
+from somart.operator_commands.terminal import BROKEN_PIPE, INTERRUPTED, broken_pipe_exit_code
 
-INTERRUPTED = 130
 SIGNAL_POLL_SECONDS = 0.2
-BROKEN_PIPE = 141
 
 
 class CliUsageError(Exception):
     """A usage error whose message has already been printed. The exit code is 2."""
-
-
-def prepare_streams() -> None:
-    """Make stdout and stderr UTF-8 regardless of the locale, escaping unencodable characters."""
-    replace_closed_streams()
-    for stream in (sys.stdout, sys.stderr):
-        if isinstance(stream, io.TextIOWrapper):
-            stream.reconfigure(encoding="utf-8", errors="backslashreplace")
 
 
 def exit_code(leaving: SystemExit) -> int:
@@ -79,12 +68,6 @@ def with_deep_stack(work: Callable[[], int]) -> int:
     if failure:
         return _failed(failure[0])
     return outcome[0]
-
-
-def broken_pipe_exit_code() -> int:
-    """Discard further output and return the exit code for a closed stdout pipe."""
-    sys.stdout = io.StringIO()  # so that the final flush does not fail
-    return BROKEN_PIPE
 
 
 def _failed(error: BaseException) -> int:

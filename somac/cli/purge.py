@@ -8,9 +8,9 @@ from typing import Any
 
 from somart.core.base import limits
 from somart.core.errors import SomaError
+from somart.operator_commands.bus_client import NodeEndpoint
+from somart.operator_commands.cluster import query_node, report_no_response
 
-from .bus_client import NodeEndpoint
-from .cluster import query_node, report_no_response
 from .terminal import print_error, print_stdout, progress
 
 _SECONDS = 6 * limits.PURGE_SECONDS

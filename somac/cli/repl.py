@@ -15,6 +15,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from somart.core.base.system import optional_module
+from somart.operator_commands.terminal import next_input
 
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.lexer import scan
@@ -34,8 +35,6 @@ BINDING = re.compile(r"\s*(?:let\s+)?([a-z_]\w*)\s*(=|[-+*/]=)(?![=>])", re.ASCI
 CELL = re.compile(r"\s*cell\s+(?:[a-z]+\s+)?([A-Za-z_]\w*)")
 HANDLER = re.compile(r"\s*(?:on|def|function)\s+(\w+)\(")
 BARE_COMMANDS = {"help": ":help", "exit": ":quit", "quit": ":quit"}
-PROMPT = "soma> "
-MORE = "  ... "
 HELP = """\
 :load FILE   load the cells of a program
 :quit        exit (or Ctrl-D)
@@ -182,7 +181,7 @@ def repl() -> int:
     session = InteractiveSession(StandaloneEngine())
     if sys.stdin.isatty():
         _setup_readline(session)
-    while (text := next_input()) is not None:
+    while (text := next_input(has_open_bracket)) is not None:
         if text.strip() in (":quit", ":q"):
             break
         if text.strip():
@@ -214,33 +213,10 @@ def _setup_readline(session: InteractiveSession) -> None:
     readline.parse_and_bind("tab: complete")
 
 
-def next_input() -> str | None:
-    """Read lines until all brackets are closed or a line is empty. Return None at end of input."""
-    lines = [_next_line(PROMPT)]
-    while (
-        lines[-1] is not None and lines[-1].strip() and _is_incomplete("\n".join(map(str, lines)))
-    ):
-        lines.append(_next_line(MORE))
-    if lines == [None]:
-        return None
-    return "\n".join(line.rstrip("\n") for line in lines if line is not None)
-
-
-def _is_incomplete(text: str) -> bool:
-    if text.lstrip().startswith(":"):
-        return False
+def has_open_bracket(text: str) -> bool:
+    """Return whether `text` opens more brackets than it closes."""
     scanned = scan(text)
     words = [scanned.word(index) for index in range(len(scanned.tokens))]
     return sum(word in ("(", "[", "{") for word in words) > sum(
         word in (")", "]", "}") for word in words
     )
-
-
-def _next_line(prompt: str) -> str | None:
-    try:
-        if sys.stdin.isatty():
-            return input(prompt)
-        line = sys.stdin.readline()
-        return line if line else None
-    except (EOFError, KeyboardInterrupt):
-        return None

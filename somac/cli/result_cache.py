@@ -118,14 +118,13 @@ def store_with_digests(
 
 
 @contextmanager
-def model_cache() -> Iterator[ModelCache]:
-    """Yield this version's cache of model checking results, and save new results on exit."""
+def model_cache(path: str) -> Iterator[ModelCache]:
+    """Yield the cache of a program's model checking results, and save new results on exit."""
     from ..verify.model_cache import ModelCache
 
-    memory = ModelCache(load_model_results(), _shipped)
+    memory = ModelCache(load_model_results(path), _shipped, partial(store_model_results, path))
     yield memory
-    if memory.changed:
-        store_model_results(memory.own)
+    memory.flush()
 
 
 def _shipped() -> dict[str, Any]:
@@ -134,29 +133,30 @@ def _shipped() -> dict[str, Any]:
     return precomputed_results()
 
 
-def load_model_results() -> dict[str, Any]:
+def load_model_results(path: str) -> dict[str, Any]:
     """Return the results saved by this exact version for `somac.verify.model_cache`."""
     try:
-        with _models_file().open(encoding="utf-8") as file:
+        with _models_file(path).open(encoding="utf-8") as file:
             found = json.loads(file.read(ENTRY_BYTES_MAX))
             return found if isinstance(found, dict) else {}
     except (OSError, ValueError):
         return {}
 
 
-def store_model_results(results: dict[str, Any]) -> None:
+def store_model_results(path: str, results: dict[str, Any]) -> None:
     """Save results for `load_model_results`, keeping as many of the newest as fit."""
     newest = [json.dumps({key: results[key]})[1:-1] for key in reversed(results)][:ENTRIES_MAX]
     sizes = accumulate(len(entry) + 1 for entry in newest)
     kept = newest[: sum(size < ENTRY_BYTES_MAX for size in sizes)]
     with suppress(OSError):  # the cache is optional
         if kept:
-            _write(_models_file(), f"{{{','.join(reversed(kept))}}}")
+            _write(_models_file(path), f"{{{','.join(reversed(kept))}}}")
 
 
-def _models_file() -> Path:
-    versions = f"{__version__} {_full_fingerprint()} {solver_fingerprint()}"
-    key = hashlib.sha256(versions.encode()).hexdigest()[:40]
+def _models_file(path: str) -> Path:
+    """Return the file of one program. In a shared one, the last writer would replace the others."""
+    inputs = f"{__version__} {_full_fingerprint()} {solver_fingerprint()} {Path(path).resolve()}"
+    key = hashlib.sha256(inputs.encode("utf-8", "surrogateescape")).hexdigest()[:40]
     return cache_folder() / f"check-models-{key}.json"
 
 

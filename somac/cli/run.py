@@ -15,10 +15,12 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
+from somart.operator_commands.terminal import INTERRUPTED
+
 from ..resolve.project_tests import with_test_files
 from .check import foreign_syntax_warnings
 from .compile_pipeline import compile_in_memory, read_runnable
-from .process_setup import INTERRUPTED, with_deep_stack
+from .process_setup import with_deep_stack
 from .source_discovery import log_path_of
 from .terminal import print_error, print_hint, print_stderr, progress
 
@@ -29,10 +31,10 @@ if TYPE_CHECKING:
     from somart.core.model.error_location import Location
     from somart.core.txn.program import ProgramSpec
     from somart.core.values import Value
+    from somart.operator_commands.parameters import StatedUser
 
     from ..frontend.program import Program
     from .handler_selection import Call, InteriorRun
-    from .options import StatedUser
 
 DATA_DIR = ".soma_data"
 

@@ -164,7 +164,9 @@ def _check_picks(settings: SimulationSettings, seeds: range) -> None:
         raise InvalidSimulateOptions(
             f"--only: there is no call c{min(beyond)}; valid calls: {valid} (--calls)"
         )
-    for seed in seeds if settings.only_faults else ():
+    if not settings.only_faults:
+        return
+    for seed in seeds:
         drawn = {fault.number for fault in faults_of(replace(settings, seed=seed))}
         missing = (settings.only_faults or frozenset()) - drawn
         if missing:

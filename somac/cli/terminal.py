@@ -4,35 +4,23 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
+
+from somart.operator_commands.terminal import print_error, print_stderr, print_stdout, progress
 
 if TYPE_CHECKING:
     from ..frontend.diagnostics import Diagnostic
-    from .status_line import StatusLine
 
-PROGRESS_AFTER_SECONDS = 1.0
-
-_STATUS_LINES: list[StatusLine] = []
-"""The line of the outermost `progress` block, while one runs on a terminal."""
-
-
-def print_stdout(text: str) -> None:
-    """Print a line of output on stdout."""
-    print(text)
-
-
-def print_error(message: str) -> None:
-    """Print `error: …` on stderr, for an error that has no source location."""
-    sys.stdout.flush()
-    print(f"error: {message}", file=sys.stderr)
-
-
-def print_stderr(text: str) -> None:
-    """Print an informational line on stderr."""
-    sys.stdout.flush()
-    print(text, file=sys.stderr)
+__all__ = [
+    "print_error",
+    "print_hint",
+    "print_stderr",
+    "print_stdout",
+    "progress",
+    "report_diagnostics",
+    "use_colour",
+]
 
 
 def print_hint(found: Diagnostic) -> None:
@@ -58,27 +46,3 @@ def report_diagnostics(diagnostics: Iterable[Diagnostic]) -> bool:
         print(render(diagnostic, colour=use_colour()), file=sys.stderr)
         failed = failed or diagnostic.severity is Severity.ERROR
     return failed
-
-
-@contextmanager
-def progress(what: object) -> Iterator[None]:
-    """Show a progress line on a terminal once the block has run for a second.
-
-    `what` is a function that returns the text, or is converted to a string, again for each update.
-    An empty text hides the line. An inner block replaces the text of an outer one while it runs.
-    """
-    describe = what if callable(what) else what.__str__
-    if _STATUS_LINES:
-        with _STATUS_LINES[0].showing(describe):
-            yield
-    elif sys.stderr.isatty() and os.environ.get("TERM") != "dumb":
-        from .status_line import StatusLine
-
-        with StatusLine(PROGRESS_AFTER_SECONDS) as line, line.showing(describe):
-            _STATUS_LINES.append(line)
-            try:
-                yield
-            finally:
-                _STATUS_LINES.clear()
-    else:
-        yield

@@ -14,9 +14,9 @@ from typing import Any
 from urllib.parse import quote
 
 from somart.core.base.log_escaping import printable
+from somart.operator_commands.http_commands import node_opener, page_url
+from somart.operator_commands.terminal import INTERRUPTED
 
-from .http_commands import node_opener, page_url
-from .process_setup import INTERRUPTED
 from .terminal import print_error, print_stdout
 
 REFRESH_SECONDS = 2.0
@@ -81,7 +81,7 @@ def _fetch(address: str, page: str) -> Any:
         if error.code == 403:
             print_error(
                 f"{address} denied access: run this command on its machine, as the same user or"
-                " with its SOMA_DASHBOARD_TOKEN, or start it with --dashboard-everywhere"
+                " with its SOMA_DASHBOARD_TOKEN"
             )
         elif error.code == 404:
             print_error(f"{address} returned 404: is it a Soma node of this version?")
@@ -130,6 +130,8 @@ def _format_alert(item: Json) -> str:
             return f"{item['count']} in {where} for longer than usual, {since}: {some}"
         case "node":
             return f"node {item['node']}: {item.get('unready') or item['status']}, {since}"
+        case "waiting":
+            return f"{item['message']}, {since}"
         case "migration" | "loop" | "rule":
             return str(item["message"])
         case "paused":
@@ -201,6 +203,8 @@ def entity_lines(found: Json) -> Iterator[str]:
 
 
 def _run_lines(run: Json) -> Iterator[str]:
+    if run.get("user"):
+        yield f"  acts as {run['user']}"
     if run["aborting"]:
         yield "  aborting"
     for failure in run["failures"]:

@@ -20,41 +20,41 @@ class DeepExploration:
     """The progress and interruption of a `--deep` exploration. `str()` gives its current status."""
 
     def __init__(self) -> None:
-        self._pace: ExplorationMonitor | None = None
+        self._monitor: ExplorationMonitor | None = None
 
     def __str__(self) -> str:
-        if self._pace is None:
+        if self._monitor is None:
             return "verifying"
         return f"exploring (Ctrl-C to stop): {self.progress_text}"
 
     @property
     def progress_text(self) -> str:
         """The number of states explored and the depth reached."""
-        assert self._pace is not None
-        return f"{self._pace.states:,} states, {self._pace.depth} steps deep"
+        assert self._monitor is not None
+        return f"{self._monitor.states:,} states, {self._monitor.depth} steps deep"
 
     @property
     def stopped(self) -> bool:
         """Whether the exploration was stopped early."""
-        return self._pace is not None and self._pace.stopped
+        return self._monitor is not None and self._monitor.stopped
 
     def begin(self) -> SearchBudget:
         """Start monitoring and return the search budget, which allows half of the memory."""
         from ..explore import ExplorationMonitor, SearchBudget
         from ..explore.progress import half_of_memory
 
-        self._pace = self._pace or ExplorationMonitor(half_of_memory())
+        self._monitor = self._monitor or ExplorationMonitor(half_of_memory())
         most = sys.maxsize
-        return SearchBudget(DEEP, states=most, depth=most, pace=self._pace, thorough=True)
+        return SearchBudget(DEEP, states=most, depth=most, monitor=self._monitor, is_deep=True)
 
     @contextmanager
     def interruptible(self) -> Iterator[None]:
         """Within the block, make Ctrl-C stop the exploration, and a second one the command."""
 
         def end(number: int, frame: FrameType | None) -> None:
-            if self._pace is None or self._pace.stopped:
+            if self._monitor is None or self._monitor.stopped:
                 raise KeyboardInterrupt
-            self._pace.stopped = True
+            self._monitor.stopped = True
 
         before = signal.signal(signal.SIGINT, end)
         try:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
+from tempfile import TemporaryFile
 
 from .verify_summary import printable
 
@@ -17,12 +18,18 @@ def early_verdicts() -> Iterator[Callable[[str, str], None]]:
     is_live = stream.isatty() and sys.stdout.isatty() and os.environ.get("TERM") != "dumb"
     columns = os.get_terminal_size(stream.fileno()).columns if is_live else 0
 
-    def show(name: str, verdict: str) -> None:
-        if (name, verdict) not in shown:
-            shown.add((name, verdict))
-            line = f"{verdict}: {printable(name)}"
-            print(line[: columns - 1] if columns else line, file=stream, flush=True)
+    # The search prints its violations from another process, so the lines are counted in a file.
+    with TemporaryFile(buffering=0) if columns else nullcontext() as tally:
 
-    yield show
-    if columns and shown:
-        print(f"\033[{len(shown)}F\033[J", end="", file=stream, flush=True)
+        def show(name: str, verdict: str) -> None:
+            if (name, verdict) not in shown:
+                shown.add((name, verdict))
+                line = f"{verdict}: {printable(name)}"
+                stream.write(f"{line[: columns - 1] if columns else line}\n")
+                stream.flush()
+                if tally:
+                    tally.write(b".")
+
+        yield show
+        if tally and tally.tell():
+            print(f"\033[{tally.tell()}F\033[J", end="", file=stream, flush=True)

@@ -1,4 +1,4 @@
-"""The summary page that `soma verify` shows on a terminal: properties, problems and passes.
+"""The summary page that `soma verify` shows on a terminal: problems, properties and notes.
 
 The page is cached before layout, so showing it again does not import the compiler.
 """
@@ -22,11 +22,11 @@ MARKS["tested"] = "~", "36"
 WIDEST = 120  # columns: longer lines are hard to read
 NARROWEST = 40
 PROPERTIES_MAX = 8  # limit on passing properties listed; the others are always listed
-CALLS_MAX = 5
-PROBLEMS_MAX = 7
+WARNING_CALLS_MAX = 5
+WARNINGS_MAX = 7  # failures have no such limits
 LINES_MAX = 25
 MACHINES_MAX = 3
-HINTS = ("bug", "hint", "add", "fix", "needs", "assumes")  # the remarks that are always shown
+HINTS = ("bug", "hint", "add", "fix", "needs", "assumes")  # the remarks that say what to do next
 BRIEF_REMARKS = ("enforcement", "replicas")  # `--full` also has lemmas and the like
 VERDICTS = ("proved", "enforced", "tested", "inconclusive", "violated")
 HARD = "\u00a0"  # non-breaking space
@@ -71,10 +71,50 @@ class VerifySummary(NamedTuple):
     hints: Sequence[str]
     fine: Sequence[str]
     mistakes: Sequence[str] = ()
+    search_note: Sequence[str] = ()  # Unlike the other notes, it is never left out.
 
     @property
     def problems(self) -> list[SummaryEntry]:
         return [entry for entry in self.entries if entry.number]
+
+    @property
+    def has_failures(self) -> bool:
+        return any(entry.status == "fail" for entry in self.problems)
+
+
+class Detail(NamedTuple):
+    """How much a page shows besides its failures, which it always shows with all their calls."""
+
+    passes: int = PROPERTIES_MAX
+    notes: int | None = None  # all of them
+    has_brief_remarks: bool = True
+    has_hints_on_passes: bool = True
+    has_calls_of_warnings: bool = True
+    warnings: int = WARNINGS_MAX
+
+    def remarks_on(self, entry: SummaryEntry) -> tuple[str, ...]:
+        """Return the labels of the remarks to show below a property."""
+        labels: tuple[str, ...] = BRIEF_REMARKS if self.has_brief_remarks else ()
+        if entry.status != "pass" or self.has_hints_on_passes:
+            labels += HINTS
+        return labels
+
+
+def _shorter_details(page: VerifySummary) -> Iterator[Detail]:
+    """Yield ever shorter ways to show a page. What needs no action is left out first."""
+    detail = Detail()
+    yield detail
+    yield (detail := detail._replace(has_brief_remarks=False))
+    if not page.problems:
+        return  # the passes and their conditions are all that there is to read
+    if page.has_failures:
+        yield (detail := detail._replace(has_hints_on_passes=False))
+    for count in (3, 0):
+        yield (detail := detail._replace(notes=count))
+        yield (detail := detail._replace(passes=count))
+    yield (detail := detail._replace(has_calls_of_warnings=False))
+    for count in range(WARNINGS_MAX - 1, 2, -1):
+        yield detail._replace(warnings=count)
 
 
 def summary_from_json(data: list[Any]) -> VerifySummary:
@@ -83,15 +123,18 @@ def summary_from_json(data: list[Any]) -> VerifySummary:
     return VerifySummary(machines, [SummaryEntry(*entry) for entry in entries], *others)
 
 
-def summary_from_report(summary: ReportSummary, mistakes: Sequence[str] = ()) -> VerifySummary:
+def summary_from_report(
+    summary: ReportSummary, mistakes: Sequence[str] = (), search_note: Sequence[str] = ()
+) -> VerifySummary:
     """Build the summary of a report.
 
-    Equal problems are listed once. A property refers to the problem that describes it.
+    Equal problems are listed once, failures first. A property refers to its problem.
     """
     reported = {f.sentence for f in summary.findings if f.status != "pass" and not f.prop}
     numbers: dict[tuple[object, ...], int] = {}
     entries = []
-    for entry in map(_entry, summary.findings):
+    failures_first = sorted(summary.findings, key=lambda finding: finding.status != "fail")
+    for entry in map(_entry, failures_first):
         problem = entry.status, entry.sentence, entry.location, *entry.calls
         if entry.status == "pass" or (entry.prop and entry.sentence in reported):
             entries.append(entry)
@@ -105,7 +148,9 @@ def summary_from_report(summary: ReportSummary, mistakes: Sequence[str] = ()) ->
         entry if entry.number or entry.see else entry._replace(see=separate.get(entry.sentence, 0))
         for entry in entries
     ]
-    return VerifySummary(summary.machines, entries, summary.hints, summary.fine, mistakes)
+    return VerifySummary(
+        summary.machines, entries, summary.hints, summary.fine, mistakes, search_note
+    )
 
 
 def _entry(finding: Finding) -> SummaryEntry:
@@ -142,48 +187,32 @@ class SummaryRenderer:
         self.colour = colour
 
     def lines(self, page: VerifySummary) -> list[str]:
-        """Return the page with as many calls and problems as fit a screen.
-
-        The calls of warnings are dropped first, then the remarks on properties. Hints say what to
-        do next, so they are added even if the page then gets longer.
-        """
-        counts = range(PROBLEMS_MAX, PROBLEMS_MAX // 2, -1)
-        choices: list[tuple[tuple[str, ...], int]] = [
-            (("fail", "warning", *BRIEF_REMARKS), PROBLEMS_MAX)
-        ]
-        choices += [(("fail", *BRIEF_REMARKS), PROBLEMS_MAX)]
-        choices += [(details, count) for details in (("fail",), ()) for count in counts]
-        choices += [((), count) for count in range(PROBLEMS_MAX // 2, 0, -1)]
-        for details, count in choices:
-            if len(list(self.render_selected(page, details, count))) <= LINES_MAX:
+        """Return the most detailed form of the page that fits a screen, or else the shortest."""
+        for detail in _shorter_details(page):
+            # Unless they would push a failure off the screen, hints may make the page longer.
+            measured = detail if page.has_failures else detail._replace(has_hints_on_passes=False)
+            if len(list(self.render(page, measured))) <= LINES_MAX:
                 break
-        lines = list(self.render_selected(page, (*details, *HINTS), count))
+        lines = list(self.render(page, detail))
         return lines if lines[0] else lines[1:]
 
-    def render_selected(
-        self, page: VerifySummary, details: Sequence[str], count: int
-    ) -> Iterator[str]:
-        """Yield the page with `count` problems. `details` has remarks, and statuses with calls."""
+    def render(self, page: VerifySummary, detail: Detail) -> Iterator[str]:
+        """Yield the lines of a page: its problems, properties, notes and verdict."""
         for text in page.mistakes:
             yield from self.marked("fail", text, "")
         yield from self.machines(page.machines)
         if not page.machines and not page.entries:
             yield "Nothing to verify: the program has no state machines or rules."
             return
+        if page.problems:
+            yield from ("", self.paint("Problems", "1"))
+            yield from self.problems(page.problems, detail)
         properties = [entry for entry in page.entries if entry.prop]
         if properties:
             yield from ("", self.paint("Properties", "1"))
-            yield from self.properties(properties, details)
-        if page.problems:
-            yield from ("", self.paint("Problems", "1"))
-            for entry in page.problems[:count]:
-                yield from self.problem(entry)
-                if entry.status in details:
-                    yield from self.calls(entry)
-            left = page.problems[count:]
-            if left:
-                yield f"  … and {len(left)} more: --explain {left[0].number}, or --full"
-        for text in page.hints:
+            yield from self.properties(properties, detail)
+        yield from self.notes(page.hints, detail)
+        for text in page.search_note:
             yield from self.wrapped(text, "  → ")
         yield ""
         if page.fine:
@@ -192,30 +221,51 @@ class SummaryRenderer:
             )
         yield from self.verdict(page, properties)
 
+    def problems(self, problems: Sequence[SummaryEntry], detail: Detail) -> Iterator[str]:
+        warnings = [entry for entry in problems if entry.status != "fail"]
+        for entry in problems:
+            if entry.status == "fail":
+                yield from self.problem(entry)
+                yield from self.calls(entry.calls)
+        for entry in warnings[: detail.warnings]:
+            yield from self.problem(entry)
+            if detail.has_calls_of_warnings:
+                yield from self.first_calls(entry)
+        if omitted := warnings[detail.warnings :]:
+            yield f"  … and {len(omitted)} more: --explain {omitted[0].number}, or --full"
+
+    def notes(self, notes: Sequence[str], detail: Detail) -> Iterator[str]:
+        # The first notes describe the proofs. The last ones say what to change, so they stay.
+        omitted = 0 if detail.notes is None else max(0, len(notes) - detail.notes)
+        shown = notes[omitted:]
+        for text in shown:
+            yield from self.wrapped(text, "  → ")
+        if omitted:
+            yield f"  → {pluralize(omitted, 'more note' if shown else 'note')}: --full"
+
     def machines(self, machines: Sequence[str]) -> Iterator[str]:
         for text in machines[:MACHINES_MAX]:
             yield from self.wrapped(text, "")
         if len(machines) > MACHINES_MAX:
             yield f"… and {len(machines) - MACHINES_MAX} more state machines"
 
-    def properties(
-        self, properties: Sequence[SummaryEntry], details: Sequence[str]
-    ) -> Iterator[str]:
+    def properties(self, properties: Sequence[SummaryEntry], detail: Detail) -> Iterator[str]:
         passed = [entry for entry in properties if entry.mark == "pass"]
         passed.sort(key=lambda entry: (entry.verdict == "proved", "clients" not in entry.scope))
-        hidden = {id(entry) for entry in passed[PROPERTIES_MAX:]}
+        hidden = {id(entry) for entry in passed[detail.passes :]}
         for entry in properties:
             if id(entry) not in hidden:
                 number = entry.number or entry.see
-                notes = filter(None, [entry.label, f"see{HARD}{number}" * bool(number)])
+                notes = filter(None, [entry.label, f"see{HARD}{number}" if number else ""])
                 extent = f", {entry.extent}" if entry.extent else ""
                 yield from self.marked(entry.mark, entry.prop + extent, f" ({', '.join(notes)})")
                 for label, text in entry.remarks:
                     # Under `strong`, every rule behaves as on one node.
-                    if label in details and "`consistency: strong`" not in text:
+                    if label in detail.remarks_on(entry) and "`consistency: strong`" not in text:
                         yield from self.remark(label, text)
         if hidden:
-            yield from self.marked("pass", f"and {len(hidden)} more", "")
+            text = f"and {len(hidden)} more" if detail.passes else f"{len(hidden)} passed"
+            yield from self.marked("pass", text, "")
 
     def remark(self, label: str, text: str) -> list[str]:
         """Return the lines of a remark. A rule to add is not wrapped, so that it can be pasted."""
@@ -232,13 +282,18 @@ class SummaryRenderer:
                 f"{entry.location}  {truncate_line(entry.code, room)}".rstrip(), "2"
             )
 
-    def calls(self, entry: SummaryEntry) -> Iterator[str]:
+    def calls(self, calls: Sequence[str]) -> Iterator[str]:
         """Yield the calls that lead to a problem, unwrapped so that they can be pasted."""
-        whole = len(entry.calls) <= CALLS_MAX + 1  # one more call is no longer than the "more" line
-        for call in entry.calls if whole else entry.calls[:CALLS_MAX]:
-            yield f"      {call}"
-        if not whole:
-            yield f"      … and {len(entry.calls) - CALLS_MAX} more: --explain {entry.number}"
+        return (f"      {call}" for call in calls)
+
+    def first_calls(self, entry: SummaryEntry) -> Iterator[str]:
+        """Yield the first calls that lead to a warning, and how to see the others."""
+        omitted = len(entry.calls) - WARNING_CALLS_MAX
+        if omitted <= 1:  # one more call is no longer than the line that announces it
+            yield from self.calls(entry.calls)
+        else:
+            yield from self.calls(entry.calls[:WARNING_CALLS_MAX])
+            yield f"      … and {omitted} more: --explain {entry.number}"
 
     def render_problem(self, entry: SummaryEntry) -> Iterator[str]:
         """Yield a problem with all its steps."""

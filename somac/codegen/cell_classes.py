@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from itertools import count
 from typing import NamedTuple
 
 from somart.core.model.program_spec import STRAIGHT_METHOD
-from somart.core.model.read_plan import CALL
+from somart.core.model.read_plan import CALL, SEARCH_OPERAND
 from somart.core.values.each_steps import Loop
 from somart.core.values.string_format import float_text
 
@@ -56,7 +55,6 @@ from .lowering import (
     ModuleContext,
     RoutineLowering,
     StraightLineLowering,
-    specialized_method,
 )
 from .migrations import Migration, migrations_of
 from .native_handlers import NativeHandler, NativeLowering
@@ -65,11 +63,9 @@ from .policies import runs_as
 from .proved_results import ResultProofs
 from .py_expr import RETURN, PyExpr
 from .routines import Routine
-from .row_bounds import row_bound
+from .row_bounds import may_read_much, row_bound
 from .rules import RuleLowering
 from .scenario_lowering import ScenarioLowering
-from .specialization import specialized_types
-from .type_inference import PYTHON_TYPES, TypeInference
 from .unused_variables import mark_unused
 
 _DECLARATION = re.compile(r"(?:on|workflow)\s+(\w+)")
@@ -121,13 +117,6 @@ class Invariant(NamedTuple):
     method: Method
 
 
-class Specialization(NamedTuple):
-    """A second method on Python's operators, for arguments that have exactly these types."""
-
-    method: Method
-    types: dict[str, str]
-
-
 class Handler(NamedTuple):
     span: Span
     name: str
@@ -138,7 +127,6 @@ class Handler(NamedTuple):
     is_written: bool  # in the source, rather than generated for a policy, migration or workflow
     method: Method
     native: NativeHandler | None
-    specialized: Specialization | None
 
 
 class Timer(NamedTuple):
@@ -149,7 +137,7 @@ class Timer(NamedTuple):
     state: str | None
     method: Method
     digest: str
-    moves: bool
+    changes_state: bool
 
 
 class TransitionHook(NamedTuple):
@@ -240,7 +228,7 @@ class CellClass(NamedTuple):
             "StepSpec": self.workflows,
             "SlotDecl": self.slots,
             "MachineDecl": self.machines,
-            "Arrow": any(machine.transitions for machine in self.machines),
+            "TransitionSpec": any(machine.transitions for machine in self.machines),
             "Prop": any(declaration.properties for declaration in declarations)
             or any(drop.properties for drop in drops),
             "Calendar": any(timer.calendar for timer in self.timers),
@@ -421,16 +409,9 @@ class CellLowering:
         if routine in self._routines.looping:
             self._loops.append(method.name)
 
-    def _body(
-        self,
-        routine: Routine,
-        span: Span,
-        types: TypeInference | None = None,
-        copy: Instance | None = None,
-    ) -> list[CodeLine]:
-        module = self._module if types is None else replace(self._module, kinds=types)
+    def _body(self, routine: Routine, span: Span, copy: Instance | None = None) -> list[CodeLine]:
         out = CodeWriter(span)
-        lowering = RoutineLowering(module, routine, out, copy)
+        lowering = RoutineLowering(self._module, routine, out, copy)
         lowering.begin()
         lowering.convert_parameters()
         lowering.key_methods.begin_handler()
@@ -454,13 +435,12 @@ class CellLowering:
         self._module.annotations.update(
             self._module.parameters.annotations(routine).values(), [result]
         )
-        native = specialized = None
+        native = None
         if routine.native:
             native = NativeLowering(self._module, routine, CodeWriter(handler.span)).lower(public)
             method = Method(public, params, [])
         else:
             method = self._method(public, params, routine, handler.span)._replace(result=result)
-            specialized = self._specialization(public, routine, handler.span)
         self._note_loops(method, routine)
         return Handler(
             span=handler.span,
@@ -474,7 +454,6 @@ class CellLowering:
             is_written=_is_written(handler),
             method=method,
             native=native,
-            specialized=specialized,
         )
 
     def _copies(self) -> Iterator[Method]:
@@ -539,7 +518,7 @@ class CellLowering:
             "returns": responses.is_inferred(routine) and self._result_type(routine),
             "shape": responses.shape(routine),
             "inferred": responses.is_inferred(routine),
-            "answers": responses.of(routine),
+            "responses": responses.of(routine),
             "requests": program.requests(handler),
             "memory_only": routine.is_async and not routine.outside,
             "steps": routine.in_steps,
@@ -552,7 +531,8 @@ class CellLowering:
                 if source != ("", name)
             },
             "layout": infer(program).signatures.layouts.get(id(handler.body)),
-            "read_plan": self._read_plan(routine),
+            "read_plan": (read_plan := self._read_plan(routine)),
+            "grows": read_plan and may_read_much(program, routine.source),
             "straight_line": (is_straight := routine in self._module.straight_line.handlers),
             "proved_result": is_straight and self._result_proofs.is_proved(routine),
             "row_bound": row_bound(program, routine.source),
@@ -569,27 +549,19 @@ class CellLowering:
         """Return the `HandlerInfo.read_plan` of a handler that can be called from outside."""
         if isinstance(terms := self._module.straight_line.plans.get(routine, ""), str):
             return None
-        names = sorted(EARLY_BUILTINS.intersection(x.detail for x in terms if x.op == CALL))
+        called = {term.detail for term in terms if term.op == CALL}
+        names = sorted(called & {*EARLY_BUILTINS, SEARCH_OPERAND})
         builtins = {name: PyExpr(f"{self._module.use('std')}.{name}") for name in names}
         return str(terms), builtins
-
-    def _specialization(self, public: str, routine: Routine, span: Span) -> Specialization | None:
-        special = specialized_types(self._module.kinds, routine)
-        if special is None:
-            return None
-        types = {routine.names.of(v): PYTHON_TYPES[kind] for v, kind in special.assumed.items()}
-        params = [f"{name}: {annotation}" for name, annotation in types.items()]
-        body = self._body(routine, span, special)
-        result = self._module.parameters.types.result(routine)
-        method = Method(specialized_method(public), params, body, routine.is_async, result)
-        return Specialization(method, types)
 
     def _invariants(self) -> Iterator[Invariant]:
         numbers = count(1)
         params = self._invariant_params
         for memory in sections(self._cell, n.Memory):
             slots = [slot.name for slot in memory.slots]
-            for expr in memory.invariants if slots else ():  # else no write can violate it
+            if not slots:
+                continue  # no write can violate its invariants
+            for expr in memory.invariants:
                 routine = self._routines.of(expr)
                 method = self._method(f"_invariant_{next(numbers)}", params, routine, expr.span)
                 if self._routines.program.has.failing_invariants:
@@ -642,7 +614,9 @@ class CellLowering:
         for number, section in enumerate(self._cell.sections, 1):
             if isinstance(section, n.Test):
                 yield self._block_test(f"_test_{number}", section)
-            for rule in section.rules if isinstance(section, n.Rules) else ():
+            if not isinstance(section, n.Rules):
+                continue
+            for rule in section.rules:
                 if isinstance(rule, n.Assert):
                     yield self._assertion(f"_assert_{next(assertions)}", rule)
                 elif isinstance(rule, n.PropertyTest):

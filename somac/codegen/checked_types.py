@@ -57,7 +57,9 @@ class CheckedTypes:
 
     def parameters(self) -> Iterator[tuple[Var, str]]:
         """Yield each parameter whose arguments are checked, with its type."""
-        for routine in self._routines if self._validated else ():
+        if not self._validated:
+            return
+        for routine in self._routines:
             if routine.handler is not None and not routine.native:
                 variables = (v for v in routine.scopes.function.variables if v.origin == "param")
                 declared = self.types.declarations.accepted(routine.handler)

@@ -20,7 +20,9 @@ from ..resolve.each_sources import EachSources
 from ..resolve.jobs import batched_jobs
 from ..resolve.scopes import Var
 from ..typecheck import infer
+from .collection_types import BOOL, FLOAT, INT, STRING
 from .routines import Routine
+from .type_inference import TypeInference
 
 _DIGEST_CHARS = 16
 
@@ -77,6 +79,26 @@ def continuation_of(
     holds = _declared_types(sources.program, stored if source else [*stored, each.iterable])
     loop = Loop(digest[:_DIGEST_CHARS], routine.source.name, holds)
     return Continuation(loop, list(variables), list(lambdas.values()))
+
+
+def former_loop(
+    routine: Routine, sources: EachSources, each: n.Each, kinds: TypeInference
+) -> Loop | None:
+    """Return the `Loop` under which versions before 0.6.0 stored a job's `each`, or None.
+
+    Where types are not enforced, they compiled a handler with only scalar parameters a second time,
+    assuming the declared types. The digest of that body includes those types.
+    """
+    handler = routine.handler
+    if handler is None or kinds.checked.trusts(routine):
+        return None
+    declared = [param.type for param in handler.params]
+    if any(ref.optional or ref.name not in (INT, FLOAT, STRING, BOOL) for ref in declared):
+        return None
+    parameters = (var for var in routine.scopes.function.variables if var.origin == "param")
+    assumed = {var: ref.name for var, ref in zip(parameters, declared, strict=True)}
+    former = continuation_of(routine, sources, each, kinds.assuming(routine, assumed).variable)
+    return None if former is None else former.loop
 
 
 def _declared_types(program: Program, values: Sequence[n.Node]) -> tuple[str, ...]:

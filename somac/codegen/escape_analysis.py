@@ -100,16 +100,12 @@ class EscapeAnalysis:
             self.shared.update(function.copies)
         if isinstance(node, n.Let | n.Assign):
             self._record_write(node)
-            if isinstance(node, n.Assign) and self._update(node) is not None:
-                self._visit_update(node)
+            if isinstance(node, n.Assign) and (update := self._update(node)) is not None:
+                for argument in update[1]:
+                    self._visit(argument, node)
                 return
         for child in children(node):
             self._visit(child, node)
-
-    def _visit_update(self, node: n.Assign) -> None:
-        form = self._update(node)
-        for argument in form[1] if form is not None else ():
-            self._visit(argument, node)
 
     def _record_write(self, node: n.Let | n.Assign) -> None:
         var = self.routine.scopes.var(node)

@@ -30,9 +30,14 @@ def inferred_shape(program: Program, body: Body) -> object:
 
 def _successful(program: Program, body: Body) -> Type:
     """Return the type of a result, with each `response(…)` replaced by its body or left out."""
-    found = infer(program).result(body)
-    bodies = (part for one in found.options for part in (one.parts if one.is_response else (one,)))
-    return t.join_all(bodies).optional(found.absence)
+    result = infer(program).result(body)
+    bodies: list[Type] = []
+    for option in result.options:
+        if option.is_response:
+            bodies += option.parts
+        else:
+            bodies.append(option)
+    return t.join_all(bodies).optional(result.absence)
 
 
 def _declarable(kind: Type) -> n.TypeRef:

@@ -86,7 +86,7 @@ class KeyMethods:
         return RehearsedLoop(name, routine, lowering.function, node)
 
     def add_method(self, method: Method) -> None:
-        """Add a method, unless this is a specialization and shares that of the general method."""
+        """Add a method, unless its code has been lowered before."""
         self._lowering.use("Value")
         self._methods.setdefault(method.name, method)
 
@@ -139,7 +139,7 @@ class KeyMethods:
         return str([id(one.body) for one in self._routines].index(id(body.root)))
 
     def _add(self, name: str, params: list[str], steps: Sequence[KeyStep]) -> None:
-        if name in self._methods:  # a specialization shares those of the general method
+        if name in self._methods:  # some expressions are lowered twice
             return
         lowering = self._lowering
         outer = lowering.out, lowering.statics

@@ -122,14 +122,17 @@ class _Conversions:
         }
 
     def _revert(self, step: n.Conversion, handler: n.Handler, slots: set[str]) -> ConversionSpec:
-        inputs = ((p.name * (p.name in slots), type_text(p.type)) for p in handler.params[1:])
+        inputs = (
+            (p.name if p.name in slots else "", type_text(p.type)) for p in handler.params[1:]
+        )
         return self._spec(step, handler)._replace(inputs=tuple(inputs))
 
     def _rewrites(self) -> Iterator[ConversionSpec]:
         cell, number = self._cell, self._migration.number
         for step, handler in self._steps("rows"):
             if step.source in slots_of(cell) and slots_of(cell)[step.source].type.name == "List":
-                yield self._spec(step, handler)._replace(kind="records")
+                later = self._of_rows(step, handler).later
+                yield self._spec(step, handler)._replace(kind="records", later=later)
         for step, handler in self._steps("keys"):
             result = step.result or type_after(cell, "keys", step.source, number)
             new = runtime_type(result or n.TypeRef("Any"))

@@ -16,7 +16,7 @@ RUNTIME_NAMES = frozenset(
     [
         "TYPE_CHECKING",
         "App",
-        "Arrow",
+        "Arrow",  # no longer imported, but a cell or type of this name is offered as `Arrow_`
         "AudienceSpec",
         "BaseApp",
         "Cell",
@@ -47,6 +47,7 @@ RUNTIME_NAMES = frozenset(
         "SlotRows",
         "SomaError",
         "SourceMap",
+        "TransitionSpec",
         "Value",
         "Variant",
         "after",

@@ -122,7 +122,9 @@ def _is_named_by_job(program: Program, slot: n.Slot) -> bool:
 
 def runs_as(routines: Routines, body: Body) -> str:
     """Return the `HandlerInfo.runs_as` of a handler."""
-    return "system" if bypasses(body) else "caller" * depends_on_caller(routines.program, body)
+    if bypasses(body):
+        return "system"
+    return "caller" if depends_on_caller(routines.program, body) else ""
 
 
 def _used_components(graph: CallGraph, body: Body) -> int:

@@ -34,7 +34,7 @@ def clauses_of(program: Program, policy: RowPolicy) -> tuple[Clause, ...]:
         tuple(_digest(program, policy, alternative) for alternative in _operands(condition, "||"))
         for condition in conditions
     )
-    return (*[_AUTHENTICATED] * (not policy.is_public), *clauses)
+    return tuple(clauses) if policy.is_public else (_AUTHENTICATED, *clauses)
 
 
 def _operands(node: n.Node, operator: str) -> Iterator[n.Node]:

@@ -52,6 +52,11 @@ class PyExpr(NamedTuple):
 UNIT = PyExpr("None", k.UNIT, constant=True, pure=True)
 
 
+def async_suffix(waits: bool) -> str:
+    """Return the suffix that selects the coroutine form of a runtime function, if it is needed."""
+    return "_async" if waits else ""
+
+
 def argument_list(values: Sequence[PyExpr]) -> str:
     return ", ".join(value.text for value in values)
 

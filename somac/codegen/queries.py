@@ -8,14 +8,14 @@ from typing import Protocol
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import Effect
+from ..frontend.builtins import TEXT_SEARCH, Effect
 from ..frontend.source import Span
 from ..plan.columns import Term, inlined_terms
 from ..plan.conditions import Comparison, Condition, Junction, Split
 from ..plan.fixed_plans import fixed_plan
 from ..plan.joins import Join
 from ..plan.pipelines import Instance, Run, pipelines_of
-from ..plan.policy_filters import PolicyFilter
+from ..plan.policy_filters import PolicyFilter, Reading
 from ..plan.stages import Stage
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import literal_string
@@ -34,8 +34,8 @@ from ..typecheck.orders import (
 from . import type_inference as k
 from .code_writer import CodeWriter
 from .effect_analysis import EffectAnalysis
-from .literals import string
-from .py_expr import PyExpr
+from .literals import string, tuple_of
+from .py_expr import PyExpr, async_suffix
 from .routines import Routine, Routines
 
 
@@ -112,7 +112,7 @@ class QueryLowering:
                 return PyExpr(text, k.LIST)
         waits = lowering.effects.query_waits(run)
         kind = k.ANY if self._types.conversion(node) else lowering.kind(node) or k.ANY
-        general = lowering.awaited(f"{text}.run{'_async' * waits}()", waits, kind)
+        general = lowering.awaited(f"{text}.run{async_suffix(waits)}()", waits, kind)
         if (planned := self._planned(run, waits)) is None:
             return general
         return PyExpr(f"({planned.text} or [{general.text}])[0]", kind, awaits=waits)
@@ -129,16 +129,19 @@ class QueryLowering:
             if not self._is_plain(x)
         ):
             return None
-        operands = ", ".join(map(self._operand, plan.operands)) + "," * (len(plan.operands) == 1)
+        operands = tuple_of([self._operand(operand) for operand in plan.operands])
         args = [
             lowering.slot_path(*plan.slot),
             string(plan.part),
             string(plan.shape),
-            f"({operands})",
+            operands,
         ]
-        args += [lowering.expr(plan.limit).text, *["True"] * plan.is_single] if plan.limit else []
+        if plan.limit:
+            args.append(lowering.expr(plan.limit).text)
+            if plan.is_single:
+                args.append("True")
         return lowering.awaited(
-            f"{lowering.use('std')}.planned{'_async' * waits}({', '.join(args)})", waits
+            f"{lowering.use('std')}.planned{async_suffix(waits)}({', '.join(args)})", waits
         )
 
     def _value(self, node: n.Node) -> PyExpr:
@@ -179,7 +182,7 @@ class QueryLowering:
         term = Term(self._body, condition)
         params = [lowering.py(row), *self._captures(term, row)]
         test = self._function(params, lambda: lowering.expr(condition))
-        batched = ", batched=True" * lowering.effects.of(lowering.routine, condition).waits
+        batched = ", batched=True" if lowering.effects.of(lowering.routine, condition).waits else ""
         return self._method(
             stage, [f"{lowering.use('Lambda')}({string(row.name)}, {test}{batched})"]
         )
@@ -188,38 +191,43 @@ class QueryLowering:
         if stage.joins:
             parts = self._condition(stage.condition), *map(self._join, stage.joins)
             args.append(f"condition={self._lowering.use('std')}.joined({', '.join(parts)})")
-        elif stage.condition is not None and not stage.keys and stage.method != "join":
+        elif stage.condition is not None and not stage.keys and "column" not in stage.options:
             args.append(f"condition={self._condition(stage.condition)}")
         args += [f"{name}={_literal(value)}" for name, value in stage.options.items() if value]
-        text = f".{stage.method}({', '.join(args)})" + ".before_maps()" * stage.before_maps
+        text = f".{stage.method}({', '.join(args)})"
+        if stage.substrings is not None:
+            text += f".requiring({self._condition(stage.substrings)})"
+        if stage.before_maps:
+            text += ".before_maps()"
         return f"{text}.in_store{_literal(stage.stored)}" if stage.stored else text
 
     # --- conditions -------------------------------------------------------------------------------
 
     def _policy_filter(self, planned: PolicyFilter) -> str:
-        """Return a `somart.core.std.query_policies.PolicyFilter`."""
+        """Return a `somart.core.queries.policies.PolicyFilter`."""
         body, out = planned.policy.body, self._lowering.out
         lowering, awaits, span = self._lowering.inlining(body), out.awaits, out.span
         params = list(map(lowering.py, lowering.routine.scopes.function.variables[:3]))
 
-        def lowered(condition: Condition) -> PyExpr:
-            text = QueryLowering(lowering, Instance(body))._condition(condition)
+        def lowered(reading: Reading) -> PyExpr:
+            text = QueryLowering(lowering, Instance(body))._condition(reading.condition)
             out.awaits, out.span = awaits, span  # only its operands wait
-            return PyExpr(text)
+            return PyExpr(f'("exact", {text})' if reading.is_exact else text)
 
         *readings, general = planned.readings
-        parts = [self._function(params[:1], partial(lowered, general.condition))]
-        for columns, condition in readings:
-            function = self._function(params, partial(lowered, condition))
-            parts.append(f"({_literal(columns)}, {function})")
+        parts = [self._function(params[:1], partial(lowered, general))]
+        for reading in readings:
+            function = self._function(params, partial(lowered, reading))
+            parts.append(f"({_literal(reading.columns)}, {function})")
         return f"({planned.policy.is_public}, {', '.join(parts)})"
 
     def _join(self, join: Join) -> str:
-        """Return the fields of a `somart.core.std.query_joins.Join`."""
+        """Return the fields of a `somart.core.queries.joins.Join`."""
         slot, condition = self._lowering.slot_path(*join.source.slot), self._condition(
             join.condition
         )
-        return f"({string(join.column)}, {slot}, {join.position}, {condition})"
+        marks = f", {join.is_exact}, {join.intersects}" if join.is_exact or join.intersects else ""
+        return f"({string(join.column)}, {slot}, {join.position}, {condition}{marks})"
 
     def _condition(self, condition: Condition) -> str:
         if isinstance(condition, Comparison):
@@ -289,10 +297,12 @@ class QueryLowering:
             value = lower()
         waits = out.awaits > awaits
         if not (lines or waits or any("=" in one for one in params)):
-            return f"lambda{' ' * bool(params)}{', '.join(params)}: {value.text}"
+            head = f"lambda {', '.join(params)}" if params else "lambda"
+            return f"{head}: {value.text}"
         name, kind = lowering.temp("operand"), lowering.use("Value")
         typed = (x.replace("=", f": {kind} = ") if "=" in x else f"{x}: {kind}" for x in params)
-        with out.suite(f"{'async ' * waits}def {name}({', '.join(typed)}) -> {kind}:"):
+        keyword = "async def" if waits else "def"
+        with out.suite(f"{keyword} {name}({', '.join(typed)}) -> {kind}:"):
             out.replay(lines)
             out.add(f"return {value.text}")
         return name
@@ -303,6 +313,10 @@ class QueryLowering:
         """Lower a builtin that sorts or groups a List, unless its keys are untyped."""
         if name == "sort" and has_typed_items(self._types.of(args[0])):
             return self._sorted_items(args, kind)
+        if name == TEXT_SEARCH:
+            listed = [operand.text for operand in self._lowering.operands(args)]
+            call = f"{self._lowering.use('std')}.{name}{async_suffix(waits)}({', '.join(listed)})"
+            return self._lowering.awaited(call, waits, kind)
         if name not in KEYED or len(args) < 2 + (name == "agg"):
             return None
         if name in AGGREGATES:
@@ -318,7 +332,7 @@ class QueryLowering:
         if name == "sort_by":
             by_node = dict(zip(map(id, args[1:]), texts, strict=True))
             function, listed = "sort_by_keys", [self._key(key, by_node) for key in keys]
-        text = f"std.{function}{'_async' * waits}({rows}, {order}, {', '.join(listed)})"
+        text = f"std.{function}{async_suffix(waits)}({rows}, {order}, {', '.join(listed)})"
         return lowering.awaited(text, waits, kind)
 
     def _aggregated(
@@ -331,7 +345,7 @@ class QueryLowering:
         listed = [string(name), *(one.text for one in self._lowering.operands(args))]
         listed += [f"order={self._order(args[0], args[1:])}"] if is_typed else []
         listed += [f"key_count={keys}"] if keys > 1 else []
-        text = f"{self._lowering.use('std')}.aggregated{'_async' * waits}({', '.join(listed)})"
+        text = f"{self._lowering.use('std')}.aggregated{async_suffix(waits)}({', '.join(listed)})"
         return self._lowering.awaited(text, waits, kind)
 
     def _sorted_items(self, args: Sequence[n.Expr], kind: str) -> PyExpr | None:
@@ -361,7 +375,7 @@ class QueryLowering:
         return self.order_of(enums, {name: field.kind for name, field in fields.items()})
 
     def order_of(self, enums: Sequence[str], fields: dict[str, str] | None = None) -> str:
-        """Return a `somart.core.std.sorting.Order`."""
+        """Return a `somart.core.queries.sorting.Order`."""
         variants = {name: tuple(self._code.program.sums[name]) for name in enums}
         args = [_literal(fields or {}), *([_literal(variants)] if variants else [])]
         return f"{self._lowering.use('std')}.Order({', '.join(args)})"
@@ -371,5 +385,5 @@ def _literal(value: object) -> str:
     if isinstance(value, dict):
         return "{" + ", ".join(f"{string(a)}: {_literal(b)}" for a, b in value.items()) + "}"
     if isinstance(value, tuple):
-        return f"({', '.join(map(_literal, value))}{',' * (len(value) == 1)})"
+        return tuple_of([_literal(item) for item in value])
     return string(value) if isinstance(value, str) else str(value)

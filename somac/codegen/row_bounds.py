@@ -8,6 +8,8 @@ from __future__ import annotations
 import re
 from fractions import Fraction
 
+from somart.core.base.limits import ROWS_PER_PAGE
+
 from ..check.storage.query_costs import costs_of
 from ..frontend.program import Program
 from ..resolve.bodies import Body
@@ -19,6 +21,13 @@ _PATH = re.compile(r"(\w+)(?:\.\w+)*|len\((\w+)(?:\.\w+)*\)")
 
 def is_declared_bounded(body: Body) -> bool:
     return body.handler is not None and BOUNDED in body.handler.annotations
+
+
+def may_read_much(program: Program, body: Body) -> bool:
+    """Return whether a handler's reads grow with the data or its arguments, or exceed a page."""
+    cost = costs_of(program).of(body)
+    rows = cost.rows.constant
+    return bool(cost.growth) or rows is None or rows > ROWS_PER_PAGE
 
 
 def row_bound(program: Program, body: Body) -> tuple[tuple[str, ...], ...]:

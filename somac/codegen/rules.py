@@ -88,7 +88,8 @@ class RuleLowering:
             used = [name for name in routine.params if n.Name(name) in walk(found.node)]
             if not used:
                 yield part
-            for table in tables if used else ():
+                continue
+            for table in tables:
                 own = RuleRead(table, uses=()) if "_key" in used else RuleRead(table, "any")
                 yield part._replace(reads=(own, *part.reads), slot=table, sized="_slot_len" in used)
 
@@ -177,8 +178,8 @@ class RuleLowering:
             return tuple_of([*map(self._text, value)]) if type(value) is tuple else literal(value)
         defaults = value._field_defaults
         args = (
-            f"{name}=" * (name in defaults) + self._text(one)
-            for name, one in value._asdict().items()
-            if name not in defaults or one != defaults[name]
+            f"{name}={self._text(field)}" if name in defaults else self._text(field)
+            for name, field in value._asdict().items()
+            if name not in defaults or field != defaults[name]
         )
         return f"{self._module.use(type(value).__name__)}({', '.join(args)})"

@@ -65,6 +65,7 @@ PARTS = {
     "cluster": Part(("ScaleSpec", "EtcdSpec"), needs=("standalone",), backends=("cluster",)),
     "etcd": Part(("EtcdSpec",), needs=("cluster", "standalone"), backends=("cluster",)),
     "postgres": Part(("ScaleSpec", "soma_shareable"), backends=("postgres",)),
+    "operator_commands": Part(None),
     "data_commands": Part(()),  # only `--eval` lets operators run code or write rows directly
     "http_client": Part(("http_get", "http_post", "http_request"), ("httpx",)),
     "tokens": Part(("bearer_tokens",), ("jwt",)),

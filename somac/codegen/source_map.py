@@ -35,8 +35,10 @@ def remap_lines(
 
 def remap_extents(before: str, after: str, extents: Sequence[Extent]) -> list[Extent]:
     """Translate the extents of expressions, each on one line of `before`, to the source `after`."""
+    if not extents:
+        return []  # without parsing both sources
     by_line: dict[int, list[tuple[Extent, Extent]]] = {}
-    for old, new in _pairs(ast.parse(before), ast.parse(after)) if extents else ():
+    for old, new in _pairs(ast.parse(before), ast.parse(after)):
         by_line.setdefault(old.lineno, []).append((_extent(old), _extent(new)))
     moved = []
     for line, start, _, end in extents:

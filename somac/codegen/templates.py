@@ -109,7 +109,8 @@ def yaml_name(name: str) -> str:
 def systemd_text(text: str) -> str:
     """Return the value of a unit's setting, without specifiers and line continuation."""
     line = one_line(text).strip().replace("%", "%%")
-    return line + "\\" * ((len(line) - len(line.rstrip("\\"))) % 2)
+    backslashes = len(line) - len(line.rstrip("\\"))
+    return line + "\\" if backslashes % 2 else line
 
 
 def docstring_text(text: str) -> str:

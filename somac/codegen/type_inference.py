@@ -6,11 +6,16 @@ here run where it is not, and for what the checker does not record:
 * that an Int is not negative (`NAT`), and the items of a List that is built in the program;
 * that a value is a plain `dict` with certain keys, a variant, a lambda or `()`;
 * one type for all values of a variable or a result, which is a fixpoint over the whole program.
+
+These types are visible outside the generated code. The digest under which an interrupted `each` is
+stored includes those of its variables (`continuations.py`), and a handler's undeclared result is
+documented by them (`response_types.py`). A changed rule can therefore orphan a stored run.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from copy import copy
 from typing import NamedTuple
 
 from ..frontend import nodes as n
@@ -103,28 +108,38 @@ class TypeInference:
         self.assumed = dict(self.checked.parameters())
         self._known: dict[int, str] = {}
         self._applied: dict[int, LambdaApplication] = {}
+        self._changed = False
+        self._solve(routines, self._visit)
+
+    def assuming(self, routine: Routine, parameters: dict[Var, str]) -> TypeInference:
+        """Return the types within one routine if its parameters have the given types."""
+        local = copy(self)
+        local.assumed = parameters
+        local.variables = {}
+        local._known = {}
+        local._solve([routine], local._visit_variables)
+        return local
+
+    def _solve(self, routines: Iterable[Routine], visit: Callable[[Routine], None]) -> None:
+        """Visit the routines until no type changes."""
         self._changed = True
         while self._changed:
             self._changed = False
             self._known.clear()
             for routine in routines:
-                self.visit(routine)
+                visit(routine)
         self._known.clear()
 
     # --- variables and results ---
 
-    def visit(self, routine: Routine) -> None:
+    def _visit(self, routine: Routine) -> None:
         """Run one iteration, joining assigned types into variables and returned ones into the
         result.
         """
         if routine.native:
             routine.result = infer_native_types(self.routines, routine).result
             return
-        for node in routine.nodes:
-            if isinstance(node, n.Call):  # calls come before the lambdas inside them
-                self._record_lambda(routine, node)
-            elif isinstance(node, _BINDING):
-                self._writes(routine, node)
+        self._visit_variables(routine)
         if not isinstance(routine.body, n.Block):
             self._result(routine, self.expr(routine, routine.body))
             return
@@ -133,6 +148,13 @@ class TypeInference:
             self._result(routine, self.expr(routine, node.value))
         if n.Propagate in map(type, routine.nodes):
             self._result(routine, MAP)
+
+    def _visit_variables(self, routine: Routine) -> None:
+        for node in routine.nodes:
+            if isinstance(node, n.Call):  # calls come before the lambdas inside them
+                self._record_lambda(routine, node)
+            elif isinstance(node, _BINDING):
+                self._writes(routine, node)
 
     def _result(self, routine: Routine, kind: str) -> None:
         joined = join(routine.result, kind)
@@ -165,8 +187,10 @@ class TypeInference:
 
     def _copies(self, routine: Routine, node: n.Node) -> None:
         function = routine.scopes.functions.get(id(node))
-        for outer, copy in function.copies.items() if function is not None else ():
-            self.write(copy, self.variable(outer))
+        if function is None:
+            return
+        for outer, inner in function.copies.items():
+            self.write(inner, self.variable(outer))
 
     def _item(self, routine: Routine, iterable: n.Expr) -> str:
         if isinstance(iterable, n.Call) and len(iterable.args) >= 2:
@@ -283,10 +307,6 @@ class TypeInference:
         rule = _RULES.get(type(node))
         return rule(self, routine, node) if rule else ANY
 
-    def forget(self) -> None:
-        """Clear the cached expression types, after the types of variables have changed."""
-        self._known.clear()
-
     def _number(self, routine: Routine, node: n.Int | n.Duration) -> str:
         value = node.value if isinstance(node, n.Int) else node.milliseconds
         return NAT if value >= 0 else INT
@@ -338,9 +358,6 @@ class TypeInference:
         return join(kind, UNIT)
 
     def _call(self, routine: Routine, node: n.Call) -> str:
-        return self.called(routine, node)
-
-    def called(self, routine: Routine, node: n.Call) -> str:
         """Return the result type of a call."""
         target, name, args = self.routines.call(routine, node), node.name, node.args
         if isinstance(target, HandlerCall):

@@ -64,6 +64,7 @@ class ClientMethod(NamedTuple):
     title: str
     params: list[str]
     result: str
+    variable: str  # holds the result, and differs from every parameter
     path: str  # the handler's path, or its route: `GET /items/{id}`
     body: dict[str, str]  # the Python parameter for each field of the request
     returns: str  # the Soma type that the response is decoded as, or ""
@@ -186,8 +187,17 @@ class _ClientBuilder:
         title = f"{handler.name}({params_text(handler.params)})"
         route = route_of(handler)
         path = prefix + handler.name if route is None else f"{route.method} {route.path}"
+        variable = NameAllocator(body.values()).fresh("result")
         return ClientMethod(
-            name, title, ["self", *params], result, path, body, returns, self._sources(handler)
+            name,
+            title,
+            ["self", *params],
+            result,
+            variable,
+            path,
+            body,
+            returns,
+            self._sources(handler),
         )
 
     def _sources(self, handler: n.Handler) -> dict[str, tuple[str, str]]:
@@ -204,8 +214,9 @@ class _ClientBuilder:
             kind = declared[large[0]]
             if kind.name not in ("List", "Bytes") and not is_file(program, kind):
                 is_open = wire_options(program).get(kind.name, NO_OPTIONS).ignores_unknown
-                for name in declared if is_open or len(declared) == 1 else ():
-                    sources[name] = BODY if name in large else QUERY, sources[name][1]
+                if is_open or len(declared) == 1:
+                    for name in declared:
+                        sources[name] = BODY if name in large else QUERY, sources[name][1]
         for param in handler.params:
             if declared_source(param) == BODY == sources[param.name][0] and param.type.name in _RAW:
                 sources[param.name] = BODY, ""
@@ -213,6 +224,7 @@ class _ClientBuilder:
 
     def _parameters(self, handler: n.Handler) -> tuple[list[str], dict[str, str]]:
         """Return the method's parameters, and the parameter name for each field of the request."""
+        # Released clients renamed a parameter called `answer`, and callers use that keyword.
         namer = NameAllocator(("self", "answer"))
         names = [namer.fresh(python_name(param.name)) for param in handler.params]
         both = list(zip(names, handler.params, strict=True))
@@ -235,7 +247,9 @@ class _ClientTypes:
         self._program = program
         self.objects = sorted(formatted_types(program))
         if program.has.exact_formats:
-            self.objects += ["Decimal"] * has_decimals(program) + ["Bytes"]
+            if has_decimals(program):
+                self.objects.append("Decimal")
+            self.objects.append("Bytes")
 
     def of(self, ref: n.TypeRef) -> str:
         """Return the annotation for a type, or `Value` for a type that is not enforced."""
@@ -264,7 +278,9 @@ class _ClientTypes:
         if value is None or name not in self.objects or name not in _OBJECTS:
             return repr(sent) if isinstance(sent, list | dict) else literal(sent)
         module, maker = _OBJECTS[name]
-        return f"_{module}.{maker}{'.fromisoformat' * (module == 'datetime')}({literal(sent)})"
+        if module == "datetime":
+            maker += ".fromisoformat"
+        return f"_{module}.{maker}({literal(sent)})"
 
     def _sent_variant(self, value: Variant, wire: Value, tag: str) -> Value:
         decl = self._program.sums[value.type_name][value.name]

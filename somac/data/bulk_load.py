@@ -56,9 +56,10 @@ class BulkLoad:
             self._close()
             spool.seek(0)
             positions = count()
-            for row in _spooled(spool) if has_others or 1 in deferred else ():
-                if not row[1].startswith(self._prefixes) or deferred[next(positions)]:
-                    yield row
+            if has_others or 1 in deferred:
+                for row in _spooled(spool):
+                    if not row[1].startswith(self._prefixes) or deferred[next(positions)]:
+                        yield row
 
     def _stage(self, parts: Iterable[list[Pending]], spool: IO[bytes]) -> bool:
         """Send what the node lacks from an earlier attempt. Return whether rows were left out."""

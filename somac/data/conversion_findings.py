@@ -88,6 +88,22 @@ def parsing_findings(versions: Versions) -> Iterator[MigrationFinding]:
                 keeping.add(step.target)
 
 
+def rekeying_findings(versions: Versions) -> Iterator[MigrationFinding]:
+    """Warn of each new conversion of keys that separates rows from their states or runs."""
+    for cell in versions.spec.all_cells:
+        deployed = versions.old.migrations.get(cell.soma_path, 0)
+        pending = (x for x in cell.soma_migrations or () if x.number > deployed)
+        for number, slot in ((x.number, slot) for x in pending for slot in x.rekeyed):
+            for machine in cell.soma_machines.values():
+                if any(prop.name == "rows" and prop.args == (slot,) for prop in machine.props):
+                    yield warning(
+                        f"migration {number} of '{cell.soma_name}' changes the keys of '{slot}' but"
+                        f" not the ids in '{machine.name}', so its rows will be in"
+                        f" '{machine.initial}' again",
+                        "keep the keys, and add the new one as a `unique` field",
+                    )
+
+
 def _keeping(versions: Versions, cell: type[Cell]) -> set[str]:
     """Return the deployed slots of a cell whose `get` leaves a String of JSON unchanged."""
     old, names = versions.old, {slot.table: name for name, slot in cell.soma_slots.items()}
@@ -129,5 +145,7 @@ def rollout_finding(
     )
     effect = "gets status 422" if is_held else "gets status 503 until the deploy is complete"
     hint = f"{NO_OLD_FORM} {effect}" if is_partial else ""
-    text = f"{title} will run{' once [hold] is removed' * is_held}"
+    text = f"{title} will run"
+    if is_held:
+        text += " once [hold] is removed"
     return MigrationFinding("adds", f"{text}; after that, there is no rollback", hint)

@@ -36,11 +36,6 @@ def may_come_from(variables: Iterable[str]) -> str:
     return listed and f"; it may come from {listed}"
 
 
-def may_be_missing(field: StoredField) -> bool:
-    """Return whether a stored row can be read without a field."""
-    return field.default is not None or field.declared.optional
-
-
 class ConversionSource:
     """One conversion, or with `is_revert` its way back.
 
@@ -195,7 +190,7 @@ class ConversionSource:
                 default = self._target.default(field) if field.default else ""
                 value = self.value(read(old), old.declared, field.declared, what, default)
                 values[field.name] = value
-            elif lost or not may_be_missing(field):
+            elif lost or not field.may_be_missing:
                 origin = _origin(lost, is_record)
                 values[field.name] = self.hole(f"the new {what}, of type {field.type}{origin}")
             elif not is_record or any(field.name == other.name for other in was.fields):

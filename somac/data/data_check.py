@@ -17,13 +17,14 @@ from somart.core.jobs.transactions import transact
 from somart.core.migrations.history import held_back
 from somart.core.migrations.runner import run_pending
 from somart.core.model.stored_types import ANY, StoredTypes, TypeName, parse_type
+from somart.core.model.workflow_spec import is_generated
 from somart.core.rules.constraint import Constraint
 from somart.core.rules.registry import Rules
 from somart.core.rules.status import Status, advance, listed_rows, problems
 from somart.core.rules.type_check import TypeCheck
 from somart.core.schema.check import SchemaCheck
 from somart.core.schema.coexistence import since_migrations
-from somart.core.schema.comparison import is_validated_later
+from somart.core.schema.comparison import differences, is_validated_later
 from somart.core.schema.deploy_record import DeployTable
 from somart.core.schema.judge import Judge
 from somart.core.schema.model import (
@@ -88,6 +89,7 @@ class DataCheck:
         """Return what would go wrong. Rules are evaluated only if the rows can be read."""
         findings = list(dict.fromkeys([finding async for finding in self._of_schemas(old)]))
         findings += await unfinished_loops(self._app, old) + await self._violating_jobs(old)
+        findings += await self._uncopied_data(old)
         self._is_rollback = self.versions(old).is_rollback
         for examine in (self._of_migrations, self._of_rules):
             if not any(finding.weight == "breaks" for finding in findings):
@@ -149,6 +151,42 @@ class DataCheck:
         return [
             replace(warning(change.text, hint), rows=rows)
             for change, rows in await self._survey.findings(of_jobs)
+        ]
+
+    async def _uncopied_data(self, old: Schema) -> list[MigrationFinding]:
+        """Warn of values that a migration removes, if the data has never had one of today's slots.
+
+        A version in between may have copied them there, which nothing records.
+        """
+        new = self._schema
+        targets = {
+            cell.soma_table(step.target)
+            for cell in self._app.spec.all_cells
+            for migration in cell.soma_migrations or ()
+            for step in migration.conversions
+        }
+        empty_slots = [
+            f"'{table.name}'"
+            for name, table in new.tables.items()
+            if table.kind == SLOT and table.kept and not is_generated(table.name)
+            if name not in old.tables and name not in targets
+        ]
+        if not empty_slots:
+            return []
+        migrated = new.migrated(old.migrations)
+        removals = [
+            change
+            for change in differences(old, new)
+            if change.harm == ORPHANS and change.table in migrated
+            if old.tables[change.table].kind == SLOT and not is_generated(change.table)
+        ]
+        advice = (
+            f"this data has never had {', '.join(empty_slots)}. If a version in between has copied"
+            " the values there, deploy that one first and let its job finish"
+        )
+        return [
+            replace(warning(f"a migration discards values: {change.text}", advice), rows=rows)
+            for change, rows in await self._survey.findings(removals)
         ]
 
     async def _run_ids(self, finding: Finding) -> str:
@@ -221,19 +259,23 @@ class DataCheck:
         app, hints = self._app, self._app.engine.hints()
         stored = DeployTable(app.schema_tables[0]).last_completed(hints)
         earlier: defaultdict[str, list[Counter[object]]] = defaultdict(list)
-        for name, table in stored.tables.items() if stored else ():
-            assert stored is not None
-            earlier[name].append(
-                _constraints(stored.types, parse_type(table.constrained or table.type).row)
-            )
-        for cell in app.migrations.cells if app.migrations else ():
-            pending = (x for n, x in cell.migrations.items() if n > cell.fence(hints)[0].done)
-            for step in (step for x in pending for step in (*x.conversions, *x.rewrites)):
-                if step.target in cell.slots and step.kind in ("", "records"):
-                    known = earlier[cell.slots[step.source].table.name]
-                    known = [*known, _constraints(app.spec.types, parse_type(step.old))]
-                    earlier[cell.slots[step.target].table.name] += known
-        for constraint, slot in app.rules.types.items() if app.rules else ():
+        if stored:
+            for name, table in stored.tables.items():
+                assert stored is not None
+                earlier[name].append(
+                    _constraints(stored.types, parse_type(table.constrained or table.type).row)
+                )
+        if app.migrations:
+            for cell in app.migrations.cells:
+                pending = (x for n, x in cell.migrations.items() if n > cell.fence(hints)[0].done)
+                for step in (step for x in pending for step in (*x.conversions, *x.rewrites)):
+                    if step.target in cell.slots and step.kind in ("", "records"):
+                        known = earlier[cell.slots[step.source].table.name]
+                        known = [*known, _constraints(app.spec.types, parse_type(step.old))]
+                        earlier[cell.slots[step.target].table.name] += known
+        if not app.rules:
+            return
+        for constraint, slot in app.rules.types.items():
             own = _constraints(app.spec.types, slot.declared.row)
             if any(own <= known for known in earlier[slot.table]):
                 yield constraint
@@ -269,7 +311,7 @@ class DataCheck:
             return None
         rows = listed_rows(constraint, status)
         said = [
-            why + f" for '{key}'" * bool(slot)
+            f"{why} for '{key}'" if slot else why
             for why, (slot, key) in zip(reasons, rows, strict=True)
         ]
         text = f"{constraint.title} does not hold for the stored data: it "

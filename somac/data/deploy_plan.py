@@ -72,9 +72,9 @@ def plan_of(old: Deployed, versions: Versions, findings: Sequence[MigrationFindi
     for cell, migration, is_held in migrations:
         title = f"migration {migration.number} of '{cell.soma_name}'"
         obstacles.append(rollout_finding(title, migration, is_held, new.types))
-        steps += _migration_steps(
-            old, spec, cell, migration, title + ", once [hold] is removed" * is_held
-        )
+        if is_held:
+            title += ", once [hold] is removed"
+        steps += _migration_steps(old, spec, cell, migration, title)
     steps += _validation_steps(old, new)
     reasons = [finding.text for finding in obstacles if finding.weight != "adds"]
     if old.schema.declarations is None and old.schema.tables:
@@ -114,8 +114,11 @@ def _index_steps(old: Deployed, new: Schema) -> Iterator[PlanStep]:
         for prop in now.properties:
             if prop.startswith("unique(") and prop not in was.properties:
                 added.append(prop.removeprefix("unique"))
-        for columns in added if old.schema.tables[name].kept else ():
-            yield PlanStep("build index", f"{columns} of {new.tables[name]}", old.rows.get(name))
+        if old.schema.tables[name].kept:
+            for columns in added:
+                yield PlanStep(
+                    "build index", f"{columns} of {new.tables[name]}", old.rows.get(name)
+                )
 
 
 def _columns(index: str) -> str:

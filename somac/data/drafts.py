@@ -46,7 +46,8 @@ def _outdated_types(old: StoredTypes, new: StoredTypes, row: str) -> dict[str, D
         for name in _WORD.findall(declared):
             if name in before and name not in seen:
                 one = seen[name] = before[name]
-                for part in one.variants if isinstance(one, StoredSum) else [one]:
+                parts = one.variants if isinstance(one, StoredSum) else [one]
+                for part in parts:
                     for field in part.fields:
                         reached(field.type, seen)
         return seen

@@ -78,6 +78,12 @@ def warning(text: str, advice: str) -> MigrationFinding:
     return MigrationFinding("adds", text, f"{REVIEW}; {advice}")
 
 
+NOTHING_COMPARED = warning(
+    "nothing was compared, because both versions are the same",
+    "pass the deployed revision as OLD, or commit the schema file of `soma migrate --write`",
+)
+
+
 def finding_of(
     old: Schema, new: Schema, change: Difference, rows: int | None = None
 ) -> MigrationFinding:

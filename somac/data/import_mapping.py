@@ -263,10 +263,11 @@ class RowMapping:
                 value = self._read(self._kind, {self._whole: load_json(cell)}, self._whole)
         else:
             value = self._read(self._kind, cells, self._whole)
-        for name, column, kind in self._fields if type(value) is dict else ():
-            is_field = name in value or name in getattr(self._kind.base, "fields", ())
-            if is_field and not self._shows(cells[column], value.get(name)):
-                value[name] = self._read(kind, cells, column)
+        if type(value) is dict:
+            for name, column, kind in self._fields:
+                is_field = name in value or name in getattr(self._kind.base, "fields", ())
+                if is_field and not self._shows(cells[column], value.get(name)):
+                    value[name] = self._read(kind, cells, column)
         return value
 
     def _shows(self, cell: Any, value: Value) -> bool:

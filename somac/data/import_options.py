@@ -28,5 +28,6 @@ class ImportOptions:
     json_columns: Sequence[str] = ()
     accepted_losses: Sequence[str] = ()
     trim: bool = False
+    discards_rehearsal: bool = False
     record: Path | None = None
     """The file in which the project has recorded the tables of its source."""

@@ -64,6 +64,8 @@ class Importer:
         self._mirrors = options.existing == "mirror"
         if self._mirrors and (options.state or not is_whole_database(options)):
             raise SomaError("--existing mirror needs a whole database, without --query or --state")
+        if options.discards_rehearsal and not self._mirrors:
+            raise SomaError("--discard-rehearsal needs --existing mirror")
         self._options, self._send, self._report, self._bulk = options, send, report, bulk
         self._warn = lru_cache(maxsize=1000)(lambda text: report(f"warning: {text}"))
         self._readers = ColumnReaders(options, self._warn)
@@ -74,6 +76,8 @@ class Importer:
         """The result for each table of a database."""
         self.deletions: list[str] = []
         """A line for each slot from which a mirroring import has deleted rows."""
+        self.discarded: list[str] = []
+        """A line for each table of jobs, runs or states that it has emptied."""
         self._checksums: list[TableChecksum] = []
         self._groups: dict[str, LoadGroup] = {}
         self._last_ids = Counter[str]()
@@ -89,6 +93,7 @@ class Importer:
 
     def run(self) -> None:
         """Import all rows."""
+        self._reject_remains()
         if last := self._options.last_id:
             target = self._require(self._options.into).name
             self._send(ImportRequest("advance", target=target, after=last))
@@ -104,6 +109,19 @@ class Importer:
                     self._warn(f"{table.target} is not compared, {reason}")
         self._send(ImportRequest("end"))
 
+    def _reject_remains(self) -> None:
+        """Raise SomaError if a mirroring import would leave jobs, runs or states behind."""
+        if not self._mirrors or self._options.discards_rehearsal:
+            return
+        if remains := self._send(ImportRequest("remains")).remains:
+            for line in remains:
+                self._report(line)
+            raise SomaError(
+                "nothing was changed: these jobs, runs or states would apply to the imported rows"
+                " with their ids. If they come from a rehearsal, add --discard-rehearsal to delete"
+                " them"
+            )
+
     def _load(self, rows: Iterable[Pending]) -> None:
         bulk = self._bulk
         self._store_groups(bulk.remaining(rows, self._batch_chars, self.counts) if bulk else rows)
@@ -114,6 +132,10 @@ class Importer:
             mirror.read(rows)
             if self.counts["rejected"]:  # their stored versions would count as deleted
                 raise SomaError("nothing was changed: rows are rejected")
+            # Reading may take long, and no job may change a row once that has been compared.
+            self._reject_remains()
+            if self._options.discards_rehearsal:
+                self.discarded = self._send(ImportRequest("discard")).remains
             mirror.compare(self._checksums)
             if mirror.has_stored_rows:
                 self.deletions = mirror.describe_deletions()
@@ -159,7 +181,8 @@ class Importer:
         if passes:
             with TemporaryFile("w+") as retries:
                 self._store_batches(((place, writes) for place, writes, _ in failed), retries)
-                self._retry(retries, (passes - 1) * (self.counts["stored"] > before))
+                has_progressed = self.counts["stored"] > before
+                self._retry(retries, passes - 1 if has_progressed else 0)
         for place, _, reason in failed:
             self._reject(place, reason)
 

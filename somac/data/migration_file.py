@@ -11,7 +11,7 @@ from somart.core.model.stored_types import StoredTypes, TypeName
 from ..check.storage.snapshots import Parameters
 from ..formatter import format_text
 from ..frontend.migration_files import HOLE
-from .conversion_source import Added, ConversionSource, may_be_missing, may_come_from, todo
+from .conversion_source import Added, ConversionSource, may_come_from, todo
 from .type_source import TypeSource
 
 _LINES = "\n"
@@ -60,9 +60,7 @@ class _Snapshots:
         if name in old.records and written in new.records:
             known = {field.stored for field in old.records[name].fields}
             fields = (
-                f
-                for f in new.parts(written)[0].fields
-                if f.stored in known or not may_be_missing(f)
+                f for f in new.parts(written)[0].fields if f.stored in known or not f.may_be_missing
             )
             return before.declaration(name) == after.record(written, after.fields(written, fields))
         return bool(new.parts(written)) and before.declaration(name) == after.declaration(written)

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import NamedTuple, TypeVar
 
+from somart.core.migrations.later_fields import declaring_later_fields
 from somart.core.model.migration_spec import unmarked
 from somart.core.model.stored_types import StoredTypes, TypeName, parse_type
 from somart.core.model.workflow_spec import is_generated
@@ -38,16 +39,25 @@ T = TypeVar("T")
 
 
 class Previous(NamedTuple):
-    """The previous version. If it is a source, it may import `shared` files of the new one."""
+    """The previous version. If it is a source, it may import `shared` files of the new one.
+
+    If it `is_recorded`, the schema file shows that none of its fields is an undeclared rename.
+    """
 
     schema: Schema
     shared: Collection[str] = ()
+    is_recorded: bool = False
 
 
 class _LastStep(NamedTuple):
     cell: n.Cell
     migration: n.Migration
     step: n.Conversion
+
+    @property
+    def taken(self) -> TypeName:
+        """The type of the rows or keys that it converts."""
+        return parse_type(runtime_type(handlers_of(self.cell)[self.step.handler].params[0].type))
 
 
 class _Loss(NamedTuple):
@@ -66,16 +76,18 @@ def migrations_in(program: Program) -> Iterator[tuple[str, n.Cell, n.Migration]]
             yield stored_names(program).path(cell), cell, migration
 
 
-class _History:
+class History:
     """What the migrations of a program have converted, dropped and moved."""
 
-    def __init__(self, program: Program, ignored: Collection[Source]) -> None:
+    def __init__(self, program: Program, ignored: Collection[Source] = ()) -> None:
         self.numbers: dict[str, int] = {}
         self.last: dict[tuple[str, str], _LastStep] = {}
         """The last conversion, by its kind and the stored name of its slot or handler."""
         self.dropped: set[str] = set()
         self.moved: dict[tuple[str, str], tuple[str, n.Migration]] = {}
         """The last migration that empties a state of a machine, with the path of its cell."""
+        self.subjects: dict[tuple[str, int], list[str]] = {}
+        """The stored names of the tables and jobs that each migration of a cell changes."""
         self._names = stored_names(program)
         for path, cell, migration in migrations_in(program):
             if migration.span.source not in ignored:
@@ -84,16 +96,21 @@ class _History:
                     self._add(path, cell, migration, step)
 
     def _add(self, path: str, cell: n.Cell, migration: n.Migration, step: n.Node) -> None:
+        subjects = self.subjects.setdefault((path, migration.number), [])
         if isinstance(step, n.Drop):
             self.dropped.add(f"{path}.{step.name}")
+            subjects.append(f"{path}.{step.name}")
         elif isinstance(step, n.Conversion):
             member = (handlers_of if step.kind == "jobs" else slots_of)(cell).get(step.target)
             name = f"{path}.{step.target}" if member is None else self._names.of(cell, member)
             self.last[step.kind, name] = _LastStep(cell, migration, step)
+            if step.source == step.target:  # the user may delete a drafted `into`
+                subjects.append(name)
         elif isinstance(step, n.StateConversion):
             for machine in (m for m in sections(cell, n.Machine) if m.name == step.machine):
                 stored = {state.name: stored_name(state) for state in machine.renamed}
                 table = self._names.of(cell, machine)
+                subjects.append(table)
                 for old, _ in step.moves:
                     self.moved[table, unmarked(stored.get(old, old))] = path, migration
 
@@ -113,12 +130,12 @@ class MissingMigrations:
         forced: Collection[str],
         ignored: Collection[Source] = (),
     ) -> None:
-        self._old, self._shared = previous
+        self._old, self._shared, self._is_recorded = previous
         self._new = new
         self._program = program
         self._forced = forced
-        self._history = _History(program, ignored)
-        self._types = _with_snapshots(self._old, program)
+        self._history = History(program, ignored)
+        self._types = self._with_later_fields(_with_snapshots(self._old, program))
         self._changes = TypeChanges(self._types, new.types)
         self._differences = [
             difference
@@ -143,6 +160,16 @@ class MissingMigrations:
         self.unsettled: list[Difference] = [
             difference for difference in self._differences if difference.table not in self._settled
         ]
+
+    def _with_later_fields(self, types: StoredTypes) -> StoredTypes:
+        """Add the stored fields that bypass each slot's last conversion to its result type."""
+        for (kind, name), last in self._history.last.items():
+            result, table = result_of(last.step), self._old.tables.get(name)
+            is_stored = self._is_recorded or self._is_pending(last)
+            is_in_place = kind == "rows" and last.step.source == last.step.target
+            if result and table and is_stored and is_in_place:
+                types = declaring_later_fields(types, result, last.taken, _declared(table).row)
+        return types
 
     def _compare(self) -> None:
         old = {name: table for name, table in self._old.tables.items() if table.kept}
@@ -173,7 +200,9 @@ class MissingMigrations:
 
     def _file(self, cell: str, table: str, reasons: Collection[str]) -> MigrationFile:
         if cell not in self.files:
-            number, written = self._history.numbers.get(cell, 0) + 1, self._program.snapshots
+            number = self._history.numbers.get(cell, 0) + 1
+            copies = {name: as_written(name) for name in (*self._types.records, *self._types.sums)}
+            written = {**copies, **self._program.snapshots}
             self.files[cell] = MigrationFile(cell, number, self._types, self._new.types, written)
         self._settled.add(table)
         self.files[cell].reasons += reasons
@@ -249,8 +278,7 @@ class MissingMigrations:
         if last.migration.span.source.path not in self._shared:
             return False
         changes = TypeChanges(self._types, self._types)
-        taken = parse_type(runtime_type(handlers_of(last.cell)[last.step.handler].params[0].type))
-        fits = [not misreadings(changes, previous, kind) for kind in (taken, result)]
+        fits = [not misreadings(changes, previous, kind) for kind in (last.taken, result)]
         return fits == [True, False]
 
     def _split(self, file: MigrationFile, name: str, old: TypeName) -> list[str]:
@@ -258,13 +286,17 @@ class MissingMigrations:
         slot = self._new.tables[name]
         declared, record = _declared(slot), self._types.records.get(old.name)
         kept = {f.stored for part in self._new.types.parts(declared.row.name) for f in part.fields}
-        lost = [f.name for f in (record.fields if record else ()) if f.stored not in kept]
+        old_fields = record.fields if record else ()
+        lost = [field.name for field in old_fields if field.stored not in kept]
         heirs = []
-        for other, table in self._added.items() if lost else ():
-            heir = _declared(table)
-            if (table.cell, heir.name, heir.key) == (slot.cell, declared.name, declared.key):
-                file.split(name.rpartition(".")[2], old, other.rpartition(".")[2], heir.row, lost)
-                heirs.append(other)
+        if lost:
+            for other, table in self._added.items():
+                heir = _declared(table)
+                if (table.cell, heir.name, heir.key) == (slot.cell, declared.name, declared.key):
+                    file.split(
+                        name.rpartition(".")[2], old, other.rpartition(".")[2], heir.row, lost
+                    )
+                    heirs.append(other)
         return heirs
 
     # --- states and jobs --------------------------------------------------------------------------

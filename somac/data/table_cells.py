@@ -37,14 +37,14 @@ UNIX_UNITS = {"unix": 10**6, "%s": 10**6, "unix_ms": 10**3, "unix_us": 1}
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _UNIX_TIME = re.compile(r"-?[0-9]{1,18}(?:\.[0-9]{1,18})?")
-_ARRAY_ITEM = re.compile(r'(?:"((?:[^"\\]|\\.)*+)"|([^",{}]++))(?:,|\Z)', re.DOTALL)
+_ARRAY_ITEM = re.compile(r'(?:"((?>[^"\\]|\\.)*+)"|([^",{}]++))(?:,|\Z)', re.DOTALL)
 _ISO_TIME = re.compile(
     r"\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d++)?)?(?:Z| ?[+-]\d\d(?::?[0-5]\d){0,2})?)?"
 )
 _BARE_UUID = re.compile("[0-9a-fA-F]{32}")
 _NOT_FINITE = ("NaN", "Infinity", "-Infinity")
 _SHORT_INT = 19
-_HEX = re.compile(r"\\x(?:[0-9a-f]{2})*+")
+_HEX = re.compile(r"\\x(?>[0-9a-f]{2})*+")
 
 
 def sql_cell(value: Value) -> Any:

@@ -87,7 +87,8 @@ def unreadable_findings(versions: Versions) -> Iterator[MigrationFinding]:
         harms = {value.harm for value in own}
         can_wait = can_delay_writes(new) and all(value.can_wait for value in own)
         if harms == {CONSTRAINS} and (can_wait or table.kind == SLOT):
-            yield MigrationFinding("adds", f"{table} has a looser constraint", _DELAYED * can_wait)
+            advice = _DELAYED if can_wait else ""
+            yield MigrationFinding("adds", f"{table} has a looser constraint", advice)
         elif MISREADS in harms or not can_wait:
             verb = "admits rows" if table.kind == SLOT else "may hold values"
             yield MigrationFinding("stop", f"{table} {verb} that old nodes cannot read", STOP)

@@ -8,6 +8,7 @@ from enum import Enum
 from hashlib import sha256
 from pathlib import Path
 
+from somart.core.node.options import MAX_PORT
 from somart.core.protocols.wire.cluster_options import BUS_OFFSET
 
 from ..codegen.templates import render
@@ -17,18 +18,29 @@ DOCKER, COMPOSE, KUBERNETES, SYSTEMD = "docker", "compose", "kubernetes", "syste
 KINDS = (DOCKER, COMPOSE, KUBERNETES, SYSTEMD)
 
 _IMAGE = {"Dockerfile": "Dockerfile", ".dockerignore": "dockerignore"}
+_ALERTS = "prometheus-rules.yaml"
 _FIRST_UNPRIVILEGED_PORT = 1024
+_METRICS_OFFSET = 1000
+"""The ports right after the HTTP port are those of WebSocket, the bus and each worker."""
 
 
-def files_for(kind: str, facts: DeploymentSpec) -> dict[str, str]:
-    """Return each file's content by name. Compose and Kubernetes include the image's files."""
-    if kind == SYSTEMD:
-        return {f"{facts.name}.service": _render_template("service", facts, [])}
+def files_for(kind: str, facts: DeploymentSpec, extras: bool = False) -> dict[str, str]:
+    """Return each file's content by name. Compose and Kubernetes include the image's files.
+
+    Except on Kubernetes, the files for alerts and backups are `extras`, because scripts install
+    all that the other platforms' folders have.
+    """
     first = 1 if kind == COMPOSE else 0  # a StatefulSet counts from 0
     nodes = [f"{facts.name}-{first + index}" for index in range(facts.replicas)]
-    wanted = dict(_IMAGE)
-    if kind != DOCKER:
+    wanted = {f"{facts.name}.service": "service"} if kind == SYSTEMD else dict(_IMAGE)
+    if kind in (COMPOSE, KUBERNETES):
         wanted[f"{kind}.yaml"] = f"{kind}-postgres.yaml" if facts.postgres else f"{kind}.yaml"
+    if kind == KUBERNETES:
+        wanted["kubernetes-backup.yaml"] = "kubernetes-backup.yaml"
+    if kind == SYSTEMD and extras:
+        wanted |= {f"{facts.name}-{unit}": unit for unit in ("backup.service", "backup.timer")}
+    if kind == KUBERNETES or extras:
+        wanted[_ALERTS] = _ALERTS
     return {name: _render_template(template, facts, nodes) for name, template in wanted.items()}
 
 
@@ -44,11 +56,17 @@ def _render_template(template: str, facts: DeploymentSpec, nodes: list[str]) -> 
         "cache": facts.cache,
         "memory": facts.memory,
         "memory_limit": facts.memory.removesuffix("i"),  # for Docker and systemd, M is 2**20
+        "metrics_port": _metrics_port(facts.port),
         "bus_port": facts.port + BUS_OFFSET,
         "websocket_port": facts.port + 1 if facts.has_websocket else None,
         "is_privileged": facts.port < _FIRST_UNPRIVILEGED_PORT,
     }
     return render(f"deploy/{template}.j2", **asdict(facts), **derived)
+
+
+def _metrics_port(port: int) -> int:
+    above = port + _METRICS_OFFSET
+    return above if above <= MAX_PORT else port - _METRICS_OFFSET
 
 
 # --- Writing without overwriting a user's edits ---------------------------------------------------

@@ -26,7 +26,7 @@ class SomaLexer(RegexLexer):  # type: ignore[misc]  # Pygments has no type hints
     tokens: ClassVar[dict[str, Any]] = {
         "root": [
             (r"//.*|/\*[\s\S]*?\*/", Comment),
-            (r'"""[\s\S]*?"""|"(?:\\.|\{\w[^{}\n]*\}|[^"\\])*+"', String),
+            (r'"""[\s\S]*?"""|"(?>\\.|\{\w[^{}\n]*\}|[^"\\])*+"', String),
             (words(RESERVED, r"(?<!\.)", r"\b"), Keyword),
             (words(_SOFT_KEYWORDS, r"(?<!\.)", r'(?= +[\w"{!(\[])'), Keyword),
             (rf"{AMOUNT}\w*", Number),

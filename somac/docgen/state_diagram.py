@@ -65,4 +65,5 @@ def _edge(start: int, end: int, guarded: bool, half: int) -> str:
         edge, far = side * half, side * (half + _BEND * (abs(end - start) + 1))
         leaves, arrives = start * _ROW + side * 6, end * _ROW - side * 6
         path = f"M{edge} {leaves} C{far} {leaves} {far} {arrives} {edge} {arrives}"
-    return f'<path class="arrow{" guarded" * guarded}" d="{path}" marker-end="url(#head)"/>'
+    style = "arrow guarded" if guarded else "arrow"
+    return f'<path class="{style}" d="{path}" marker-end="url(#head)"/>'

@@ -73,7 +73,9 @@ def write_site(pages: Sequence[SitePage], out: Path) -> None:
 
 def _copy_images(page: SitePage, out: Path) -> None:
     """Copy a page's local images to the output directory."""
-    for name in _PICTURE.findall(page.markdown) if page.folder else ():
+    if not page.folder:
+        return
+    for name in _PICTURE.findall(page.markdown):
         if (source := page.folder / name).is_file() and out.resolve() in (
             target := (out / name).resolve()
         ).parents:
@@ -95,7 +97,8 @@ def _render(page: SitePage, urls: Mapping[Path, str]) -> tuple[str, list[tuple[s
             title, heading = _plain(tokens[index + 1]), token.map
             anchor = _anchor(title)
             anchors[anchor] += 1  # two cells may have handlers with the same name
-            anchor += f"-{anchors[anchor] - 1}" * (anchors[anchor] > 1)
+            if anchors[anchor] > 1:
+                anchor += f"-{anchors[anchor] - 1}"
             token.attrSet("id", anchor)
             heads = page.title if title == page.title else f"{page.title}: {title}"
             found.append((f"{page.name}.html#{anchor}", heads, ""))
@@ -137,7 +140,7 @@ def _rewrite_links(tokens: Iterable[Token], folder: Path | None, urls: Mapping[P
 def _plain(token: Token) -> str:
     if not token.children:
         return token.content
-    return "".join(child.content or " " * (child.type == "softbreak") for child in token.children)
+    return "".join(" " if child.type == "softbreak" else child.content for child in token.children)
 
 
 def _anchor(title: str) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
@@ -40,8 +40,12 @@ class Call(NamedTuple):
         return self.job or self.event.handler
 
 
-class Step(NamedTuple):
-    """A call that has run. `effects` names the tables that it changed, its events and requests."""
+class AccessStep(NamedTuple):
+    """A call that has run, with the states `before` and `after` it.
+
+    `effects` names the tables that it changed, its events and its requests. `denials` are the
+    accesses that policies have denied it.
+    """
 
     call: Call
     before: State
@@ -53,6 +57,7 @@ class Step(NamedTuple):
 
     @property
     def is_rejected(self) -> bool:
+        """Whether the call has failed, or has responded with an HTTP error status."""
         status = self.response.get("_status") if isinstance(self.response, dict) else None
         return self.error is not None or (isinstance(status, int) and status >= 400)
 
@@ -71,55 +76,61 @@ class AccessModel:
     """One node that enforces the policies of a program."""
 
     def __init__(self, world: ModelWorld, program: Program) -> None:
-        self.world, self.times = world, _Background(world, program, False)
+        self.world = world
+        self.times = _Background(world, program, False)
         self._denials: list[Denial] = []
         self._denied: dict[object, tuple[State, int]] = {}
-        self.observer: Callable[[Step], None] = lambda _: None
-        """It gets the result of each `step`."""
-        self.varied: set[EntryPoint] = set()
-        """The handlers whose steps have been compared with a `variation`."""
+        """The cached results of `denied`, each with the work that it has cost."""
         assert world.app.policies is not None
         world.app.policies.observer = self._denials.append
 
     def background(self, state: State) -> list[tuple[Call, Action]]:
-        """Return the steps that need no client."""
+        """Return the enabled jobs, timers and waits, each as a call and as an action."""
         self.world.load_state(state)
         steps = []
         for action in self.times.all():
-            job, self.times.job = self.times.job, None
-            call = Call(action.happening, SYSTEM)
+            job = self.times.job
+            self.times.job = None
+            call = Call(action.event, SYSTEM)
             if job:
                 call = call._replace(caller=job.identity(self.world.app.spec.callers), job=job.runs)
             steps.append((call, action))
         return steps
 
-    def step(self, state: State, call: Call) -> Step:
-        """Run a call."""
-        step = self._run(state, call, as_system=False)
-        self.observer(step)
-        return step
+    def step(self, state: State, call: Call) -> AccessStep:
+        """Run a call in `state`."""
+        return self._run(state, call, as_system=False)
 
-    def variation(self, step: Step, as_system: bool = False, without: Collection[int] = ()) -> Step:
-        """Run a call again `without` some rows. Even `as_system`, its request names its caller."""
-        self.varied.update(filter(None, [step.call.entry]))
+    def variation(
+        self, step: AccessStep, as_system: bool = False, without: Collection[int] = ()
+    ) -> AccessStep:
+        """Run a step's call again, `without` some rows or `as_system`, which no policy restricts.
+
+        Even then, a `Request` argument names the original caller.
+        """
         return self._run(step.before.difference(without), step.call, as_system)
 
-    def _run(self, state: State, call: Call, as_system: bool) -> Step:
-        world, entry, responses, effects = self.world, call.entry, [None], set[str]()
+    def _run(self, state: State, call: Call, as_system: bool) -> AccessStep:
+        """Run a call under the policies, and collect its response, effects and denials."""
+        world = self.world
+        entry = call.entry
+        responses = [None]
+        effects = set[str]()
 
         def invoke(entry: EntryPoint) -> Any:
-            info, given = entry.info, iter(call.event.args)
+            info = entry.info
+            given = iter(call.event.args)
             request = request_value(VIA, {"method": "POST", **fields_of(call.caller)})
             args = [request if name in info.requests else next(given) for name in info.params]
             responses.append(unless_failed(drive(entry.body(*args), "the explored program")))
             return responses[-1]
 
-        def look(after: State) -> None:
+        def record_effects(after: State) -> None:
             effects.update(event.name for event in CURRENT.get().events)
             changed = (world.facts[number].table for number in after ^ state)
             added = (world.facts[number].table for number in after - state)
             effects.update(table.name for table in changed if not is_bookkeeping(table))
-            effects.update(x.name for x in added if x in world.app.outboxes.values())
+            effects.update(table.name for table in added if table in world.app.outboxes.values())
 
         world.load_state(state)
         world.stubs.begin()
@@ -127,14 +138,16 @@ class AccessModel:
         caller = SYSTEM if as_system or (entry and entry.info.runs_as == "system") else call.caller
         with call_scope(call.event.cell, call.handler, "", caller):
             if entry is not None:
-                result = world.run(invoke, (entry,), look)
+                result = world.run(invoke, (entry,), record_effects)
             else:
-                enabled = [action for one, action in self.background(state) if one == call]
-                result = enabled[0].do(look) if enabled else ActionResult(state)
+                enabled = [action for other, action in self.background(state) if other == call]
+                result = enabled[0].do(record_effects) if enabled else ActionResult(state)
         effects.update(draw.kind for draw in world.stubs.draws if draw.kind == HTTP)
         response = result.error.value if result.error else responses[-1]
         denials = tuple(self._denials)
-        return Step(call, state, result.state, result.error, response, frozenset(effects), denials)
+        return AccessStep(
+            call, state, result.state, result.error, response, frozenset(effects), denials
+        )
 
     @contextmanager
     def revealing(self, slot: FoundSlot) -> Iterator[None]:
@@ -149,17 +162,25 @@ class AccessModel:
     def rows(self, state: State, slot: FoundSlot) -> list[int]:
         """Return the facts of a state that are rows of a slot."""
         stored = self._slot(slot)
-        return sorted(x for x in state if self.world.facts[x].table in (stored.table, stored.log))
+        return sorted(
+            number
+            for number in state
+            if self.world.facts[number].table in (stored.table, stored.log)
+        )
 
     def _slot(self, slot: FoundSlot) -> Any:
-        cells = (one for one in self.world.app.cells.values() if one.soma_name == slot[0].name)
-        cell = next(one for one in cells if slot[1].name in one.soma_slots)
-        stored = getattr(cell, cell.soma_slots[slot[1].name].attribute)
+        """Return the running program's object for a declared slot."""
+        owner, declared = slot
+        cells = (cell for cell in self.world.app.cells.values() if cell.soma_name == owner.name)
+        cell = next(cell for cell in cells if declared.name in cell.soma_slots)
+        stored = getattr(cell, cell.soma_slots[declared.name].attribute)
         return getattr(stored, "local", stored)
 
     def denied(self, state: State, caller: Identity, slot: FoundSlot, operation: str) -> State:
         """Return the rows of a protected slot on which its policies deny a caller an operation."""
-        key, meter = (state, repr(caller), id(slot[1]), operation), self.world.meter
+        _, declared = slot
+        key = (state, repr(caller), id(declared), operation)
+        meter = self.world.meter
         before = meter.work
         if key not in self._denied:
             if len(self._denied) > DENIED_MAX:
@@ -170,7 +191,10 @@ class AccessModel:
         return rows
 
     def _evaluate(self, state: State, caller: Identity, slot: FoundSlot, operation: str) -> State:
-        stored, rows, denied = self._slot(slot), self.rows(state, slot), set[int]()
+        """Compute `denied` by evaluating the slot's policies for each of its rows."""
+        stored = self._slot(slot)
+        rows = self.rows(state, slot)
+        denied = set[int]()
 
         def test() -> None:
             for number in rows:
@@ -181,7 +205,8 @@ class AccessModel:
 
         if rows:
             self.world.load_state(state)
-            with call_scope(slot[0].name, "", "", caller):
+            cell, _ = slot
+            with call_scope(cell.name, "", "", caller):
                 if error := self.world.run(test).error:
                     raise error
         return frozenset(denied)

@@ -22,7 +22,7 @@ from ..frontend import nodes as n
 from ..frontend.program import Program, handlers_of, slots_of
 from ..resolve import resolve
 from .input_values import TEXTS, ValueGenerator, combinations_simplest_first
-from .program_state import Action, ActionResult, Look, Memory, ModelWorld, State
+from .program_state import Action, ActionResult, CallMemo, Inspector, ModelWorld, State
 from .timer_actions import TimeActions
 from .trace_step import TraceEvent
 
@@ -39,9 +39,10 @@ _WORDS = re.compile(r"\w+")
 
 
 class EntryPoint:
-    """A handler that clients call, with the candidate values of each parameter (None for an id).
+    """A handler that clients call.
 
-    `kinds` are the types of the parameters. Only the `CALLS_MAX` simplest combinations are tried.
+    `domains` has the candidate values of each parameter, or None for one that takes the known ids.
+    Only the `CALLS_MAX` simplest combinations are tried.
     """
 
     def __init__(
@@ -49,15 +50,17 @@ class EntryPoint:
         cell: Cell,
         info: HandlerInfo,
         body: Callable[..., Any],
-        values: list[list[object] | None],
-        kinds: list[Type],
+        domains: list[list[object] | None],
+        param_types: list[Type],
     ) -> None:
-        self.cell, self.info, self.body = cell, info, body
+        self.cell = cell
+        self.info = info
+        self.body = body
         self.name = cell.soma_name, info.name
-        self.values = values
-        self.kinds = kinds
+        self.domains = domains
+        self.param_types = param_types
         self._known: dict[tuple[str, ...], list[Action]] = {}
-        self.cut = False
+        self.is_truncated = False
         """Whether some argument combinations were skipped because of the limit."""
 
     @property
@@ -68,50 +71,55 @@ class EntryPoint:
 
     def actions(self, world: ModelWorld, ids: tuple[str, ...]) -> list[Action]:
         """Return the calls to try when `ids` are the known ids."""
-        found = self._known.get(ids)
-        if found is None:
-            domains = [ids if values is None else values for values in self.values]
+        actions = self._known.get(ids)
+        if actions is None:
+            domains = [ids if values is None else values for values in self.domains]
             calls: Iterable[tuple[object, ...]] = itertools.product(*domains)
             if math.prod(map(len, domains)) > CALLS_MAX:
-                self.cut = True
+                self.is_truncated = True
                 calls = itertools.islice(combinations_simplest_first(domains), CALLS_MAX)
-            found = self._known[ids] = [self.make_action(world, args) for args in calls]
-        return found
+            actions = self._known[ids] = [self.make_action(world, args) for args in calls]
+        return actions
 
     def called(self, world: ModelWorld, given: Sequence[object], user: str) -> Action:
         """Return the call with the client's arguments `given`, made as `user`.
 
         Raises TypeMismatch if validation would reject them.
         """
-        info, others = self.info, iter(given)
+        info = self.info
+        others = iter(given)
         args = [
-            request_from(world, info, user) if name in info.requests else kind.accept(next(others))
-            for name, kind in zip(info.params, self.kinds, strict=True)
+            (
+                request_from(world, info, user)
+                if name in info.requests
+                else param_type.accept(next(others))
+            )
+            for name, param_type in zip(info.params, self.param_types, strict=True)
         ]
         return self.make_action(world, tuple(args))
 
     def ids_among(self, given: Sequence[object]) -> list[object]:
         """Return those of a client's arguments that are passed as ids."""
-        domains = dict(zip(self.info.params, self.values, strict=True))
+        domains = dict(zip(self.info.params, self.domains, strict=True))
         pairs = zip(self.info.given.params, given, strict=True)
         return [arg for name, arg in pairs if domains[name] is None]
 
-    def accepts(self, at: int, value: object) -> bool:
-        """Return whether the parameter at `at` takes `value` as it is."""
+    def accepts(self, index: int, value: object) -> bool:
+        """Return whether the parameter at `index` accepts `value` without converting it."""
         try:
-            return bool(self.kinds[at].accept(value) == value)
+            return bool(self.param_types[index].accept(value) == value)
         except TypeMismatch:
             return False
 
     def make_action(self, world: ModelWorld, args: tuple[object, ...]) -> Action:
         """Return the call with `args`, which include the requests."""
-        memory: Memory | None = None if self.cell.soma_stores else {}
+        memo: CallMemo | None = None if self.cell.soma_stores else {}
         policies = world.app.policies if self.info.runs_as == "caller" else None
         caller = policies.caller_in(self.info, args) if policies else None
 
-        def do(look: Look | None) -> ActionResult:
+        def do(inspect: Inspector | None) -> ActionResult:
             with call_scope(*self.name, caller=caller) if caller else nullcontext():
-                result = world.run(self.body, args, look, memory)
+                result = world.run(self.body, args, inspect, memo)
             if result.state is not world.state:
                 world.committed.add(self.name)
             return result
@@ -120,7 +128,7 @@ class EntryPoint:
         given = tuple(
             arg for name, arg in zip(info.params, args, strict=True) if name not in info.requests
         )
-        request = next((a for a in args if isinstance(a, dict) and a.get("via") == VIA), {})
+        request = next((arg for arg in args if isinstance(arg, dict) and arg.get("via") == VIA), {})
         event = TraceEvent(
             cell=self.cell.soma_path,
             handler=info.name,
@@ -130,7 +138,7 @@ class EntryPoint:
             claims=request.get("claims"),
             to_wire=world.app.codecs.to_wire,
         )
-        return Action(event, do, memory)
+        return Action(event, do, memo)
 
 
 def request_from(world: ModelWorld, info: HandlerInfo, user: str) -> object:
@@ -156,100 +164,122 @@ class ActionGenerator:
         self.values = values
         world.untyped_claims = sorted(set(claim_names(program))) if world.app.policies else ()
         world.tested_roles = sorted(set(tested_roles(program)))
-        self.hook = _start_hook(world)
+        self.start_hook = _start_hook(world)
         """The handler that runs when a node starts. Clients cannot call it."""
-        self.usual = values.ids
-        self.left_out: list[str] = []
+        self.default_ids = values.ids
+        self.skipped_handlers: list[str] = []
         """Handlers that are skipped because a parameter has no candidate values."""
-        self._more_ids = False
+        self._has_skipped_ids = False
         self._codecs = world.app.codecs
         entry_points = list(self._find_entry_points(program, values))
-        self.entry_points = [one for one in entry_points if one.info.changes]
-        self._queries = [one for one in entry_points if not one.info.changes]
+        self.entry_points = [entry for entry in entry_points if entry.info.changes]
+        self._queries = [entry for entry in entry_points if not entry.info.changes]
         self.times = TimeActions(world, program, sampling)
 
     def _find_entry_points(self, program: Program, values: ValueGenerator) -> Iterator[EntryPoint]:
+        """Yield the handlers that can be called from outside and that change or read memory.
+
+        Those that change memory but lack candidate values are added to `skipped_handlers`.
+        """
         app = self.world.app
-        live, readers = set(app.spec.live), set(_readers(program))
+        live = set(app.spec.live)
+        readers = set(_readers(program))
         logins = app.spec.exposure.login, app.spec.exposure.first_login
         for cell in app.top_level:
             if type(cell) not in live:
                 continue
             for info in cell.soma_handlers.values():
+                # A request also runs the login handlers, and an `[authenticate, effects]` handler,
+                # so these change memory on behalf of clients although they are private.
                 is_hook = info.effects or (cell.soma_name, info.name) in logins
                 is_closed = info.private and not is_hook
                 if is_closed or not (info.changes or (cell.soma_name, info.name) in readers):
                     continue
-                found = cell.soma_find(info.name)
-                if found is not None and found[1] == self.hook:
+                _, body = cell.soma_find(info.name) or (None, None)
+                if body is not None and body == self.start_hook:
                     continue
-                if found is not None and _lacks_caller(info):
-                    info, _ = found = _with_request(info, found[1])
-                kinds = [self._codecs.of(one) for one in info.types or [""] * len(info.params)]
-                domains = list(self._domains(info, kinds))
-                if found is not None and all(domain != [] for domain in domains):
-                    yield EntryPoint(cell, info, found[1], domains, kinds)
+                if body is not None and _lacks_caller(info):
+                    info, body = _with_request(info, body)
+                type_names = info.types or [""] * len(info.params)
+                param_types = [self._codecs.of(name) for name in type_names]
+                domains = list(self._domains(info, param_types))
+                if body is not None and all(domain != [] for domain in domains):
+                    yield EntryPoint(cell, info, body, domains, param_types)
                 elif info.changes:
-                    self.left_out.append(info.name)
+                    self.skipped_handlers.append(info.name)
 
-    def _domains(self, info: HandlerInfo, kinds: list[Type]) -> Iterator[list[object] | None]:
-        for name, kind in zip(info.params, kinds, strict=True):
+    def _domains(self, info: HandlerInfo, param_types: list[Type]) -> Iterator[list[object] | None]:
+        """Yield the candidate values of each parameter, or None for one that takes ids."""
+        for name, param_type in zip(info.params, param_types, strict=True):
             if name in info.requests:
-                yield [request_from(self.world, info, user) for user in self.usual[:2]]
-            elif self.values.is_id(name, kind):
+                yield [request_from(self.world, info, user) for user in self.default_ids[:2]]
+            elif self.values.is_id(name, param_type):
                 yield None
             else:
-                yield self.values.documents(name, kind, self._codecs) + self.values.of(name, kind)
+                documents = self.values.documents(name, param_type, self._codecs)
+                yield documents + self.values.of(name, param_type)
 
     def start(self, state: State = frozenset()) -> State:
         """Load and return the state of a node that has started from `state`."""
         world = self.world
         world.load_state(state)
         world.stubs.begin()
-        if self.hook is not None:
-            world.load_state(world.run(self.hook).state)
+        if self.start_hook is not None:
+            world.load_state(world.run(self.start_hook).state)
         return world.state
 
     def ids(self, state: State) -> tuple[str, ...]:
         """Return the ids that properties range over: the default ids, then all other keys."""
-        return (*self.usual, *(key for key in self.world.keys(state) if key not in self.usual))
+        return (
+            *self.default_ids,
+            *(key for key in self.world.keys(state) if key not in self.default_ids),
+        )
 
     def _client_ids(self, state: State) -> tuple[str, ...]:
         """Return the ids that clients send. Composite keys such as `a/b` are not ids."""
-        own = [one for one in self.ids(state)[len(self.usual) :] if not self.is_composite_key(one)]
-        self._more_ids |= len(own) > IDS_MAX
-        return (*self.usual, *own[:IDS_MAX])
+        stored_ids = [
+            key
+            for key in self.ids(state)[len(self.default_ids) :]
+            if not self.is_composite_key(key)
+        ]
+        self._has_skipped_ids |= len(stored_ids) > IDS_MAX
+        return (*self.default_ids, *stored_ids[:IDS_MAX])
 
     def is_composite_key(self, key: str) -> bool:
         """Return whether `key` is a tuple or is built from an id and other parts."""
         words = _WORDS.findall(key)
-        return key.startswith("(") or (len(words) > 1 and not set(self.usual).isdisjoint(words))
+        return key.startswith("(") or (
+            len(words) > 1 and not set(self.default_ids).isdisjoint(words)
+        )
 
     @property
     def complete(self) -> bool:
         """Whether no action has been skipped so far, which a proof requires."""
-        cut = any(entrance.cut for entrance in self.entry_points)
-        cut |= bool(self.world.app.spec.exposure.claims)  # each user has only one set of claims
-        cut |= self.world.app.policies is not None  # and only the roles that a guard requires
-        return not (self.left_out or self._more_ids or cut)
+        if self.skipped_handlers or self._has_skipped_ids:
+            return False
+        if any(entry.is_truncated for entry in self.entry_points):
+            return False
+        # A user has only one set of claims, and only the roles that a guard requires.
+        app = self.world.app
+        return not app.spec.exposure.claims and app.policies is None
 
     @property
     def sampled(self) -> bool:
         """Whether some parameter has more possible values than are tried."""
-        domains = (values for entrance in self.entry_points for values in entrance.values)
+        domains = (values for entry_point in self.entry_points for values in entry_point.domains)
         return any(values not in (None, [True, False]) for values in domains)
 
     def calls(self, state: State) -> Iterator[Action]:
         """Yield the client calls that can change the state."""
         ids = self._client_ids(state)
-        for entrance in self.entry_points:
-            yield from entrance.actions(self.world, ids)
+        for entry_point in self.entry_points:
+            yield from entry_point.actions(self.world, ids)
 
     def read_actions(self, state: State) -> Iterator[Action]:
         """Yield the read-only calls. They lead to no new state, but may fail."""
         ids = self._client_ids(state)
-        for entrance in self._queries:
-            yield from entrance.actions(self.world, ids)
+        for entry_point in self._queries:
+            yield from entry_point.actions(self.world, ids)
 
     def all(self, state: State) -> Iterator[Action]:
         """Yield all enabled actions, client calls first."""
@@ -263,41 +293,48 @@ class ActionGenerator:
     # --- Calls with arguments outside the generated values ----------------------------------------
 
     def entry_point_of(self, call: TraceEvent, or_query: bool = False) -> EntryPoint | None:
-        """Return the public handler that `call` names. Only with `or_query` may it be read-only."""
-        for entrance in self.entry_points + self._queries if or_query else self.entry_points:
-            info = entrance.info
-            if info.name == call.handler and entrance.cell.soma_path == call.cell:
-                return entrance if len(info.params) - len(info.requests) == len(call.args) else None
+        """Return the public handler that `call` names, or None if there is none with its arity.
+
+        Read-only handlers count only with `or_query`.
+        """
+        candidates = self.entry_points + self._queries if or_query else self.entry_points
+        for entry_point in candidates:
+            info = entry_point.info
+            if info.name == call.handler and entry_point.cell.soma_path == call.cell:
+                return (
+                    entry_point if len(info.params) - len(info.requests) == len(call.args) else None
+                )
         return None
 
     def call_of(self, call: TraceEvent, or_query: bool = False) -> Action | None:
         """Return the action for a call, with any arguments, or None if clients cannot make it."""
-        entrance = self.entry_point_of(call, or_query)
-        if entrance is None:
+        entry_point = self.entry_point_of(call, or_query)
+        if entry_point is None:
             return None
         try:
-            return entrance.called(self.world, call.args, call.user)
+            return entry_point.called(self.world, call.args, call.user)
         except TypeMismatch:
             return None
 
     def series(self, action: Action) -> Iterator[Iterator[Action]]:
         """Yield infinite repetitions of a call: unchanged, then with one string argument varied."""
         yield itertools.repeat(action)
-        call = action.happening
-        entrance = self.entry_point_of(call)
-        if entrance is None:
+        call = action.event
+        entry_point = self.entry_point_of(call)
+        if entry_point is None:
             return
-        for at, declared in enumerate(entrance.info.given.types):
+        for index, declared in enumerate(entry_point.info.given.types):
             plain = isinstance(self._codecs.of(declared), StringType)
-            if plain and call.args[at] in (self.usual[0], TEXTS[0]):
-                yield self._with_fresh_names(entrance, call, at)
+            if plain and call.args[index] in (self.default_ids[0], TEXTS[0]):
+                yield self._with_fresh_names(entry_point, call, index)
 
     def _with_fresh_names(
-        self, entrance: EntryPoint, call: TraceEvent, at: int
+        self, entry_point: EntryPoint, call: TraceEvent, index: int
     ) -> Iterator[Action]:
+        """Yield a call again and again, with the argument at `index` numbered: "a1", "a2", …."""
         for number in itertools.count(1):
-            args = (*call.args[:at], f"{call.args[at]}{number}", *call.args[at + 1 :])
-            yield entrance.called(self.world, args, call.user)
+            args = (*call.args[:index], f"{call.args[index]}{number}", *call.args[index + 1 :])
+            yield entry_point.called(self.world, args, call.user)
 
 
 def _lacks_caller(info: HandlerInfo) -> bool:
@@ -334,6 +371,7 @@ def claim_names(program: Program) -> Iterator[str]:
 
 
 def _start_hook(world: ModelWorld) -> Callable[..., Any] | None:
+    """Return the served cell's start hook as a bound method, or None if it has none."""
     served = served_cell(world.app.spec)
     cell = next((cell for cell in world.app.top_level if type(cell) is served), None)
     name = None if cell is None else start_hook(cell.soma_handlers)
@@ -344,8 +382,10 @@ def _readers(program: Program) -> Iterator[tuple[str, str]]:
     """Yield (cell, handler) for each handler that mentions a slot or calls a private handler."""
     for cell in program.live:
         slots = slots_of(cell)
+        if not slots:
+            continue
         for name, handler in handlers_of(cell).items():
-            for node in resolve(program).written(handler.body) if slots else ():
+            for node in resolve(program).written(handler.body):
                 if (type(node) is n.Name and node.name in slots) or (
                     type(node) is n.Call and node.name.startswith("_")
                 ):

@@ -14,7 +14,10 @@ SUSPECTS = 3
 
 
 class Attempt(NamedTuple):
-    """A call from `start`, its conditions by their numbers, and its result if it has committed."""
+    """A call from `start`, with the conditions that it has evaluated, by their site numbers.
+
+    `reached` is the resulting visit, or None if the call has changed nothing.
+    """
 
     start: Visit
     call: TraceEvent
@@ -30,7 +33,8 @@ class Attempt(NamedTuple):
     @property
     def progress(self) -> tuple[bool, int, int, Any]:
         """A key that grows with the branches and conditions passed, and as two numbers converge."""
-        branches, gap = sum(guard.kind == BRANCH for guard in self.guards.values()), 0
-        for last in self.suspects[:1]:
-            gap = distance(last.left, last.right) or 0
+        branches = sum(guard.kind == BRANCH for guard in self.guards.values())
+        gap = 0
+        if suspects := self.suspects:
+            gap = distance(suspects[0].left, suspects[0].right) or 0
         return self.reached is not None, branches, len(self.guards), -abs(gap)

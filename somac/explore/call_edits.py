@@ -1,4 +1,8 @@
-"""Reads and replaces the scalars in a call, including the name of its caller."""
+"""Reads and replaces the scalars in a call, including the name of its caller.
+
+The inputs of `pay({"amount": 3}, "x")` as user `a` are `{(0, "amount"): 3, (1,): "x", CALLER:
+"a"}`.
+"""
 
 from __future__ import annotations
 
@@ -25,15 +29,17 @@ def inputs_of(call: TraceEvent) -> dict[Position, Any]:
 
 
 def _inputs(position: Position, value: object) -> Iterator[tuple[Position, object]]:
+    """Yield each scalar in `value`, which is at `position`, with its own position."""
     if isinstance(value, dict | list):
-        for at, inner in value.items() if isinstance(value, dict) else enumerate(value):
-            yield from _inputs((*position, at), inner)
+        children = value.items() if isinstance(value, dict) else enumerate(value)
+        for name_or_index, inner in children:
+            yield from _inputs((*position, name_or_index), inner)
     elif is_input(value):
         yield position, value
 
 
 def is_input(value: object) -> bool:
-    """Return whether `inputs_of` lists values of this kind."""
+    """Return whether `inputs_of` lists values of this type."""
     if isinstance(value, Variant):
         return not (value.items or value.fields)
     return type(value) in (str, bool) or type(value) in NUMBERS
@@ -41,7 +47,8 @@ def is_input(value: object) -> bool:
 
 def distance(left: Any, right: Any) -> Any:
     """Return `right - left`, or None unless both are numbers of a size that clients send."""
-    if not all(type(x) in NUMBERS and abs(x) < 10**15 for x in (left, right)):  # NaN fails too.
+    # NaN fails this test too.
+    if not all(type(operand) in NUMBERS and abs(operand) < 10**15 for operand in (left, right)):
         return None
     return float(right) - float(left) if float in (type(left), type(right)) else right - left
 
@@ -50,11 +57,13 @@ def with_inputs(call: TraceEvent, values: Mapping[Position, Any]) -> TraceEvent:
     """Return `call` with other values at some positions. It may not be valid."""
     args = list(call.args)
     for position, value in values.items():
-        args = args if position == CALLER else _replaced(args, position, value)
+        if position != CALLER:
+            args = _replaced(args, position, value)
     return replace(call, args=tuple(args), user=values.get(CALLER) or call.user)
 
 
 def _replaced(whole: Any, position: Position, value: object) -> Any:
+    """Return a copy of `whole` with `value` at `position`."""
     if not position:
         return value
     changed = whole.copy()

@@ -20,35 +20,50 @@ Committed = dict[TableHandle, dict[Key, TableEntry | None]]
 
 
 class ChangeMonitor:
-    """The rules about changes. It takes their enforcement over, as it knows where batches end."""
+    """Checks the rules about changes in place of the runtime.
+
+    The explorer runs all batches of an `each` in one transaction, so only it knows where each one
+    ends.
+    """
 
     def __init__(self, rules: Rules | None, scratch: TableHandle) -> None:
         self._scratch = scratch
-        checks = (check for one in rules.constraints for check in one.checks) if rules else ()
-        self.conditions = [x for x in checks if isinstance(x, Condition) and x.part.over == CHANGES]
+        checks = (
+            (check for constraint in rules.constraints for check in constraint.checks)
+            if rules
+            else ()
+        )
+        self.conditions = [
+            check for check in checks if isinstance(check, Condition) and check.part.over == CHANGES
+        ]
         if rules is not None:
-            rules.at_commit = [one for one in rules.at_commit if one[1] not in self.conditions]
+            rules.at_commit = [
+                (rule, check) for rule, check in rules.at_commit if check not in self.conditions
+            ]
 
     def check(self, committed: Committed) -> None:
         """Check the writes since `committed` and add them to it. An enforced rule may raise."""
         transaction = CURRENT.get()
         for condition in self.conditions:
-            source, rule = condition.tables[0][0], condition.rule
+            source = condition.tables[0][0]
+            rule = condition.rule
             pending = transaction.writes.get(source.table)
-            for key in () if pending is None else pending.data:
+            if pending is None:
+                continue
+            for key in pending.data:
                 problem = drive(
                     condition.change_problem(key, committed.get(source.table)), "a rule"
                 )
                 if problem and rule.enforced:
                     raise Violation(rule.title)
                 if problem and not self.violation(rule.name):
-                    why = (
+                    reason = (
                         f"the rule {problem} for a change of {source.name}[{text(source.key(key))}]"
                     )
-                    transaction.write(self._scratch, f"rule {rule.name}", TableEntry(why))
-        committed.update((table, dict(one.data)) for table, one in transaction.writes.items())
+                    transaction.write(self._scratch, f"rule {rule.name}", TableEntry(reason))
+        committed.update((table, dict(writes.data)) for table, writes in transaction.writes.items())
 
     def violation(self, name: str) -> str:
         """Return how a transaction that led to the current state has violated a rule, or ""."""
-        found = CURRENT.get().get(self._scratch, f"rule {name}")
-        return "" if found is None else str(found.value)
+        record = CURRENT.get().get(self._scratch, f"rule {name}")
+        return "" if record is None else str(record.value)

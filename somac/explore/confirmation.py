@@ -1,6 +1,8 @@
-"""Repeats each counterexample on ordinary nodes before it is reported (design/verifier.md).
+"""Replays each counterexample on ordinary nodes before it is reported (design/verifier.md).
 
-Each function returns how the nodes differ from what the search has predicted, or "" if they agree.
+The search imitates the dispatcher, the commit and the rule evaluator, so a violation that it finds
+could be a fault of the imitation. Each `of_…` method returns how the nodes differ from what the
+search has predicted, or "" if they confirm it.
 """
 
 from __future__ import annotations
@@ -50,20 +52,28 @@ class Confirmation:
     """Replays the traces of a `model` of a program."""
 
     def __init__(self, program: Program, manifest: Manifest, model: NodeModel) -> None:
-        self._program, self._manifest, self._model = program, manifest, model
+        self._program = program
+        self._manifest = manifest
+        self._model = model
 
     def of_violation(self, prop: StateProperty, trace: Trace) -> str:
-        """Confirm that the runtime's own evaluator finds a property false after a trace."""
-        plan, (spec, handlers) = plan_of(self._model, trace), self._compiled(False)
+        """Return "" if the runtime's checks find `prop` false after `trace`, or else why not."""
+        plan = plan_of(self._model, trace)
+        spec, handlers = self._compiled(with_rule_handlers=False)
         declared = {rule.name for cell in spec.all_cells for rule in cell.soma_rules}
+        # The runtime has no check for a rule with effects, so that one runs as a handler.
         if prop.rule and prop.name not in declared:
-            spec, handlers = self._compiled(True)
-        rule = RuntimeRule(prop, next((x for x in handlers if handlers[x].name == prop.name), ""))
+            spec, handlers = self._compiled(with_rule_handlers=True)
+        handler = next((name for name in handlers if handlers[name].name == prop.name), "")
+        rule = RuntimeRule(prop, handler)
         ids = [self._ids(prop, state) for state in plan.ends]
 
         async def check(nodes: Sequence[ReplayNode]) -> None:
             if not any(
-                [await rule.is_violated(x.app, own) for x, own in zip(nodes, ids, strict=True)]
+                [
+                    await rule.is_violated(node.app, node_ids)
+                    for node, node_ids in zip(nodes, ids, strict=True)
+                ]
             ):
                 raise Divergence("it holds after them")
 
@@ -75,13 +85,16 @@ class Confirmation:
         ids = with_stored_values(world, state, self._model.actions.ids(state))
         world.load_state(state)
         world.stubs.compared.clear()
-        world.run(prop.broken, (ids,))
+        world.run(prop.find_violation, (ids,))
         return [*ids, *world.stubs.compared]
 
     def of_stuck_entity(
         self, trace: Trace, table: str, entity: str, state: str, is_at_rest: bool
     ) -> str:
-        """Confirm an entity's state after a trace and, if it `is_at_rest`, a century later."""
+        """Return "" if an entity is in `state` after `trace`, or else how the node differs.
+
+        If it `is_at_rest`, the jobs and timers that are due a century later run first.
+        """
 
         async def check(nodes: Sequence[ReplayNode]) -> None:
             app = nodes[0].app
@@ -93,11 +106,16 @@ class Confirmation:
             if status != state:
                 raise Divergence(f"the entity is then in '{status}'")
 
-        return self._replay(self._compiled(False)[0], plan_of(self._model, trace), check)
+        spec, _ = self._compiled(with_rule_handlers=False)
+        return self._replay(spec, plan_of(self._model, trace), check)
 
     def of_policy_fault(self, access: AccessModel, calls: Sequence[Call], hiding: str) -> str:
-        """Confirm that calls store the same rows, and that the policy `hiding` hides any."""
-        plan, denials = plan_of_calls(self._model, access, calls), list[Denial]()
+        """Return "" if `calls` store the predicted keys on a node, or else how the node differs.
+
+        Unless `hiding` is "", the policy of that name must also hide a row from them.
+        """
+        plan = plan_of_calls(self._model, access, calls)
+        denials = list[Denial]()
 
         def observe(app: App) -> None:
             assert app.policies is not None
@@ -108,10 +126,13 @@ class Confirmation:
                 raise Divergence("the policy hides no row from them")
             self._check_rows(nodes[0], plan.ends[0])
 
-        return self._replay(self._compiled(False)[0], plan, check, observe)
+        spec, _ = self._compiled(with_rule_handlers=False)
+        return self._replay(spec, plan, check, observe)
 
     def _check_rows(self, node: ReplayNode, expected: State) -> None:
-        predicted, app = [self._model.world.facts[number] for number in expected], node.app
+        """Raise Divergence unless each slot of a node has the keys of the `expected` state."""
+        predicted = [self._model.world.facts[number] for number in expected]
+        app = node.app
         for name in (
             slot.table for cell in app.cells.values() for slot in cell.soma_slots.values()
         ):
@@ -120,15 +141,24 @@ class Confirmation:
                 raise Divergence(f"they store other rows in `{name}`")
 
     def _compiled(self, with_rule_handlers: bool) -> Compiled:
-        program, manifest, key = self._program, self._manifest, (Confirmation, with_rule_handlers)
+        """Return the program compiled as for `soma serve`, and its rules by the handlers for them.
+
+        The result is cached on the program, for the latest manifest.
+        """
+        program = self._program
+        manifest = self._manifest
+        key = (Confirmation, with_rule_handlers)
         known = cast("tuple[Manifest, Compiled] | None", program.analyses.get(key))
-        if known is None or known[0] is not manifest:
-            with self._model.world.meter.paused():
-                runnable, rules = as_handlers(program) if with_rule_handlers else (program, {})
-                generated = generate(without_former_names(runnable), manifest, runtime="somart")
-                known = manifest, (with_sample_settings(load_in_memory(generated)), rules)
-            program.analyses[key] = known
-        return known[1]
+        if known is not None:
+            known_manifest, compiled = known
+            if known_manifest is manifest:
+                return compiled
+        with self._model.world.meter.paused():
+            runnable, rules = as_handlers(program) if with_rule_handlers else (program, {})
+            generated = generate(without_former_names(runnable), manifest, runtime="somart")
+            compiled = with_sample_settings(load_in_memory(generated)), rules
+        program.analyses[key] = manifest, compiled
+        return compiled
 
     def _replay(
         self,
@@ -137,15 +167,17 @@ class Confirmation:
         check: Check,
         prepare: Callable[[App], None] = lambda _: None,
     ) -> str:
+        """Follow a plan on new nodes, and run `check`. Return the difference, or "" if none."""
         model = self._model
         stubs = ReplayStubs(model.world.stubs, plan.start.time)
 
         async def replay() -> None:
             with sandboxed(stubs), ExitStack() as resources:
+                # Only a restart needs the data on disk.
                 folder = None
                 if any(step.event.is_restart for step in plan.steps):
                     folder = Path(resources.enter_context(TemporaryDirectory()))
-                settings = spec, stubs, folder, prepare, model.actions.times.counts
+                settings = spec, stubs, folder, prepare, model.actions.times.depends_on_time
                 nodes = [resources.enter_context(closing(ReplayNode(*settings))) for _ in plan.ends]
                 await _follow(plan, nodes, stubs)
                 await check(nodes)
@@ -159,6 +191,7 @@ class Confirmation:
 
 
 async def _follow(plan: Plan, nodes: Sequence[ReplayNode], stubs: ReplayStubs) -> None:
+    """Start the nodes, and take the steps of a plan with the replication that each causes."""
     stubs.begin_step((), plan.start.generated)
     for node in nodes:
         await node.start(runs_hook=not plan.start.received)

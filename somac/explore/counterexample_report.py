@@ -45,29 +45,40 @@ class FindingFormatter:
         self, program: Program, sources: SourceMap, forgotten: Callable[[Violation], list[str]]
     ) -> None:
         self._forgotten = forgotten
-        self._program, self._path = program, program.source.path
+        self._program = program
+        self._path = program.source.path
         self._sources = sources
         self._cells = {cell.name: cell for cell in program.live}
         self._owners: Mapping[str, str] = {
             name: cell.name for cell in reversed(program.live) for name in handlers_of(cell)
         }
 
-    def all(self, seen: CombinedResults, props: Sequence[StateProperty]) -> Iterator[TracedFinding]:
+    def all(
+        self, results: CombinedResults, props: Sequence[StateProperty]
+    ) -> Iterator[TracedFinding]:
         """Yield a finding for each property, in order, then for lost updates and failing calls."""
-        for one in props:
-            yield replace(self._property_finding(one, seen), kind=one.kind, declared=one.location)
-        yield from map(self._lost_update_finding, seen.lost_updates)
-        found = seen.alone
-        unknown = [one for one in found.failing if one.unknown]
-        known = {one.key[:3] for one in found.failing if not one.unknown}
-        yield from (self._failure_finding(one) for one in found.failing if not one.unknown)
-        unknown = [one for one in unknown if one.key[:3] not in known]
+        for prop in props:
+            yield replace(
+                self._property_finding(prop, results), kind=prop.kind, declared=prop.location
+            )
+        yield from map(self._lost_update_finding, results.lost_updates)
+        failing = results.one_node.failing
+        for failure in failing:
+            if not failure.has_unknown_id:
+                yield self._failure_finding(failure)
+        # A failure that also happens with known ids has just been reported.
+        reported = {failure.site for failure in failing if not failure.has_unknown_id}
+        unknown = [
+            failure
+            for failure in failing
+            if failure.has_unknown_id and failure.site not in reported
+        ]
         if unknown:
             yield self._unknown_id_finding(unknown)
 
     def _unknown_id_finding(self, failing: list[FailedCall]) -> TracedFinding:
         """Return one finding that covers all handlers that fail on an unknown id."""
-        names = dict.fromkeys(f"`{one.steps[-1].handler}`" for one in failing)
+        names = dict.fromkeys(f"`{failure.steps[-1].handler}`" for failure in failing)
         first = failing[0]
         verb = "fails" if len(names) == 1 else "fail"
         sentence = (
@@ -77,38 +88,46 @@ class FindingFormatter:
         calls = tuple(self.lines(first.steps))
         return TracedFinding("warning", sentence, calls=calls, counted=False, trace=first.steps)
 
-    def _property_finding(self, prop: StateProperty, seen: CombinedResults) -> TracedFinding:
-        name, location = prop.name, prop.location
-        if prop.mistake:
-            sentence = f"not explored: {prop.mistake}"
+    def _property_finding(self, prop: StateProperty, results: CombinedResults) -> TracedFinding:
+        """Return the finding for one property.
+
+        Without a counterexample it passes only if the search has run all the code that could
+        violate it. Otherwise a warning says what was missed.
+        """
+        name = prop.name
+        location = prop.location
+        if prop.definition_error:
+            sentence = f"not explored: {prop.definition_error}"
             return TracedFinding("warning", sentence, name, location, is_malformed=True)
-        broken = seen.broken.get(name)
-        if broken is not None:
-            return self._trace_finding(prop, broken)
-        if seen.timed_out:
+        violation = results.violations.get(name)
+        if violation is not None:
+            return self._trace_finding(prop, violation)
+        if results.timed_out:
             return TracedFinding("warning", TIMED_OUT, name, location)
-        coverage = describe_bounds(seen.bounds)
+        coverage = describe_bounds(results.bounds)
         if prop.is_goal:
-            sure = seen.alone.whole or (seen.closed and not seen.alone.guessed)
-            status = "fail" if sure and name not in seen.unmodeled else "warning"
+            is_certain = results.one_node.is_complete or (
+                results.is_closed and not results.one_node.has_draws
+            )
+            status = "fail" if is_certain and name not in results.unmodeled else "warning"
             return TracedFinding(status, f"not reached {coverage}", name, location)
-        for part in seen.missed:
-            if prop.reads is None or prop.reads & part.written:
-                sentence, span = self._why_missed(part.location, seen.rejections.get(part))
+        for block in results.uncovered_blocks:
+            if prop.reads is None or prop.reads & block.written:
+                sentence, span = self._why_missed(block.location, results.rejections.get(block))
                 steps = (f"Without that line it holds {coverage}.",)
                 return TracedFinding("warning", sentence, name, span, steps, counted=False)
-        for cell, idle in seen.idle.get(name, ()):
+        for cell, idle in results.idle.get(name, ()):
             sentence = f"no explored call of `{idle}` commits a change, which may violate it"
             steps = (f"Without that handler it holds {coverage}.",)
             span = handlers_of(self._cells[cell])[idle].span
             return TracedFinding("warning", sentence, name, span, steps)
-        if functions := seen.unmodeled.get(name):
+        if functions := results.unmodeled.get(name):
             sentence = f"it depends on {_python(functions)}, whose results were stubbed"
             return TracedFinding(
                 "warning", sentence, name, location, (f"With the stubs it holds {coverage}.",)
             )
-        if seen.node_bounds is not None:
-            coverage += f"; on two nodes {describe_bounds(seen.node_bounds, brief=True)}"
+        if results.node_bounds is not None:
+            coverage += f"; on two nodes {describe_bounds(results.node_bounds, brief=True)}"
         return TracedFinding("pass", f"holds {coverage}", name, location, extent=coverage)
 
     def _why_missed(self, block: Span, error: SomaError | None) -> tuple[str, Span]:
@@ -118,8 +137,9 @@ class FindingFormatter:
         )
         if error is None:
             return sentence, block
-        location, where = locate(error, self._sources), ""
-        for source in self._program.sources if location else ():
+        location = locate(error, self._sources)
+        where = ""
+        for source in self._program.sources:
             if location and Path(source.path).match(location.file):
                 lines = source.text.split("\n")[: location.line]
                 end = len("\n".join(lines))
@@ -131,25 +151,29 @@ class FindingFormatter:
             " add a test with a valid call, from which the search continues"
         ), block
 
-    def _lost_update_finding(self, one: LostUpdate) -> TracedFinding:
+    def _lost_update_finding(self, update: LostUpdate) -> TracedFinding:
         """Report an overwritten update. It breaks no rule, so `--strict` accepts it."""
         sentence = (
-            f"lost update: `{one.lost.short}` succeeds, and `{one.retained.short}` on another node"
-            f" overwrites its change of {one.slot}[{json.dumps(one.key)}]"
+            f"lost update: `{update.lost.short}` succeeds, and `{update.retained.short}` on another"
+            f" node overwrites its change of {update.slot}[{json.dumps(update.key)}]"
         )
-        calls = tuple(self.lines(one.steps))
-        return TracedFinding("warning", sentence, calls=calls, counted=False, trace=one.steps)
+        calls = tuple(self.lines(update.steps))
+        return TracedFinding("warning", sentence, calls=calls, counted=False, trace=update.steps)
 
-    def _trace_finding(self, prop: StateProperty, broken: Violation) -> TracedFinding:
-        steps = broken.steps
+    def _trace_finding(self, prop: StateProperty, violation: Violation) -> TracedFinding:
+        """Return the finding for a counterexample, or for a trace that reaches a goal.
+
+        A violation is only a warning if it is unconfirmed, or needs a fault or a stubbed result.
+        """
+        steps = violation.steps
         calls = tuple(self.lines(steps))
-        if len(steps) > 1 and (names := self._forgotten(broken)):
+        if len(steps) > 1 and (names := self._forgotten(violation)):
             calls += (
                 "# run these in one process (`soma serve`): separate `run` commands do not"
                 f" preserve {', '.join(names)}",
             )
-        if broken.difference:
-            sentence = unconfirmed_sentence(with_names(broken.difference))
+        if violation.difference:
+            sentence = unconfirmed_sentence(with_names(violation.difference))
             return TracedFinding("warning", sentence, prop.name, prop.location, calls)
         if prop.is_goal:
             sentence = f"reached in {count(len(steps), 'step')}"
@@ -157,14 +181,14 @@ class FindingFormatter:
                 "pass", sentence, prop.name, prop.location, calls=calls, trace=steps
             )
         after = f"after {count(len(steps), 'step')}" if steps else "from the start"
-        sentence = f"{with_names(broken.why)} {after}"
+        sentence = f"{with_names(violation.reason)} {after}"
         if any(step.stopped for step in steps):
             sentence += ": `each` exposes partial results to concurrent calls"
-        elif broken.needs_fault:
+        elif violation.needs_fault:
             sentence += ": data that is not [persistent] is lost on restart"
-        if assumed := broken.assumes:
+        if assumed := violation.assumes:
             sentence += f", with stubbed results of {_python(assumed)}"
-        status = "warning" if broken.needs_fault or assumed else "fail"
+        status = "warning" if violation.needs_fault or assumed else "fail"
         return TracedFinding(status, sentence, prop.name, prop.location, calls=calls, trace=steps)
 
     def stuck(self, machine: str, state: str, steps: tuple[TraceEvent, ...]) -> TracedFinding:
@@ -178,20 +202,24 @@ class FindingFormatter:
             "warning", sentence, calls=calls, counted=False, stuck=(machine, state)
         )
 
-    def _failure_finding(self, one: FailedCall) -> TracedFinding:
+    def _failure_finding(self, failure: FailedCall) -> TracedFinding:
         """Report a failing call. It is only a warning, because no property forbids it."""
-        last = one.steps[-1]
+        last = failure.steps[-1]
         call = f"`{last.short}`" if last.handler else last.description.replace(" runs", "")
-        if one.rejected:
-            why = one.error.message.removeprefix("require failed: ")
-            sentence = f"{call} can be rejected: {why}"
+        if failure.violates_invariant:
+            reason = failure.error.message.removeprefix("require failed: ")
+            sentence = f"{call} can be rejected: {reason}"
         else:
-            location = locate(one.error, self._sources)
+            location = locate(failure.error, self._sources)
             where = f" at {location.file}:{location.line}" if location is not None else ""
-            sentence = f"{call} can fail with a runtime error{where}: {one.error.message}"
-        calls = tuple(self.lines(one.steps))
+            sentence = f"{call} can fail with a runtime error{where}: {failure.error.message}"
+        calls = tuple(self.lines(failure.steps))
         return TracedFinding(
-            "warning", with_names(sentence), calls=calls, counted=not one.rejected, trace=one.steps
+            "warning",
+            with_names(sentence),
+            calls=calls,
+            counted=not failure.violates_invariant,
+            trace=failure.steps,
         )
 
     # --- Shell commands ---------------------------------------------------------------------------
@@ -199,19 +227,19 @@ class FindingFormatter:
     def lines(self, steps: Iterable[TraceEvent]) -> Iterator[str]:
         """Yield one shell line per step. A step that has no command becomes a comment."""
         for step in steps:
-            texts = dict.fromkeys(one for one in (step.user, *step.sent) if isinstance(one, str))
-            made = [one for one in texts if with_names(one) != one]
-            remarks = [
-                f"on {step.node}" * bool(step.node and not step.description.startswith(step.node)),
-                *(f"replace {name} with the value that `uuid` returned" for name in made),
-                _STOPPED[step.stopped],
-                *step.remarks,
-            ]
+            texts = dict.fromkeys(text for text in (step.user, *step.sent) if isinstance(text, str))
+            uuids = [text for text in texts if with_names(text) != text]
+            remarks = []
+            if step.node and not step.description.startswith(step.node):
+                remarks.append(f"on {step.node}")
+            remarks += (f"replace {uuid} with the value that `uuid` returned" for uuid in uuids)
+            remarks += [_STOPPED[step.stopped], *step.remarks]
             remark = " ".join(filter(None, remarks))
             yield with_names(f"{self._line(step)}  # {remark}" if remark else self._line(step))
 
     def _line(self, step: TraceEvent) -> str:
-        user = f" as {step.user}" * bool(step.user)
+        """Return the `soma run` command for a step, or a comment if there is none."""
+        user = f" as {step.user}" if step.user else ""
         if not step.handler:
             return f"# {step.description}{user}"
         if self._owners.get(step.handler) != step.cell:
@@ -222,6 +250,7 @@ class FindingFormatter:
 
 
 def _caller_options(step: TraceEvent) -> Iterator[str]:
+    """Yield the options of `soma run` that name a step's caller."""
     if not step.user:
         return
     yield from ("--user", step.user)
@@ -234,15 +263,21 @@ def _caller_options(step: TraceEvent) -> Iterator[str]:
 def describe_bounds(bounds: SearchBounds, brief: bool = False) -> str:
     """Describe the limits of a search. `brief` omits those that another one has already stated."""
     text = _describe_depth(bounds)
-    limits = [f"{'id' if len(bounds.ids) == 1 else 'ids'} {join_names(bounds.ids, 'and')}"]
-    limits += [] if brief else ["sampled values"]
-    if bounds.stand_ins and not brief:
-        limits.append(f"stubs for {', '.join(bounds.stand_ins)}")
-    return f"{text}, with {', '.join(limits if bounds.ids else limits[1:])}".removesuffix(", with ")
+    limits = []
+    if bounds.ids:
+        limits.append(f"{'id' if len(bounds.ids) == 1 else 'ids'} {join_names(bounds.ids, 'and')}")
+    if not brief:
+        limits.append("sampled values")
+        if bounds.stubbed:
+            limits.append(f"stubs for {', '.join(bounds.stubbed)}")
+    return f"{text}, with {', '.join(limits)}" if limits else text
 
 
 def _describe_depth(bounds: SearchBounds) -> str:
-    """Say "all states" only if no call was left out, since another value may fail at any depth."""
+    """Describe how deep a search went.
+
+    It says "all states" only if no call was left out, since another value may fail at any depth.
+    """
     samples = f"in samples of up to {count(bounds.longest, 'step')}"
     if bounds.sampled:
         return samples if bounds.longest else "in the initial state"
@@ -255,8 +290,10 @@ def _describe_depth(bounds: SearchBounds) -> str:
 
 
 def _python(functions: Sequence[str]) -> str:
+    """Return a phrase that names some Python functions."""
     names = join_names((f"`{name}`" for name in functions), "and")
-    return f"the Python function{'s' * (len(functions) > 1)} {names}"
+    noun = "functions" if len(functions) > 1 else "function"
+    return f"the Python {noun} {names}"
 
 
 def count(number: int, noun: str) -> str:
@@ -266,6 +303,7 @@ def count(number: int, noun: str) -> str:
 
 
 def _format_value(value: object) -> str:
+    """Return an argument as `soma run` takes it: a string as it is, and the rest as JSON."""
     if isinstance(value, str | Decimal | bytes):
         return scalar_text(value)
     return json.dumps(value, default=scalar_text)

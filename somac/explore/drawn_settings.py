@@ -31,6 +31,7 @@ class DrawnSettings(Settings):
         self._stubs = stubs
 
     def read(self, name: str) -> Value:
+        """Return a setting's value. It is drawn at its first read in a step, and then stays."""
         for draw in self._stubs.draws:
             if (draw.kind, draw.subject) == (SETTINGS, name):
                 return draw.value
@@ -38,32 +39,38 @@ class DrawnSettings(Settings):
 
     @cached_property
     def _outcomes(self) -> dict[str, list[Value]]:
-        generator, found = ArgumentGenerator(self._spec.types, IdentifierPool()), {}
-        near = [one + step for one in (0, *self._stubs.numbers) for step in (-1, 0, 1)]
-        for one, codec in codecs_of(self._spec):
-            rng, values = Random(one.name), [self._values[one.name]]
-            samples = [generator.draw(rng, one.type) for _ in range(_SAMPLES)]
+        """The valid values to try for each setting, with its default first."""
+        generator = ArgumentGenerator(self._spec.types, IdentifierPool())
+        outcomes = {}
+        near = [number + step for number in (0, *self._stubs.numbers) for step in (-1, 0, 1)]
+        for setting, codec in codecs_of(self._spec):
+            rng = Random(setting.name)
+            values = [self._values[setting.name]]
+            samples = [generator.draw(rng, setting.type) for _ in range(_SAMPLES)]
             if is_string(codec):  # more URLs and keys would only multiply the states
                 samples = [] if values[0] else [*filter(None, samples)][:1]
-            for value in (None, *self._stubs.words.get(one.name, ()), *near, *samples):
+            for value in (None, *self._stubs.words.get(setting.name, ()), *near, *samples):
                 with suppress(TypeMismatch):
                     if (valid := codec.convert(value, WITHIN)) not in values:
                         values.append(valid)
-            found[one.name] = values
-        return found
+            outcomes[setting.name] = values
+        return outcomes
 
 
 def compared_words(program: Program) -> dict[str, list[str]]:
     """Return the strings that each setting is compared with, each followed by a different one."""
-    found: dict[str, list[str]] = {}
+    words_by_setting: dict[str, list[str]] = {}
     for node in (node for cell in program.live if program.settings for node in walk(cell)):
         sides: list[n.Node] = []
         if isinstance(node, n.Binary) and node.op in ("==", "!="):
             sides = [node.left, node.right]
         elif isinstance(node, n.Match):
-            patterns = (one for arm in node.arms for one in arm.patterns)
-            sides = [node.subject, *(p.value for p in patterns if isinstance(p, n.LiteralPattern))]
-        words = [one.value + end for one in sides if isinstance(one, n.Str) for end in ("", "x")]
+            patterns = (pattern for arm in node.arms for pattern in arm.patterns)
+            sides = [
+                node.subject,
+                *(pattern.value for pattern in patterns if isinstance(pattern, n.LiteralPattern)),
+            ]
+        words = [side.value + end for side in sides if isinstance(side, n.Str) for end in ("", "x")]
         for name in filter(None, map(setting_read, sides)):
-            found.setdefault(name, []).extend(words)
-    return found
+            words_by_setting.setdefault(name, []).extend(words)
+    return words_by_setting

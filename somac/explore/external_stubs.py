@@ -2,6 +2,9 @@
 
 Exploration sends and writes nothing. Each request, random number and Python call is a *draw* among
 a few outcomes. A *script* selects the outcomes, so that repeating a call gives the same result.
+
+For a handler that makes two requests, the script `(0, 1)` lets the first succeed and the second
+fail.
 """
 
 from __future__ import annotations
@@ -11,6 +14,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
+from itertools import repeat
 from typing import Any, TextIO, TypeVar, cast
 from uuid import uuid4
 
@@ -45,14 +49,14 @@ T = TypeVar("T")
 class StubEnvironment(ClockOverride):
     """The source of the time, random numbers, UUIDs and responses during exploration.
 
-    `draws` lists the draws of the current step, and `passed` the coverage blocks that it ran.
-    `simulated` collects the kinds of draw of all steps, and `CLOCK` if one has read the time.
+    `draws` lists the draws of the current step, and `covered_blocks` the coverage blocks that it
+    ran. `simulated` collects the kinds of draw of all steps, and `CLOCK` if one has read the time.
     """
 
     def __init__(self, wall: Callable[[], int], new_name: Callable[[], str]) -> None:
         super().__init__(wall)
         self.draws: list[Draw] = []
-        self.passed: list[int] = []
+        self.covered_blocks: list[int] = []
         self.compared: dict[str, None] = {}
         """The computed strings that rules have compared with `_id`."""
         self.job_key: str | None = None
@@ -74,7 +78,9 @@ class StubEnvironment(ClockOverride):
 
     def begin(self, script: Script = ()) -> None:
         """Start a step. Draws beyond the end of `script` get their first outcome."""
-        self._script, self.draws, self.generated = script, [], []
+        self._script = script
+        self.draws = []
+        self.generated = []
 
     def identifier(self, make: Callable[[], str | None]) -> str | None:
         """Return the result of `uuid` or `call_key`."""
@@ -83,9 +89,12 @@ class StubEnvironment(ClockOverride):
         return value
 
     def draw(self, kind: str, subject: str, outcomes: Sequence[Any]) -> Any:
-        """Return the outcome that the script selects. The one at `FAILURE` is a failure, if any."""
-        at = len(self.draws)
-        index = self._script[at] % len(outcomes) if at < len(self._script) else 0
+        """Return the outcome that the script selects.
+
+        For an operation that can fail, `outcomes[FAILURE]` must be its failure.
+        """
+        position = len(self.draws)
+        index = self._script[position] % len(outcomes) if position < len(self._script) else 0
         self.draws.append(Draw(kind, subject, outcomes[index], index, len(outcomes)))
         self.simulated.add(kind)
         return outcomes[index]
@@ -95,18 +104,22 @@ class StubEnvironment(ClockOverride):
 
         `run` must start a step. With `every`, outcomes that are usually sampled are included.
         """
-        todo: deque[Script] = deque([()])
-        for _ in range(SCRIPTS_MAX * (SCRIPTS_MAX if every else 1)):
-            script = todo.popleft()
+        queue: deque[Script] = deque([()])
+        limit = SCRIPTS_MAX * SCRIPTS_MAX if every else SCRIPTS_MAX
+        for _ in range(limit):
+            script = queue.popleft()
             result = run(script)
-            for at, draw in enumerate(self.draws[len(script) :]):
+            # Each draw beyond the script has had its first outcome, so queue its other ones.
+            for skipped, draw in enumerate(self.draws[len(script) :]):
                 count = draw.outcomes if every else min(draw.outcomes, EXHAUSTED.get(draw.kind, 2))
-                todo.extend((*script, *(0,) * at, index) for index in range(1, count))
+                prefix = (*script, *repeat(0, skipped))
+                queue.extend((*prefix, index) for index in range(1, count))
             yield result
-            if not todo:
+            if not queue:
                 return
 
     def take(self, name: str, draw: Callable[[], Any]) -> Any:
+        """Return a deterministic result for the builtin `name`, whose real result `draw` gives."""
         if name in BUILTINS and BUILTINS[name].effects is Effect.CLOCK:
             self.simulated.add(CLOCK)
             return super().take(name, draw)
@@ -116,7 +129,9 @@ class StubEnvironment(ClockOverride):
             return "salt"  # A fixed salt; otherwise no state would ever be seen twice.
         if name != "random":
             return draw()
-        before, randomness.generator = randomness.generator, cast("Any", self)
+        # The builtin calls `randrange` below. The draw then records the builtin's own result.
+        before = randomness.generator
+        randomness.generator = cast("Any", self)
         try:
             value = draw()
         finally:
@@ -130,41 +145,51 @@ class StubEnvironment(ClockOverride):
     def randrange(self, low: int, high: int | None = None) -> int:
         """Draw a number of the range, in place of the random number generator."""
         numbers = range(low) if high is None else range(low, high)
-        near = (one + step for one in self.numbers for step in (0, 1, -1))
-        others = (one for one in (*near, (numbers[0] + numbers[-1]) // 2) if one in numbers)
+        near = (number + step for number in self.numbers for step in (0, 1, -1))
+        others = (
+            number for number in (*near, (numbers[0] + numbers[-1]) // 2) if number in numbers
+        )
         return int(self.draw(RANDOM, "", [*dict.fromkeys((numbers[0], numbers[-1], *others))]))
 
     # --- Requests and Python calls ----------------------------------------------------------------
 
     async def request(self, method: str, url: Value = "", body: Value = None, *_: Value) -> Value:
         """Stand in for `http_get` and `http_post`."""
-        return self._respond(method, text(url), body, whole=False)
+        return self._respond(method, text(url), body, with_status=False)
 
     async def any_request(self, method: Value, url: Value = "", options: Value = None) -> Value:
         """Stand in for `http_request`."""
         given = options if type(options) is dict else {}
         body = next((given[name] for name in ("json", "form", "body") if name in given), None)
         streamed = not given.keys().isdisjoint(STREAM_OPTIONS)
-        response = self._respond(text(method).upper(), text(url), body, whole=True)
+        response = self._respond(text(method).upper(), text(url), body, with_status=True)
         if "error" in response:
             return response
         return {**response, "headers": {}, "url": text(url), **({"body": []} if streamed else {})}
 
-    def _respond(self, method: str, url: str, sent: Value, whole: bool) -> Any:
-        outcomes = self._responses.get((whole, url, repr(sent)))
+    def _respond(self, method: str, url: str, sent: Value, with_status: bool) -> Any:
+        """Draw the response to a request. It is only the body, unless `with_status`."""
+        outcomes = self._responses.get((with_status, url, repr(sent)))
         if outcomes is None:
-            outcomes, failure = list(self.bodies(sent)), {"error": f"{url}: {LOST}"}
-            statuses = dict.fromkeys((*STATUSES, *(s for s in self.numbers if 200 < s < 600)))
-            if whole:
+            outcomes = list(self.bodies(sent))
+            failure = {"error": f"{url}: {LOST}"}
+            statuses = dict.fromkeys(
+                (*STATUSES, *(status for status in self.numbers if 200 < status < 600))
+            )
+            if with_status:
                 others = [{"status": status, "body": outcomes[0]} for status in statuses]
                 first, *rest = ({"status": 200, "body": body} for body in outcomes)
                 outcomes = [first, *others[: len(STATUSES)], *rest, *others[len(STATUSES) :]]
             elif current_app().spec.strict_job_status:
-                outcomes += ({"error": f"{url}: status code {s}"} for s in statuses if s >= 400)
-            outcomes.insert(FAILURE, {"status": 0, **failure} if whole else failure)
-            self._responses[whole, url, repr(sent)] = outcomes
+                outcomes += (
+                    {"error": f"{url}: status code {status}"}
+                    for status in statuses
+                    if status >= 400
+                )
+            outcomes.insert(FAILURE, {"status": 0, **failure} if with_status else failure)
+            self._responses[with_status, url, repr(sent)] = outcomes
         response = self.draw(HTTP, url, outcomes)
-        head = response if whole else error_of(response, True) or {"status": 200}
+        head = response if with_status else error_of(response, True) or {"status": 200}
         begin_effect()
         end_request(method, head["status"] if type(head.get("status")) is int else 0)
         return response
@@ -183,13 +208,19 @@ class StubEnvironment(ClockOverride):
 
 
 class ReplayStubs(StubEnvironment):
-    """The outcomes of a search's stubs, for ordinary nodes. The clock starts at `now`."""
+    """Stubs for ordinary nodes, with the same outcomes as a search's `original` stubs.
+
+    The clock starts at `now`.
+    """
 
     def __init__(self, original: StubEnvironment, now: int) -> None:
         super().__init__(lambda: self._now, lambda: str(uuid4()))
-        self.numbers, self.words = original.numbers, original.words
-        self.bodies, self.results = original.bodies, original.results
-        self._now, self._planned = now, iter(list[str]())
+        self.numbers = original.numbers
+        self.words = original.words
+        self.bodies = original.bodies
+        self.results = original.results
+        self._now = now
+        self._planned = iter(list[str]())
 
     def begin_step(self, script: Script, generated: Iterable[str]) -> None:
         """Start a step in which `uuid` and `call_key` return what they did in the search."""
@@ -197,10 +228,12 @@ class ReplayStubs(StubEnvironment):
         self._planned = iter(generated)
 
     def identifier(self, make: Callable[[], str | None]) -> str | None:
+        """Return the identifier that the search has generated at this point, if there is one."""
         value = make()
         return None if value is None and ATTEMPT.get() is None else next(self._planned, value)
 
     def advance(self, time: int) -> None:
+        """Move the clock forward to `time`, but never back."""
         self._now = max(self._now, time)
 
 
@@ -222,12 +255,13 @@ def sandboxed(stubs: StubEnvironment) -> Iterator[None]:
         return
 
     def print_(*values: Value) -> None:
+        # Instrumented code reports coverage and compared values by printing them with a marker.
         if len(values) == 2 and values[0] == PASSED:
-            stubs.passed.append(values[1])
+            stubs.covered_blocks.append(values[1])
         elif len(values) == 2 and values[0] == COMPARED and type(values[1]) is str:
             stubs.compared[values[1]] = None
 
-    instead: dict[tuple[object, str], object] = {
+    replacements: dict[tuple[object, str], object] = {
         (std, "http_get"): partial(stubs.request, "GET"),
         (std, "http_post"): partial(stubs.request, "POST"),
         (std, "http_request"): stubs.any_request,
@@ -240,14 +274,14 @@ def sandboxed(stubs: StubEnvironment) -> Iterator[None]:
         (sys, "stdout"): cast("TextIO", _NullOutput()),
         (sys, "stderr"): cast("TextIO", _NullOutput()),
     }
-    before = {attribute: getattr(*attribute) for attribute in instead}
-    for (module, name), other in instead.items():
-        setattr(module, name, other)
+    originals = {attribute: getattr(*attribute) for attribute in replacements}
+    for (module, name), replacement in replacements.items():
+        setattr(module, name, replacement)
     quick = passwords.QUICK.set(True)
     try:
         with stubs.running():
             yield
     finally:
         passwords.QUICK.reset(quick)
-        for (module, name), own in before.items():
-            setattr(module, name, own)
+        for (module, name), original in originals.items():
+            setattr(module, name, original)

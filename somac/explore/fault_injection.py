@@ -21,7 +21,7 @@ from ..frontend.ast_walk import walk
 from ..frontend.program import Program
 from .actions import ActionGenerator
 from .input_values import ValueGenerator
-from .program_state import Action, ActionResult, Look, ModelWorld, State
+from .program_state import Action, ActionResult, Inspector, ModelWorld, State
 from .timer_actions import STARTED, trace_duration
 from .trace_step import RESTART, RESUMED, TraceEvent
 
@@ -30,23 +30,25 @@ STOPS = (1, 2)
 step, and after it.
 """
 _REST = "rest"
-"""The key in `ModelWorld.paused`."""
+"""The key of the only row in `ModelWorld.paused`."""
 
 
 def volatile_tables(world: ModelWorld) -> dict[StateTable, str]:
     """Map each table that a restart empties to the name of its slot or state machine.
 
     Replicated tables are excluded, because they are restored from other nodes.
+
+    The name of an id counter's table is "".
     """
     app = world.app
     names: dict[str, str] = {}
     for cell in app.cells.values():
-        own = [
+        volatile_slots = [
             slot.name
             for slot in cell.soma_slots.values()
             if not (slot.shared or rules_of(slot.props).persistent)
         ]
-        names |= {f"{cell.soma_path}.{name}": name for name in own}
+        names |= {f"{cell.soma_path}.{name}": name for name in volatile_slots}
         for machine in cell.soma_machines.values():
             if not (machine.shared or app.persistent):
                 names[f"{cell.soma_path}.#machine.{machine.name}"] = machine.name
@@ -55,8 +57,8 @@ def volatile_tables(world: ModelWorld) -> dict[StateTable, str]:
     return {
         table: name
         for table in world.tables
-        for start, name in names.items()
-        if table.name == start or table.name.startswith((f"{start}.#", f"{start}#"))
+        for prefix, name in names.items()
+        if table.name == prefix or table.name.startswith((f"{prefix}.#", f"{prefix}#"))
     }
 
 
@@ -78,23 +80,29 @@ class FaultInjector(ActionGenerator):
     ) -> None:
         super().__init__(world, program, values, sampling)
         self._faulty = faulty
-        self._forgotten = volatile_tables(world)
-        self._stepping = {one.info.name for one in self.entry_points if one.info.steps}
-        self._stepping |= {""} if has_each_loop(program) else set()  # Timers have no name.
+        self._volatile_tables = volatile_tables(world)
+        self._handlers_with_each = {
+            entry.info.name for entry in self.entry_points if entry.info.steps
+        }
+        if has_each_loop(program):
+            # A timer or job may have one, and its step names no handler.
+            self._handlers_with_each.add("")
         self._origins: dict[Hashable, int] = {}
-        """The index in `ModelWorld.rests` for each state and interrupted step."""
+        """The index in `ModelWorld.continuations` for each state and interrupted step."""
         times = self.times
         self._restarts_matter = world.app.persistent and bool(
-            self.hook or times.once_per_start or times.pauses()
+            self.start_hook or times.once_per_start or times.pauses()
         )
         """Whether a restart that loses nothing can have an effect."""
         pauses = (0, *times.pauses())
-        self._restarts = [[self._restart(one, lost) for one in pauses] for lost in (False, True)]
+        self._lossless_restarts = [self._restart(pause, forgets=False) for pause in pauses]
+        self._lossy_restarts = [self._restart(pause, forgets=True) for pause in pauses]
 
     def events(self, state: State) -> Iterator[Action]:
-        """Yield the end of an interrupted `each`, and the other events, which abandon it.
+        """Yield the enabled events. If an `each` is interrupted, the first one resumes it.
 
-        They might otherwise run a timer again before it has ended, which the runtime does not.
+        The others then abandon it. They might otherwise run a timer again before it has ended,
+        which the runtime does not.
         """
         paused = self.world.paused.entry(_REST)
         if paused is None:
@@ -106,23 +114,30 @@ class FaultInjector(ActionGenerator):
         """Yield the timers, jobs and waits, then the interruptions and restarts."""
         usual = list(super().events(state))
         yield from usual
-        for action in (*self.calls(state), *usual) if self._faulty and self._stepping else ():
-            if action.happening.handler in self._stepping and not action.happening.wait:
-                yield from (self._interrupted_action(action, after) for after in STOPS)
-        facts = (self.world.facts[number] for number in state if self._forgotten)
-        forgets = any(fact.table in self._forgotten for fact in facts)
-        if self._faulty if forgets else self._restarts_matter:
-            yield from self._restarts[forgets]
+        if self._faulty and self._handlers_with_each:
+            for action in (*self.calls(state), *usual):
+                if action.event.handler in self._handlers_with_each and not action.event.wait:
+                    yield from (self._interrupted_action(action, after) for after in STOPS)
+        facts = (self.world.facts[number] for number in state)
+        if self._volatile_tables and any(fact.table in self._volatile_tables for fact in facts):
+            if self._faulty:
+                yield from self._lossy_restarts
+        elif self._restarts_matter:
+            yield from self._lossless_restarts
 
     def call_of(self, call: TraceEvent, or_query: bool = False) -> Action | None:
+        """Return the action for a call, interrupted if the call is `stopped`, or None."""
         action = super().call_of(call, or_query)
         return self._interrupted_action(action, call.stopped) if action and call.stopped else action
 
     def _interrupted_action(self, action: Action, after: int) -> Action:
-        world, event = self.world, replace(action.happening, stopped=after)
+        """Return `action` stopped after `after` transactions, with the rest of its `each` saved."""
+        world = self.world
+        event = replace(action.event, stopped=after)
 
         def first_part(plan: Steps) -> Steps:
             first, rest = plan.split(after - 1)
+            # The same interruption gets the same number, so that it leads to the same state.
             origin = world.state, event.title, *(draw.index for draw in world.stubs.draws)
             number = self._origins.setdefault(origin, len(world.continuations))
             if number == len(world.continuations):
@@ -130,59 +145,63 @@ class FaultInjector(ActionGenerator):
             CURRENT.get().write(world.paused, _REST, TableEntry(number))
             return first
 
-        def do(look: Look | None) -> ActionResult:
+        def do(inspect: Inspector | None) -> ActionResult:
             world.interrupt = first_part
             try:
-                return action.do(look)
+                return action.do(inspect)
             finally:
                 world.interrupt = None
 
         return Action(event, do)
 
     def _resuming(self, rest: Steps) -> Action:
+        """Return the action that runs the `rest` of an interrupted `each`."""
+
         def run() -> Steps:
             CURRENT.get().write(self.world.paused, _REST, None)
             return rest
 
-        return Action(TraceEvent(RESUMED), lambda look: self.world.run(run, (), look))
+        return Action(TraceEvent(RESUMED), lambda inspect: self.world.run(run, (), inspect))
 
     def _abandoning(self, action: Action, paused: TableEntry) -> Action:
+        """Return `action` as it runs once the interrupted `each` (`paused`) has been discarded."""
         world = self.world
 
-        def do(look: Look | None) -> ActionResult:
+        def do(inspect: Inspector | None) -> ActionResult:
             before = world.state
             try:
-                world.load_state(before - {world.number(world.paused, _REST, paused)})
-                return action.do(look)
+                world.load_state(before - {world.intern(world.paused, _REST, paused)})
+                return action.do(inspect)
             finally:
                 world.load_state(before)
 
-        return Action(action.happening, do)
+        return Action(action.event, do)
 
     def _restart(self, pause: int, forgets: bool) -> Action:
         """Return the action that stops the node for `pause` milliseconds and starts it again."""
-        world, once = self.world, self.times.once_per_start
+        world = self.world
+        once = self.times.once_per_start
         lost = (*once, STARTED)
 
         def survives(number: int) -> bool:
             table, key, _ = world.facts[number]
-            return table not in self._forgotten and not (table is world.clock and key in lost)
+            return table not in self._volatile_tables and not (table is world.clock and key in lost)
 
-        def do(look: Look | None) -> ActionResult:
+        def do(inspect: Inspector | None) -> ActionResult:
             before = world.state
             try:
                 if pause:
-                    world.load_state(world.at(world.now + pause))
+                    world.load_state(world.state_at(world.now + pause))
                 retained = frozenset(filter(survives, world.state))
-                if once and self.times.counts:
-                    retained |= {world.number(world.clock, STARTED, TableEntry(world.now))}
+                if once and self.times.depends_on_time:
+                    retained |= {world.intern(world.clock, STARTED, TableEntry(world.now))}
                 world.load_state(retained)
-                if self.hook is not None:
-                    started = world.run(self.hook)
+                if self.start_hook is not None:
+                    started = world.run(self.start_hook)
                     if started.error is not None and started.error.is_violation:
                         return ActionResult(before, started.error)  # The node does not start.
                     world.load_state(started.state)
-                return world.run(lambda: None, (), look)
+                return world.run(lambda: None, (), inspect)
             finally:
                 world.load_state(before)
 

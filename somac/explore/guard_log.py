@@ -17,8 +17,11 @@ from typing import Any, NamedTuple
 
 from somart.core.model.program_spec import STRAIGHT_METHOD
 
-BRANCH, COMPARISON, LOOKUP = "branch", "compare", "lookup"
-_LOG, _OPERATORS = "soma_guard_log", "soma_operators"
+BRANCH = "branch"
+COMPARISON = "compare"
+LOOKUP = "lookup"
+_LOG = "soma_guard_log"
+_OPERATORS = "soma_operators"
 _COMPARISONS = {
     ast.Eq: "eq",
     ast.NotEq: "ne",
@@ -50,7 +53,8 @@ class GuardLog:
     def instrumented(self, module: ModuleType, python: str) -> ast.Module:
         """Return the code of a generated module with handlers that write to this log."""
         vars(module).update({_LOG: self, _OPERATORS: operator})
-        tree, rewriter = ast.parse(python), _Rewriter(self._sites)
+        tree = ast.parse(python)
+        rewriter = _Rewriter(self._sites)
         for cell in (node for node in tree.body if isinstance(node, ast.ClassDef)):
             for method in cell.body:
                 is_method = isinstance(method, ast.FunctionDef | ast.AsyncFunctionDef)
@@ -61,22 +65,27 @@ class GuardLog:
         return tree
 
     def branch(self, site: int, test: Any) -> Any:
+        """Record the outcome of an `if`, and return its test unchanged."""
         self.guards[site] = BRANCH, bool(test), None, None
         return test
 
     def compare(self, site: int, test: Callable[[Any, Any], Any], left: Any, right: Any) -> Any:
+        """Evaluate and record a comparison."""
         outcome = test(left, right)
-        self.guards.pop(site, None)
+        self.guards.pop(site, None)  # Insert it anew, so that it comes last.
         self.guards[site] = COMPARISON, outcome, left, right
         return outcome
 
     def lookup(self, site: int, slot: Any, key: Any) -> Any:
+        """Record that `key` is looked up in a slot, and return the key."""
         self.guards.pop(site, None)
         self.guards[site] = LOOKUP, False, slot, key
         return key
 
 
 class _Rewriter(ast.NodeTransformer):
+    """Wraps each condition in a call of the log, with a number from `sites` that identifies it."""
+
     def __init__(self, sites: Iterator[int]) -> None:
         self._sites = sites
 
@@ -113,9 +122,10 @@ class _Rewriter(ast.NodeTransformer):
         return node
 
 
-def _member(owner: str, name: str, at: ast.expr) -> ast.expr:
-    value = ast.copy_location(ast.Name(owner, ast.Load()), at)
-    return ast.copy_location(ast.Attribute(value, name, ast.Load()), at)
+def _member(owner: str, name: str, origin: ast.expr) -> ast.expr:
+    """Return the expression `owner.name`, with the source position of `origin`."""
+    value = ast.copy_location(ast.Name(owner, ast.Load()), origin)
+    return ast.copy_location(ast.Attribute(value, name, ast.Load()), origin)
 
 
 def _is_path(node: ast.expr) -> bool:

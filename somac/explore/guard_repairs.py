@@ -2,6 +2,9 @@
 
 The operands of a condition usually come unchanged from the input of that call or of an earlier one,
 so replacing the input by the other operand passes an equality or a limit at once.
+
+If `withdraw(50)` is rejected by `amount <= balance` with the operands 50 and 30, the edits include
+`withdraw(30)`, and an earlier `deposit` that is larger by 20.
 """
 
 from __future__ import annotations
@@ -36,7 +39,10 @@ class GuardRepairs:
     """The edits for one `trace`, whose last call has started in `state`."""
 
     def __init__(self, world: ModelWorld, rng: Random, state: State, trace: Trace) -> None:
-        self._world, self._rng, self._state, self._trace = world, rng, state, trace
+        self._world = world
+        self._rng = rng
+        self._state = state
+        self._trace = trace
         self._inputs = [inputs_of(event) for event in trace]
 
     def of(self, guard: Guard) -> Iterator[Trace]:
@@ -46,14 +52,18 @@ class GuardRepairs:
             yield from self._other_keys(guard)
         elif (gap := distance(left, right)) is not None:
             yield from self._other_numbers(left, right, gap)
-        elif type(left) is list and is_input(right):
+        elif type(left) is list and is_input(right):  # A test for membership.
             items = [item for item in left if type(item) is type(right)]
-            for new in self._others(right) if right in items else self._some(items):
-                yield from self._in_last_call([(right, new)])
-            for item in () if right in items else self._some(items):
-                yield from self._in_earlier_calls(item, right)
+            if right in items:
+                for new in self._alternatives(right):
+                    yield from self._in_last_call([(right, new)])
+            else:
+                for new in self._sample(items):
+                    yield from self._in_last_call([(right, new)])
+                for item in self._sample(items):
+                    yield from self._in_earlier_calls(item, right)
         elif is_input(left) and left == right:
-            for new in self._others(left):
+            for new in self._alternatives(left):
                 yield from self._in_last_call([(left, new)])
         elif is_input(left) and type(left) is type(right):
             for old, new in (left, right), (right, left):
@@ -64,88 +74,131 @@ class GuardRepairs:
     def toggled(self) -> Iterator[Trace]:
         """Yield the trace with one Bool input negated. Conditions test those without comparing."""
         inputs = enumerate(self._inputs)
-        flags = [(at, x) for at, own in inputs for x, value in own.items() if type(value) is bool]
-        for at, position in self._some(flags):
-            yield self._edited(at, {position: not self._inputs[at][position]})
+        flags = [
+            (index, position)
+            for index, call_inputs in inputs
+            for position, value in call_inputs.items()
+            if type(value) is bool
+        ]
+        for index, position in self._sample(flags):
+            yield self._edited(index, {position: not self._inputs[index][position]})
 
     def _stored_keys(self, lookup: Guard) -> list[list[Any]]:
         """Return the keys of the slot of a lookup, as components of the same types as its own."""
-        table, own = table_of(lookup), parts_of(lookup)
+        table = table_of(lookup)
+        wanted = parts_of(lookup)
         rows = (self._world.facts[number] for number in sorted(self._state))
         keys = (key_parts(row.key) for row in rows if row.table is table)
-        if [type(part) for part in own] == [int]:
+        if [type(part) for part in wanted] == [int]:
             return [[int(key[0])] for key in keys if str(key[0]).isdecimal()]
-        return [key for key in keys if len(key) == len(own)]
+        return [key for key in keys if len(key) == len(wanted)]
 
     def _other_keys(self, lookup: Guard) -> Iterator[Trace]:
-        own, stored = parts_of(lookup), self._stored_keys(lookup)
-        for key in self._some([key for key in stored if key != own]):
-            yield from self._in_last_call([x for x in zip(own, key, strict=True) if x[0] != x[1]])
-        for part in own if own in stored else ():
-            for new in self._others(part)[:2]:
-                yield from self._in_last_call([(part, new)])
+        """Yield edits that look up another stored key and, if this is stored, a missing one."""
+        wanted = parts_of(lookup)
+        stored = self._stored_keys(lookup)
+        for key in self._sample([key for key in stored if key != wanted]):
+            changes = [(old, new) for old, new in zip(wanted, key, strict=True) if old != new]
+            yield from self._in_last_call(changes)
+        if wanted in stored:
+            for part in wanted:
+                for new in self._alternatives(part)[:2]:
+                    yield from self._in_last_call([(part, new)])
 
     def _other_numbers(self, left: Any, right: Any, gap: Any) -> Iterator[Trace]:
         """Move an input by the distance between the operands, which may be sums of inputs."""
         step = -1 if gap < 0 else 1
         inputs = [
-            (at, position, value)
-            for at, own in enumerate(self._inputs)
-            for position, value in own.items()
+            (index, position, value)
+            for index, call_inputs in enumerate(self._inputs)
+            for position, value in call_inputs.items()
             if type(value) in NUMBERS
         ]
-        self._rng.shuffle(inputs)
-        # Those of the same type and value are the likeliest sources. Small Ints are often ids.
-        inputs.sort(key=lambda x: (type(x[2]) is not type(left), x[2] not in (left, right)))
-        for beyond in self._rng.sample((0, step), 2) if gap else (1, -1):
-            for at, position, value in inputs[: CHOICES + 1]:
-                signs = (1,) if value == left else (-1,) if value == right else (1, -1)
-                for sign in signs:
-                    moved = value + _like(value, sign * (gap + beyond))
-                    yield self._edited(at, {position: moved})
 
-    def _others(self, value: Any) -> list[Any]:
+        def unlikeliness(candidate: tuple[int, Position, Any]) -> tuple[bool, bool]:
+            # An input of the same type and value is the likeliest source. Small Ints are often ids.
+            _, _, value = candidate
+            return type(value) is not type(left), value not in (left, right)
+
+        self._rng.shuffle(inputs)
+        inputs.sort(key=unlikeliness)
+        # Reach the other operand or pass it by 1. Equal operands move apart in both directions.
+        overshoots = self._rng.sample((0, step), 2) if gap else [1, -1]
+        for overshoot in overshoots:
+            for index, position, value in inputs[: CHOICES + 1]:
+                if value == left:
+                    signs = [1]
+                elif value == right:
+                    signs = [-1]
+                else:  # It may contribute to either operand.
+                    signs = [1, -1]
+                for sign in signs:
+                    moved = value + _with_type_of(value, sign * (gap + overshoot))
+                    yield self._edited(index, {position: moved})
+
+    def _alternatives(self, value: Any) -> list[Any]:
         """Return an unused value of the same type, then some of the other inputs."""
         used: list[Any] = [
-            x for own in self._inputs for x in own.values() if type(x) is type(value)
+            other
+            for call_inputs in self._inputs
+            for other in call_inputs.values()
+            if type(other) is type(value)
         ]
-        others = self._some([x for x in used if x != value])
+        others = self._sample([other for other in used if other != value])
         if type(value) is str:
             return [next((name for name in MANY_IDS if name not in used), value + "x"), *others]
         return [max(used) + 1, *others] if type(value) is int and used else others
 
-    def _some(self, values: Sequence[Any]) -> list[Any]:
+    def _sample(self, values: Sequence[Any]) -> list[Any]:
+        """Return up to `CHOICES` distinct values, in random order."""
         distinct = list({repr(value): value for value in values}.values())
         return self._rng.sample(distinct, min(len(distinct), CHOICES))
 
     def _in_last_call(self, changes: Sequence[tuple[Any, Any]]) -> Iterator[Trace]:
-        """Replace one occurrence of each old value. Equal inputs need not be related."""
-        inputs, tried = self._inputs[-1], list[dict[Position, Any]]()
+        """Yield edits of the last call that replace one occurrence of each old value by the new.
+
+        The occurrence is random, because equal inputs need not be related.
+        """
+        inputs = self._inputs[-1]
+        tried = list[dict[Position, Any]]()
         for _ in range(CHOICES):
             values: dict[Position, Any] = {}
             for old, new in changes:
-                if free := [at for at in _positions(inputs, old) if at not in values]:
+                if free := [
+                    position for position in _positions(inputs, old) if position not in values
+                ]:
                     values[self._rng.choice(free)] = new
             if values and values not in tried:
                 tried.append(values)
                 yield self._edited(len(self._trace) - 1, values)
 
     def _in_earlier_calls(self, old: object, new: object) -> Iterator[Trace]:
+        """Yield edits that replace one occurrence of `old` by `new` in a call before the last."""
         earlier = enumerate(self._inputs[:-1])
-        for at, position in self._some(
-            [(at, x) for at, own in earlier for x in _positions(own, old)]
+        for index, position in self._sample(
+            [
+                (index, position)
+                for index, call_inputs in earlier
+                for position in _positions(call_inputs, old)
+            ]
         ):
-            yield self._edited(at, {position: new})
+            yield self._edited(index, {position: new})
 
-    def _edited(self, at: int, values: dict[Position, Any]) -> Trace:
+    def _edited(self, index: int, values: dict[Position, Any]) -> Trace:
+        """Return the trace with other input values in the call at `index`."""
         trace = self._trace
-        return (*trace[:at], with_inputs(trace[at], values), *trace[at + 1 :])
+        return (*trace[:index], with_inputs(trace[index], values), *trace[index + 1 :])
 
 
 def _positions(inputs: dict[Position, Any], value: object) -> list[Position]:
-    return [at for at, own in inputs.items() if type(own) is type(value) and own == value]
+    """Return the positions of the inputs that have the type of `value` and equal it."""
+    return [
+        position
+        for position, other in inputs.items()
+        if type(other) is type(value) and other == value
+    ]
 
 
-def _like(model: Any, number: Any) -> Any:
+def _with_type_of(model: Any, number: Any) -> Any:
     """Return `number` with the type of `model`."""
     return Decimal(str(number)) if type(model) is Decimal else type(model)(number)

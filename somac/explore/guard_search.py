@@ -2,6 +2,9 @@
 
 A *path* is a combination of outcomes of the conditions in a handler. From each new path, the search
 repeats the call, tries its other branches, and calls the other handlers for the same rows.
+
+Paths wait in a priority queue by rank, so that those with a new outcome are followed up first.
+`guard_solver.py` makes each of these calls commit.
 """
 
 from __future__ import annotations
@@ -23,16 +26,21 @@ from .guard_solver import GuardSolver, Recorder
 from .trace_runner import NodeModel, Trace
 from .visits import Visit
 
-FLIPS_MAX, EDITS_MAX = 4, 16
-"""The comparisons of a path whose other outcome is tried at a time, and the edits for each."""
+FLIPS_MAX = 4
+"""Maximum number of comparisons of a path whose other outcome is tried at a time."""
+EDITS_MAX = 16
+"""Maximum number of edits that are tried for each of them."""
 REPEATS = 3
 """How often the call of a path is repeated, which suffices for most quorums."""
-RECAST = 3
+OTHER_CALLERS = 3
 """The number of other users who take the place of the last caller of a path."""
 SHARES = (2.5, 1.0, 0.3, 0.3, 0.1)
 """The work relative to that of random walks, by the rank of the most promising path."""
-GUARD_COST, TURN_COST = 1, 20
-"""The nominal microseconds that it takes to record one condition, and to choose the next call."""
+GUARD_COST = 1
+"""The nominal microseconds that it takes to record one condition."""
+TURN_COST = 20
+"""The nominal microseconds that it takes to choose the next call."""
+_EXHAUSTED = object()
 
 
 @dataclass(eq=False, repr=False, slots=True)
@@ -56,13 +64,16 @@ class GuardSearch:
     def __init__(
         self, model: NodeModel, sampler: FieldSampler, rng: Random, record: Recorder
     ) -> None:
-        self._model, self._world, self._rng = model, model.world, rng
+        self._model = model
+        self._world = model.world
+        self._rng = rng
         self._solver = GuardSolver(model, sampler, rng, record)
         self._paths: dict[Hashable, _Path] = {}
         self._outcomes: set[Hashable] = set()
         """The outcomes of conditions in the calls that have committed."""
         self._turns: Counter[EntryPoint] = Counter()
         self._flips: Counter[int] = Counter()
+        """How often the other outcome of each comparison has been tried."""
         self._root = Visit(model.start)
         self._tasks: Iterator[object] = iter(())
         self._entries: Sequence[EntryPoint] = ()
@@ -82,7 +93,9 @@ class GuardSearch:
 
     def note(self, visit: Visit) -> bool:
         """Remember the path of the step that has just led to `visit`. Return whether it is new."""
-        call, start, guards = visit.event, visit.parent, self._world.guard_log.guards
+        call = visit.event
+        start = visit.parent
+        guards = self._world.guard_log.guards
         assert call is not None
         assert start is not None
         if (entry := self._model.actions.entry_point_of(call)) is None:
@@ -95,6 +108,7 @@ class GuardSearch:
             self._outcomes |= outcomes
             attempt = Attempt(start, call, self._solver.guards(), visit)
             self._paths[entry, outcomes] = _Path(entry, attempt, 0 if is_new else 1)
+            # Remember who writes each table, so that the solver can create missing rows.
             for number in sorted(visit.state ^ start.state):
                 table = self._world.facts[number].table
                 self._solver.writers.setdefault(table, {}).setdefault(entry, call)
@@ -103,21 +117,26 @@ class GuardSearch:
         return path is None
 
     def advance(self, entries: Sequence[EntryPoint]) -> None:
-        """Work on one call of one of `entries`."""
-        self._entries, self._solver.steps = entries, 0
+        """Work on one call of one of `entries`, or choose the next path if the last one is done."""
+        self._entries = entries
+        self._solver.steps = 0
         self._world.meter.work += TURN_COST
-        if next(self._tasks, self) is self:
+        if next(self._tasks, _EXHAUSTED) is _EXHAUSTED:
             self._tasks = self._follow_up()
 
     def _follow_up(self) -> Iterator[object]:
-        """Repeat the call of one path, try its other branches, and continue it, in turns."""
-        paths = [x for x in self._paths.values() if x.entry in self._entries]
+        """Follow up the most promising path, and pause after each call that is tried.
+
+        Its call is repeated, with other outcomes of its comparisons, by other users and with
+        negated Bools. Then each handler is called after it. The yielded values are not used.
+        """
+        paths = [path for path in self._paths.values() if path.entry in self._entries]
         if not paths:
             self._rank = self._rounds
             self._rounds += 1
             yield from (
-                self._solver.solve(self._root, self._solver.sample(x, self._root))
-                for x in self._entries
+                self._solver.solve(self._root, self._solver.sample(entry, self._root))
+                for entry in self._entries
             )
             return
         path = min(paths, key=self._priority)
@@ -131,14 +150,16 @@ class GuardSearch:
         for site in self._unflipped(path):
             yield self._flip(path.attempt, site)
         repairs = GuardRepairs(self._world, self._rng, start.state, visit.trace())
-        for trace in self._recast(visit):  # `climb` would change the caller back.
+        for trace in self._with_other_callers(visit):
             attempt = self._solver.replay(start, trace)
-            yield attempt and self._solver.enable(attempt)
+            # `climb` would change the caller back.
+            yield None if attempt is None else self._solver.enable(attempt)
         for trace in repairs.toggled():
             attempt = self._solver.replay(start, trace)
-            yield attempt and self._solver.climb(attempt)
+            yield None if attempt is None else self._solver.climb(attempt)
         committed = {other.entry for other in self._paths.values()}
         entries = self._rng.sample(self._entries, len(self._entries))
+        # The handlers that have never committed come first.
         for entry in sorted(entries, key=committed.__contains__):
             yield self._solver.solve(
                 visit, self._solver.sample(entry, visit, visit.state - start.state)
@@ -148,11 +169,14 @@ class GuardSearch:
 
     def _shorten(self, path: _Path) -> None:
         """Drop the steps that a path does not need. `note` adopts each shorter trace to it."""
-        for at in reversed(range(path.attempt.start.depth) if path.rank < 4 else ()):
-            start, call = path.attempt[:2]
-            if at < start.depth:
+        if path.rank >= 4:  # It was shortened at its first follow-up.
+            return
+        for index in reversed(range(path.attempt.start.depth)):
+            start = path.attempt.start
+            call = path.attempt.call
+            if index < start.depth:  # The trace may have become shorter meanwhile.
                 trace = start.trace()
-                self._solver.replay(start, (*trace[:at], *trace[at + 1 :], call))
+                self._solver.replay(start, (*trace[:index], *trace[index + 1 :], call))
 
     def _repeated(self, visit: Visit | None) -> Iterator[object]:
         """Repeat a call while it can be made to commit, as another user or for another key."""
@@ -162,8 +186,9 @@ class GuardSearch:
             yield (visit := self._solver.solve(visit, visit.event))
 
     def _flip(self, attempt: Attempt, site: int) -> Visit | None:
-        """Make a call commit with the other outcome of one of its comparisons."""
-        start, guard = attempt.start, attempt.guards[site]
+        """Make a call commit with the other outcome of the comparison at `site`, or return None."""
+        start = attempt.start
+        guard = attempt.guards[site]
         repairs = GuardRepairs(self._world, self._rng, start.state, (*start.trace(), attempt.call))
         self._flips[site] += 1
         for trace in islice(repairs.of(guard), EDITS_MAX):
@@ -175,16 +200,21 @@ class GuardSearch:
                 break
         return None
 
-    def _recast(self, visit: Visit) -> Iterator[Trace]:
+    def _with_other_callers(self, visit: Visit) -> Iterator[Trace]:
         """Yield a trace with all the calls of its last caller made by others, such as a role."""
         trace = visit.trace()
         last = trace[-1]
         users = self._solver.other_users(visit, last) if trace[1:] else []
-        for user in users[:RECAST]:
-            yield tuple(replace(x, user=user) if x.user == last.user else x for x in trace)
+        for user in users[:OTHER_CALLERS]:
+            yield tuple(
+                replace(event, user=user) if event.user == last.user else event for event in trace
+            )
 
     def _priority(self, path: _Path) -> tuple[int, int, int]:
-        """Give each handler its turn. New rows enable more calls than changed ones."""
+        """Return a sort key: the rank, the handler's turns so far, and then the most new rows.
+
+        New rows enable more calls than changed ones.
+        """
         start, _, _, visit = path.attempt
         assert visit is not None
         return path.rank, self._turns[path.entry], len(start.state) - len(visit.state)
@@ -197,6 +227,7 @@ class GuardSearch:
             if guard.kind == COMPARISON and self._outcomes.isdisjoint(others):
                 sites.append(site)
         self._rng.shuffle(sites)
+        # A comparison is tried less often the more it has been tried.
         sites = [site for site in sites if self._rng.randint(0, self._flips[site]) <= 1]
         return sorted(sites, key=self._flips.__getitem__)[:FLIPS_MAX]
 

@@ -3,6 +3,9 @@
 A random call rarely passes several guards at once: the caller must be a manager of this team, but
 not the author of this claim. The solver looks at the conditions that a call evaluated last, and
 changes its caller, its arguments or the earlier calls, or inserts a call, until it gets further.
+
+Progress is measured by `Attempt.progress`. `nesting` limits the recursion: an inserted call is
+itself solved with one level less, and at level 0 nothing more is inserted.
 """
 
 from __future__ import annotations
@@ -30,8 +33,10 @@ STEPS_MAX = 60
 """The number of steps after which the solver gives up on one call."""
 EDITS_MAX = 8
 """Maximum number of edits that are tried for one condition."""
-HELPERS, NESTING = 3, 2
-"""The preparing calls that are tried for one condition, and how deep these are prepared in turn."""
+HELPERS = 3
+"""The number of inserted calls, new arguments or stored users that are tried at a time."""
+NESTING = 2
+"""How many levels of inserted calls may prepare a call."""
 DETOURS = 2
 """How many of the edits for one condition are pursued although an earlier guard rejects them."""
 STEP_COST = 50
@@ -47,8 +52,11 @@ class GuardSolver:
     def __init__(
         self, model: NodeModel, sampler: FieldSampler, rng: Random, record: Recorder
     ) -> None:
-        self._model, self._world, self._sampler = model, model.world, sampler
-        self._rng, self._record = rng, record
+        self._model = model
+        self._world = model.world
+        self._sampler = sampler
+        self._rng = rng
+        self._record = record
         self.steps = 0
         """The steps taken for the current call. The solver's owner resets it."""
         self.writers: dict[object, dict[EntryPoint, TraceEvent]] = {}
@@ -65,10 +73,10 @@ class GuardSolver:
     def solve(self, visit: Visit, call: TraceEvent, nesting: int = NESTING) -> Visit | None:
         """Return the result of `call` or of a variation, or None if none commits."""
         attempt = self._attempt(visit, call)
-        return attempt and self.climb(attempt, nesting)
+        return None if attempt is None else self.climb(attempt, nesting)
 
     def climb(self, attempt: Attempt, nesting: int = NESTING) -> Visit | None:
-        """Adopt each variation that gets further, until the call commits or the steps are spent."""
+        """Adopt each variation that gets further. Return the visit of a commit, or None."""
         while attempt.reached is None:
             further = self._further(attempt, nesting)
             if further is None:
@@ -80,7 +88,10 @@ class GuardSolver:
         return attempt.reached
 
     def _further(self, attempt: Attempt, nesting: int) -> Attempt | None:
-        """Return a variation that gets further. Guards that have resisted are tried less often."""
+        """Return a variation that gets further, or None.
+
+        After n failures in a row at the same conditions, it tries with a probability of 1/(n+1).
+        """
         tables = frozenset(self._world.facts[number].table for number in attempt.start.state)
         obstacle = attempt.call.cell, attempt.call.handler, frozenset(attempt.guards), tables
         if self.steps > STEPS_MAX or self._rng.randint(0, self._failures[obstacle]):
@@ -91,29 +102,43 @@ class GuardSolver:
                 return other
             if self.steps > STEPS_MAX:
                 break
-        self._failures[obstacle] += nesting == NESTING
+        if nesting == NESTING:
+            self._failures[obstacle] += 1
         return None
 
     def _variations(self, attempt: Attempt, nesting: int) -> Iterator[Attempt | None]:
-        start, call, rng = attempt.start, attempt.call, self._rng
+        """Run and yield the variations of a rejected call. None stands for one that cannot run."""
+        start = attempt.start
+        call = attempt.call
+        rng = self._rng
         repairs = GuardRepairs(self._world, rng, start.state, (*start.trace(), call))
+        is_outermost = nesting == NESTING
         for guard in attempt.suspects:
             detours = []
             for trace in islice(repairs.of(guard), EDITS_MAX):
-                if nesting == NESTING or trace[-1] is not call:  # The outer call needs the rest.
-                    yield (other := self.replay(start, trace))
-                    detours += [other] if other and other.progress < attempt.progress else []
+                # An inserted call may edit only itself, as the outer call needs the earlier ones.
+                if is_outermost or trace[-1] is not call:
+                    other = self.replay(start, trace)
+                    yield other
+                    if other and other.progress < attempt.progress:
+                        detours.append(other)
             yield from self._with_row(attempt, guard, nesting)
-            for other in detours[:DETOURS] if nesting == NESTING else ():
-                yield self.enable(other)
-        for trace in repairs.toggled() if nesting == NESTING else ():
-            yield self.replay(start, trace)
+            if is_outermost:
+                for other in detours[:DETOURS]:
+                    yield self.enable(other)
+        if is_outermost:
+            for trace in repairs.toggled():
+                yield self.replay(start, trace)
         for user in self.other_users(start, call):
             yield self._attempt(start, replace(call, user=user))
         for resampled in self._resampled(start, call):
             yield self._attempt(start, resampled)
         if nesting:
-            writers = {x: y for some in self.writers.values() for x, y in some.items()}
+            writers = {
+                entry: event
+                for of_table in self.writers.values()
+                for entry, event in of_table.items()
+            }
             yield from self._prepared(attempt, writers, list(inputs_of(call).values()), nesting)
 
     def _with_row(self, attempt: Attempt, guard: Guard, nesting: int) -> Iterator[Attempt | None]:
@@ -122,10 +147,17 @@ class GuardSolver:
             yield from self._prepared(attempt, writers, parts_of(guard), nesting)
 
     def enable(self, attempt: Attempt) -> Attempt:
-        """Advance a call only by preparing rows. A second voter must first become a member."""
+        """Return the furthest attempt that inserting calls reaches, without editing the call.
+
+        A second voter, for example, must first become a member.
+        """
         while attempt.reached is None and self.steps <= STEPS_MAX:
-            others = (x for guard in attempt.suspects for x in self._with_row(attempt, guard, 1))
-            further = next((x for x in others if x and x.progress > attempt.progress), None)
+            others = (
+                other for guard in attempt.suspects for other in self._with_row(attempt, guard, 1)
+            )
+            further = next(
+                (other for other in others if other and other.progress > attempt.progress), None
+            )
             if further is None:
                 break
             attempt = further
@@ -133,13 +165,15 @@ class GuardSolver:
 
     def _resampled(self, visit: Visit, call: TraceEvent) -> Iterator[TraceEvent]:
         """Yield the call with one new argument, for the operands that are computed from it."""
+        if not call.args:
+            return
         entry = self._model.actions.entry_point_of(call)
-        for _ in range(HELPERS if call.args else 0):
-            assert entry is not None
+        assert entry is not None
+        for _ in range(HELPERS):
             args = self.sample(entry, visit).args
-            if changed := [at for at, old in enumerate(call.args) if args[at] != old]:
-                at = self._rng.choice(changed)
-                yield replace(call, args=(*call.args[:at], args[at], *call.args[at + 1 :]))
+            if changed := [index for index, old in enumerate(call.args) if args[index] != old]:
+                index = self._rng.choice(changed)
+                yield replace(call, args=(*call.args[:index], args[index], *call.args[index + 1 :]))
 
     def other_users(self, visit: Visit, call: TraceEvent) -> list[str]:
         """Return the earlier callers, the roles and some stored names, if a call has a caller."""
@@ -160,8 +194,10 @@ class GuardSolver:
         nesting: int,
     ) -> Iterator[Attempt | None]:
         """Repeat a call after one of `writers` has been called with some of `values`."""
-        rng, start = self._rng, attempt.start
+        rng = self._rng
+        start = attempt.start
         entries = rng.sample(list(writers), len(writers))
+        # Try each writer at least once, and make at least `HELPERS` attempts.
         for entry in (entries * HELPERS)[: max(HELPERS, len(entries))]:
             helper = writers[entry] if rng.random() < 1 / 2 else self.sample(entry, start)
             visit = self.solve(start, self._aimed(helper, values), nesting - 1)
@@ -169,11 +205,12 @@ class GuardSolver:
 
     def _aimed(self, call: TraceEvent, values: list[Any]) -> TraceEvent:
         """Return a call with each value in place of a random input of its type, if valid."""
-        inputs, changes = inputs_of(call), dict[Position, Any]()
+        inputs = inputs_of(call)
+        changes = dict[Position, Any]()
         for value in values:
-            free = [at for at, old in inputs.items() if type(old) is type(value)]
-            if free := [at for at in free if at not in changes]:
-                weights = [1 if at == CALLER else 2 for at in free]
+            free = [position for position, old in inputs.items() if type(old) is type(value)]
+            if free := [position for position in free if position not in changes]:
+                weights = [1 if position == CALLER else 2 for position in free]
                 changes[self._rng.choices(free, weights)[0]] = value
         aimed = with_inputs(call, changes)
         return aimed if self._model.actions.call_of(aimed) else call
@@ -184,16 +221,18 @@ class GuardSolver:
         """Return a random call, preferably with values from `rows`."""
         args = self._sampler.arguments(entry, visit.state, IDS[:2], rows)
         self._sampler.forget()
-        return entry.make_action(self._world, args).happening
+        return entry.make_action(self._world, args).event
 
     def _attempt(self, start: Visit, call: TraceEvent) -> Attempt | None:
         """Take a step. Return None if it is not valid or not enabled."""
         self.steps += 1
         self._world.meter.work += STEP_COST
-        if call.handler in self._world.endless or self._guesses_uuid(start, call):
+        if call.handler in self._world.timed_out_handlers or self._guesses_uuid(start, call):
             return None
         step = self._model.repeat(start.state, call)
-        return step and Attempt(start, step.event, self.guards(), self._record(start, step))
+        if step is None:
+            return None
+        return Attempt(start, step.event, self.guards(), self._record(start, step))
 
     def _guesses_uuid(self, start: Visit, call: TraceEvent) -> bool:
         """Return whether a call has a UUID that is yet to be generated, which no client knows."""
@@ -204,12 +243,19 @@ class GuardSolver:
         return generated is None or bool(max(numbers) > generated.value)
 
     def replay(self, last: Visit, trace: Trace) -> Attempt | None:
-        """Run an edited trace from its first step that differs from those that lead to `last`."""
-        visit, pairs = last, enumerate(zip(last.trace(), trace[:-1], strict=False))
-        same = next((at for at, (x, y) in pairs if x is not y), min(last.depth, len(trace) - 1))
-        while visit.parent is not None and visit.depth > same:
+        """Run an edited trace from its first step that differs from those that lead to `last`.
+
+        Return the attempt of its last call, or None if an earlier step no longer commits.
+        """
+        visit = last
+        pairs = enumerate(zip(last.trace(), trace[:-1], strict=False))
+        shared_length = next(
+            (index for index, (old, new) in pairs if old is not new),
+            min(last.depth, len(trace) - 1),
+        )
+        while visit.parent is not None and visit.depth > shared_length:
             visit = visit.parent
-        for event in trace[same:-1]:
+        for event in trace[shared_length:-1]:
             attempt = self._attempt(visit, event)
             if attempt is None or attempt.reached is None:
                 return None

@@ -2,6 +2,11 @@
 
 Like a fuzzer, it keeps the states that show something new as starting points, and takes short
 random walks from them. The random generator has a fixed seed, so the results are reproducible.
+
+"New" means that two features (`state_features.py`) occur together for the first time, such as "an
+order is paid" and "the stock is 0". Walks start from states with rare features, and use only the
+handlers in the slice of one undecided property. From time to time, an *epoch* ends and the search
+starts afresh.
 """
 
 from __future__ import annotations
@@ -12,13 +17,14 @@ from dataclasses import replace
 from decimal import Decimal
 from functools import partial
 from random import Random
+from typing import NamedTuple
 
 from .actions import EntryPoint
 from .argument_sampler import ArgumentSampler, SuccessRate, has_large_number
 from .guard_search import GuardSearch
 from .input_values import IDS, LIMIT_MAX, MANY_IDS
 from .minimization import Minimizer
-from .program_state import ENDLESS, Action, State
+from .program_state import TIMEOUT_MESSAGE, Action, State
 from .properties import StateProperty
 from .related_times import periods_of
 from .results import Lead
@@ -41,10 +47,14 @@ STALE = 4_000
 """Minimum number of attempts without a new feature after which the search ends."""
 ATTEMPTS_PER_STATE = 10
 """The number of attempts that count as one state of the budget."""
-STEP_COST, SAMPLE_COST = 60, 20
-"""The nominal microseconds of the bookkeeping for a step, and for sampling a call."""
-BATCHES, SWEEPS = 0.04, 0.1
-"""The shares of the walks that call handlers for many ids, or one handler with all values."""
+STEP_COST = 60
+"""The nominal microseconds of the bookkeeping for a step."""
+SAMPLE_COST = 20
+"""The nominal microseconds that it takes to sample a call."""
+BATCHES = 0.04
+"""The share of the walks that call handlers for many ids."""
+SWEEPS = 0.1
+"""The share of the walks that call one handler with all its candidate values."""
 RIVALS = 0.1
 """The share of the walks from a trace with one id that first add a second client to it."""
 CONTESTS = 4
@@ -83,6 +93,17 @@ WEIGHT_MAX = 4
 """The largest factor by which a handler that rarely succeeds is tried more often."""
 
 
+class _StartingPoints(NamedTuple):
+    """The starting points with one feature, by whether their trace has a large number."""
+
+    small: list[Visit]
+    large: list[Visit]
+
+
+_ALL = 0
+"""The pseudo feature that every starting point has."""
+
+
 class GuidedSearch:
     """A search of `model` that can be resumed. `slices` and `leads` are by property name."""
 
@@ -96,14 +117,12 @@ class GuidedSearch:
         hints = model.actions.values.hints
         self._features = FeatureMap(model.world, hints.literals, periods_of(hints))
         self._limits = [size for size in hints.compared if 1 < size <= LIMIT_MAX] or [len(IDS)]
-        self._slices, self._leads = slices, leads
-        self._features.numbers = {number for one in leads.values() for number in one.numbers}
+        self._slices = slices
+        self._leads = leads
+        self._features.numbers = {number for lead in leads.values() for number in lead.numbers}
         self._root = Visit(model.start)
-        self._starts: dict[int, tuple[list[Visit], list[Visit]]] = {0: ([self._root], [])}
-        """The starting points that have each feature, without and with large numbers.
-
-        All of them are listed under 0.
-        """
+        self._starts = {_ALL: _StartingPoints([self._root], [])}
+        """The starting points that have each feature."""
         self._rates = {entry: SuccessRate() for entry in model.actions.entry_points}
         self._needs: dict[EntryPoint, int] = {}
         """The features of all the states in which a handler has committed."""
@@ -114,20 +133,31 @@ class GuidedSearch:
         self._contests: Counter[int] = Counter()
         self._list_sizes: set[tuple[EntryPoint, int]] = set()
         self._seeds: list[Trace] = []
-        self._attempts = self._last_progress = self._epoch_end = 0
-        self._width, self._large = 1, False
-        self._checks = True  # whether the properties are checked after each step
+        self._attempts = 0
+        self._last_progress = 0
+        """The value of `_attempts` when the latest new pair of features was seen."""
+        self._epoch_end = 0
+        self._width = 1
+        """The number of ids that the current walk uses."""
+        self._prefers_large = False
+        self._checks_each_step = True
         self._inconclusive: set[str] = set()
+        """The properties that a trace with invented Python results violates."""
         self._failed: set[object] = set()
-        self._found = SearchResult()
-        self._guards = GuardSearch(model, self._sampler.fields, self._rng, self._visit)
+        self._result = SearchResult()
+        self._guard_search = GuardSearch(model, self._sampler.fields, self._rng, self._visit)
         self._credit = 0.0
-        """The work that is due to `_guards`."""
+        """The work that the guard search may do before the next walk."""
+
+    @property
+    def states(self) -> list[State]:
+        """The states in which the properties have been checked, oldest first."""
+        return list(self._model.checked)
 
     def size(self, props: Iterable[StateProperty]) -> int:
         """Return the largest number of handlers that can influence one of `props`."""
         return max(
-            (len(self._entries(self._slices[one.name].handlers)) for one in props), default=0
+            (len(self._entries(self._slices[prop.name].handlers)) for prop in props), default=0
         )
 
     def add_examples(self, calls: Iterable[TraceEvent]) -> None:
@@ -145,25 +175,29 @@ class GuidedSearch:
 
         The states along the traces `seeds` become starting points.
         """
-        model, names = self._model, {one.name for one in props}
-        model.props = [one for one in model.props if one.name in names]
-        result = self._found = SearchResult(passed=self._world.passed)
+        model = self._model
+        names = {prop.name for prop in props}
+        model.props = [prop for prop in model.props if prop.name in names]
+        result = self._result = SearchResult(covered_blocks=self._world.covered_blocks)
         end = self._world.meter.seconds() + budget.seconds
-        most = budget.states * ATTEMPTS_PER_STATE
-        stale_limit = STALE * (LIMIT_MAX if budget.thorough else 1)
+        max_attempts = budget.states * ATTEMPTS_PER_STATE
+        stale_limit = STALE * (LIMIT_MAX if budget.is_deep else 1)
         self._seeds += seeds
-        while (model.props or not names) and self._attempts < most:
+        # Without any property, the search goes on to look for failing calls.
+        while (model.props or not names) and self._attempts < max_attempts:
             stale = self._attempts - self._last_progress > max(stale_limit, self._last_progress)
-            if stale or self._world.meter.seconds() > end or not budget.pace.may_continue_walk():
+            if stale or self._world.meter.seconds() > end or not budget.monitor.may_continue_walk():
                 break
             if self._attempts >= self._epoch_end:
                 self._begin_epoch()
-            self._take_turn()
+            self._run_turn()
         return result
 
-    def _take_turn(self) -> None:
+    def _run_turn(self) -> None:
         """Take a walk or work on a guard, whichever is behind its share of the work."""
-        meter, model, guards = self._world.meter, self._model, self._guards
+        meter = self._world.meter
+        model = self._model
+        guards = self._guard_search
         begin = meter.work
         if self._credit > 0:
             names = {name for prop in model.props for name in self._slices[prop.name].handlers}
@@ -176,46 +210,56 @@ class GuidedSearch:
             self._contests[change] += 1
             self._with_rival_user(visit)
         self._contested.clear()
-        self._credit += guards.share * (meter.work - begin) if len(model.nodes) == 1 else 0
+        if len(model.nodes) == 1:  # The guard search supports only one node.
+            self._credit += guards.share * (meter.work - begin)
 
     def _begin_epoch(self) -> None:
         """Forget the starting points, because their early choices can rule out a bug for good."""
         is_first = not self._epoch_end
         self._epoch_end = self._attempts + max(EPOCH, self._attempts // 4)
-        self._starts = {0: ([self._root], [])}
+        self._starts = {_ALL: _StartingPoints([self._root], [])}
         self._width = 2
         self._contests.clear()
         for trace in self._seeds:
             self._follow(trace)
-        for entry in self._model.actions.entry_points if is_first else ():
-            self._sweep(self._root, entry)
+        if is_first:
+            for entry in self._model.actions.entry_points:
+                self._sweep(self._root, entry)
 
     def _follow(self, trace: Trace) -> None:
+        """Replay a seed trace, and make each state along it a starting point."""
         visit = self._root
         for event in trace:
-            step = self._model.repeat(visit.state, event)
-            visit = (step and self._visit(visit, step)) or visit
-            self._keep(visit, visit.features)
+            visit = self._repeat(visit, event) or visit
+            self._add_starting_point(visit, visit.features)
+
+    def _repeat(self, visit: Visit, event: TraceEvent) -> Visit | None:
+        """Take and record a given step. Return None if it is not enabled or changes nothing."""
+        step = self._model.repeat(visit.state, event)
+        return None if step is None else self._visit(visit, step)
 
     # --- Walks ------------------------------------------------------------------------------------
 
     def _entries(self, names: Collection[tuple[str, str]]) -> list[EntryPoint]:
+        """Return the entry points among some handlers, which are given as (cell, name)."""
         every = self._model.actions.entry_points
-        return [one for one in every if one.name in names]
+        return [entry for entry in every if entry.name in names]
 
     def _explore_once(self) -> None:
         """Take one walk with the handlers that can influence a random undecided property."""
-        rng, model = self._rng, self._model
+        rng = self._rng
+        model = self._model
         name = rng.choice(model.props).name if model.props else ""
         target = self._slices.get(name)
         lead = self._leads[name] if name in self._leads and rng.random() < LED else Lead()
         self._sampler.fields.leads = lead.numbers
         entries = self._entries(target.handlers) if target else model.actions.entry_points
-        self._large = rng.random() < LARGE or has_large_number(lead.numbers)
+        self._prefers_large = rng.random() < LARGE or has_large_number(lead.numbers)
         visit = self._starting_point(target)
         visit.picks += 1
         self._attempts += 1
-        self._width = min(visit.width + (rng.random() < WIDENING), len(IDS))
+        width = visit.width + 1 if rng.random() < WIDENING else visit.width
+        self._width = min(width, len(IDS))
         self._sampler.ids = IDS[: self._width]
         if entries and rng.random() < BATCHES:
             self._batch(rng.choice((visit, self._root)), entries)
@@ -228,7 +272,8 @@ class GuidedSearch:
             return
         if len(entries) > 2 and rng.random() < FOCUSED:  # Few handlers interact more often.
             entries = writers + rng.sample(entries, rng.randint(1, len(entries) // 2))
-        suspects = [one for one in writers if one.info.name == lead.handler]
+        suspects = [entry for entry in writers if entry.info.name == lead.handler]
+        # The handler of the failed induction is listed several times, to be chosen more often.
         self._walk(visit, entries + suspects * (len(entries) // 3))
 
     def _starting_point(self, target: Slice | None) -> Visit:
@@ -236,41 +281,47 @@ class GuidedSearch:
         rng = self._rng
         if target and rng.random() < RELATED:
             related = bits_of(self._features.of_slots(target.slots))
-            group = self._starts.get(rng.choice([0, *related]), self._starts[0])
+            group = self._starts.get(rng.choice([_ALL, *related]), self._starts[_ALL])
         else:
             groups = rng.choices(list(self._starts.values()), k=RARITY)
-            group = min(groups, key=lambda one: len(one[0]) + len(one[1]))
-        starts = rng.choices(group[self._large] or group[not self._large], k=TOURNAMENT)
-        return min(starts, key=lambda one: one.picks + one.depth * DEPTH_COST)
+            group = min(groups, key=lambda group: len(group.small) + len(group.large))
+        preferred = group.large if self._prefers_large else group.small
+        starts = rng.choices(preferred or group.small or group.large, k=TOURNAMENT)
+        return min(starts, key=lambda visit: visit.picks + visit.depth * DEPTH_COST)
 
     def _walk(self, visit: Visit, entries: list[EntryPoint]) -> None:
+        """Take random steps from `visit`: calls of `entries`, jobs, timers and deliveries."""
         rng = self._rng
-        eventful, connected = rng.choice((0.05, 0.2, 0.5)), rng.choice((0, 0.5, 1))
+        event_probability = rng.choice((0.05, 0.2, 0.5))
+        delivery_probability = rng.choice((0, 0.5, 1))
         rates = (self._rates[entry] for entry in entries)
         weights = [min(1 / rate.share, WEIGHT_MAX) for rate in rates]
         for _ in range(rng.randint(1, WALK)):
             node = rng.randrange(len(self._model.nodes))
-            wanted = not entries or rng.random() < eventful
-            if events := self._model.events(visit.state, node) if wanted else []:
+            wants_event = not entries or rng.random() < event_probability
+            events = self._model.events(visit.state, node) if wants_event else []
+            if events:
                 self._attempts += 1
                 visit = self._take(visit, node, self._event_among(events)) or visit
             elif entries:
                 [entry] = rng.choices(entries, weights)
-                if self._missing(entry, visit) and rng.random() < PREPARED:
+                if self._missing_features(entry, visit) and rng.random() < PREPARED:
                     visit = self._prepare(visit, node, entry)
-                if not self._missing(entry, visit) or rng.random() < UNLIKELY:
+                if not self._missing_features(entry, visit) or rng.random() < UNLIKELY:
                     visit = self._call(visit, node, entry) or visit
-            if rng.random() < connected:
+            if rng.random() < delivery_probability:
                 visit = self._deliver_all(visit)
         self._deliver_all(visit)
 
-    def _missing(self, entry: EntryPoint, visit: Visit) -> int:
+    def _missing_features(self, entry: EntryPoint, visit: Visit) -> int:
+        """Return the features that `visit` lacks, of those that every commit of `entry` had."""
         return self._needs.get(entry, 0) & ~visit.features
 
     def _prepare(self, visit: Visit, node: int, entry: EntryPoint) -> Visit:
         """Call the handlers that have supplied what another one needs, such as an open order."""
         for other, supplied in list(self._supplies.items()):
-            if supplied & self._missing(entry, visit) and not self._missing(other, visit):
+            is_useful = supplied & self._missing_features(entry, visit)
+            if is_useful and not self._missing_features(other, visit):
                 visit = self._call(visit, node, other) or visit
         return visit
 
@@ -279,7 +330,9 @@ class GuidedSearch:
 
         Two clients then pass the same checks before either acts, which is how most races begin.
         """
-        rng, model, visit = self._rng, self._model, self._root
+        rng = self._rng
+        model = self._model
+        visit = self._root
         self._width = 2
         self._sampler.ids = IDS[: self._width]
         renamed: dict[str, bool] = defaultdict(lambda: rng.random() < 1 / 2)
@@ -287,34 +340,45 @@ class GuidedSearch:
             events = [event]
             if entry := model.actions.entry_point_of(event):
                 pairs = zip(entry.info.given.params, event.args, strict=True)
-                args = tuple(IDS[1] if v == IDS[0] and renamed[name] else v for name, v in pairs)
+                args = tuple(
+                    IDS[1] if arg == IDS[0] and renamed[name] else arg for name, arg in pairs
+                )
                 events.append(replace(event, args=args))
-            for one in events:
+            for variant in events:
                 self._attempts += 1
-                step = model.repeat(visit.state, one)
-                visit = (step and self._visit(visit, step)) or visit
+                visit = self._repeat(visit, variant) or visit
         return visit
 
     def _with_rival_user(self, last: Visit) -> None:
         """Replay a trace, and have another user repeat each user's call on rows of their own."""
-        originals, visit = [last], self._root
+        originals = [last]
+        visit = self._root
         while originals[0].parent is not None:
             originals.insert(0, originals[0].parent)
-        ids: list[dict[object, object]] = [{}, {}]  # The generated ones differ in the replay.
+        # Generated ids differ in the replay, so map the original ones to those of each user.
+        original_ids: dict[object, object] = {}
+        rival_ids: dict[object, object] = {}
         for original, event in zip(originals[1:], last.trace(), strict=True):
-            for user, own in zip((event.user, IDS[-1])[: 1 + bool(event.user)], ids, strict=False):
+            callers = [(event.user, original_ids)]
+            if event.user:
+                callers.append((IDS[-1], rival_ids))
+            for user, own_ids in callers:
                 self._attempts += 1
-                known = ids[0] | own
-                args = tuple(known.get(x, x) if type(x) in (str, int) else x for x in event.args)
-                step = self._model.repeat(visit.state, replace(event, user=user, args=args))
-                if reached := step and self._visit(visit, step):
+                known = original_ids | own_ids
+                args = tuple(
+                    known.get(arg, arg) if type(arg) in (str, int) else arg for arg in event.args
+                )
+                if reached := self._repeat(visit, replace(event, user=user, args=args)):
                     visit = reached
-                    own.update(zip(self._new_keys(original), self._new_keys(visit), strict=False))
+                    own_ids.update(
+                        zip(self._new_keys(original), self._new_keys(visit), strict=False)
+                    )
 
     def _new_keys(self, visit: Visit) -> list[object]:
-        before, after = (
-            self._world.keys(self._model.facts(x.state, 0)) for x in (visit.parent or visit, visit)
-        )
+        """Return the keys that the step to `visit` has added, with numeric ones as Ints."""
+        parent = visit.parent or visit
+        before = self._world.keys(self._model.facts(parent.state, 0))
+        after = self._world.keys(self._model.facts(visit.state, 0))
         return [int(key) if key.isdecimal() else key for key in after if key not in before]
 
     def _sweep(self, visit: Visit, entry: EntryPoint) -> None:
@@ -323,22 +387,26 @@ class GuidedSearch:
             self._try_call(visit, 0, action)
 
     def _try_call(self, visit: Visit, node: int, action: Action) -> Visit | None:
+        """Make a call, unless it is memoized as having no effect. Return None if it has none."""
         world = self._world
         self._attempts += 1
         world.load_state(self._model.facts(visit.state, node))
-        if action.memory and world.recall(action.memory) is world.state:
+        if action.memo and world.memoized_successor(action.memo) is world.state:
             return None
         return self._take(visit, node, action)
 
     def _event_among(self, events: list[Action]) -> Action:
         """Choose the kind of event first, so that the many waits do not crowd out a job."""
         kinds: dict[object, list[Action]] = {}
-        usual = [action for action in events if not action.happening.is_restart]
-        for action in usual if usual and self._rng.random() > RESTARTS else events:
-            kinds.setdefault(_kind_of(action.happening), []).append(action)
+        candidates = [action for action in events if not action.event.is_restart]
+        if not candidates or self._rng.random() <= RESTARTS:
+            candidates = events
+        for action in candidates:
+            kinds.setdefault(_kind_of(action.event), []).append(action)
         return self._rng.choice(self._rng.choice(list(kinds.values())))
 
     def _deliver_all(self, visit: Visit) -> Visit:
+        """Deliver all replicated writes that are in flight, and return the resulting visit."""
         for node in range(len(self._model.nodes)):
             while pending := self._model.deliveries(visit.state, node):
                 visit = self._take(visit, node, pending[0]) or visit
@@ -350,40 +418,50 @@ class GuidedSearch:
         [limit] = rng.choices(self._limits, [1 / size for size in self._limits])
         for entry in rng.choices(entries, k=rng.randint(1, 4)):
             args = self._sampler.arguments(entry, self._model.facts(visit.state, 0))
-            varied = [at for at, arg in enumerate(args) if isinstance(arg, str)]
-            at = rng.choice(varied) if varied and rng.random() < 0.8 else None
+            varied = [index for index, arg in enumerate(args) if isinstance(arg, str)]
+            varied_index = rng.choice(varied) if varied and rng.random() < 0.8 else None
             for name in MANY_IDS[: limit + 1]:
-                args = args if at is None else (*args[:at], name, *args[at + 1 :])
-                if at is not None and not entry.accepts(at, name):
-                    break
-                self._checks = name in IDS  # A rule over pairs of rows would take seconds.
+                if varied_index is not None:
+                    args = (*args[:varied_index], name, *args[varied_index + 1 :])
+                    if not entry.accepts(varied_index, name):
+                        break
+                # With many rows, checking a rule over pairs after each step would take seconds.
+                self._checks_each_step = name in IDS
                 reached = self._try_call(visit, 0, self._sampler.call(entry, args))
                 if reached is None and name not in IDS:
                     break
                 visit = reached or visit
-            self._checks = True
+            self._checks_each_step = True
             self._check(visit, 0)
 
     def _call(self, visit: Visit, node: int, entry: EntryPoint) -> Visit | None:
+        """Call a handler with up to `TRIES` random argument lists, until one changes the state.
+
+        Return the resulting visit, or None. A success may be followed by a similar call.
+        """
         facts = self._model.facts(visit.state, node)
-        for left in reversed(range(TRIES if entry.values else 1)):
+        tries = TRIES if entry.domains else 1  # Without parameters, all calls are the same.
+        for tries_left in reversed(range(tries)):
             if self._rng.random() < RECENT * (1 - self._rates[entry].share):
                 args = self._sampler.fields.arguments(
                     entry, facts, self._sampler.ids, self._newest_rows(visit, node)
                 )
             else:
                 args = self._sampler.arguments(entry, facts)
+            # Unless this walk is about large numbers, usually draw again to avoid them.
             while (
-                left
-                and not (self._large or entry in self._sampler.fields.examples)
+                tries_left
+                and not (self._prefers_large or entry in self._sampler.fields.examples)
                 and has_large_number(args)
                 and self._rng.random() > LARGE / 2
             ):
                 args = self._sampler.arguments(entry, facts)
             self._world.meter.work += SAMPLE_COST
-            known = len(self._starts)
+            features_before = len(self._starts)
             reached = self._try_call(visit, node, self._sampler.call(entry, args))
-            self._sampler.learn(entry, args, reached is not None, len(self._starts) > known)
+            self._sampler.learn(
+                entry, args, reached is not None, len(self._starts) > features_before
+            )
             if reached is not None:
                 self._needs[entry] = self._needs.get(entry, visit.features) & visit.features
                 written = self._features.of(self._model.facts(reached.state, node) - facts)
@@ -412,14 +490,15 @@ class GuidedSearch:
         if size < 2 or (entry, size) in self._list_sizes:
             return
         self._list_sizes.add((entry, size))
-        for at, values in enumerate(entry.values):
-            for number in (x for x in values or () if type(x) in (int, float, Decimal)):
-                action = self._sampler.call(entry, (*args[:at], number, *args[at + 1 :]))
+        for index, values in enumerate(entry.domains):
+            for number in (value for value in values or () if type(value) in (int, float, Decimal)):
+                action = self._sampler.call(entry, (*args[:index], number, *args[index + 1 :]))
                 self._try_call(visit, node, action)
 
     def _newest_rows(self, visit: Visit, node: int) -> State:
         """Return the last written row of each table, so that an id and its owner go together."""
-        remaining, newest = self._model.facts(visit.state, node), dict[object, int]()
+        remaining = self._model.facts(visit.state, node)
+        newest = dict[object, int]()
         while remaining and visit.parent is not None:
             visit = visit.parent
             earlier = self._model.facts(visit.state, node)
@@ -434,63 +513,86 @@ class GuidedSearch:
         """Repeat a successful call with one change, such as a second item for the same order."""
         for _ in range(TRIES):
             others = self._sampler.arguments(entry, self._model.facts(visit.state, node))
-            for at in (at for at in reversed(range(len(args))) if others[at] != args[at]):
-                action = self._sampler.call(entry, (*args[:at], others[at], *args[at + 1 :]))
+            for index in reversed(range(len(args))):
+                if others[index] == args[index]:
+                    continue
+                action = self._sampler.call(
+                    entry, (*args[:index], others[index], *args[index + 1 :])
+                )
                 if reached := self._try_call(visit, node, action):
                     return reached
         return visit
 
     def _by_other_users(self, visit: Visit, node: int, entry: EntryPoint) -> Visit:
         """Repeat the last call as some other users, who compete for the same row."""
-        event, actions = visit.event, self._model.actions
+        event = visit.event
+        actions = self._model.actions
         assert event is not None
         keys = self._world.keys(self._model.facts(visit.state, node))
-        alike = (one for one in keys if len(one) == len(event.user) and not one.isdecimal())
-        users = [one for one in dict.fromkeys((*self._sampler.ids, *alike)) if one != event.user]
+        # A stored key as long as this user's name may be another user's.
+        similar_keys = (
+            name for name in keys if len(name) == len(event.user) and not name.isdecimal()
+        )
+        users = [
+            name
+            for name in dict.fromkeys((*self._sampler.ids, *similar_keys))
+            if name != event.user
+        ]
         for user in self._rng.sample(users, min(len(users), TRIES)):
             if action := actions.call_of(replace(event, user=user)):
                 visit = self._try_call(visit, node, action) or visit
         return visit
 
     def _take(self, visit: Visit, node: int, action: Action) -> Visit | None:
-        if action.happening.handler in self._world.endless:
+        """Take an action with random outcomes. Return None if it changes nothing."""
+        if action.event.handler in self._world.timed_out_handlers:
             return None
         script = self._script() if self._world.stubs.simulated else ()
         return self._visit(visit, self._model.step(visit.state, node, action, script))
 
     def _script(self) -> Script:
+        """Return random outcomes for a step's draws: ordinary, a failure, or any other."""
         rng = self._rng
         outcomes = rng.choices((0, FAILURE, None), (3, 1, 2), k=DRAWS_MAX)
-        return tuple(rng.randrange(1 << 16) if one is None else one for one in outcomes)
+        return tuple(rng.randrange(1 << 16) if outcome is None else outcome for outcome in outcomes)
 
     # --- Results of a step ------------------------------------------------------------------------
 
     def _visit(self, parent: Visit, step: Step) -> Visit | None:
-        """Record a step. Return None if it has changed nothing."""
-        world, model, event = self._world, self._model, step.event
-        self._found.calls += 1
+        """Record a step, check the properties after it, and keep its state if that is new.
+
+        Return the visit, or None if the step has changed nothing.
+        """
+        world = self._world
+        model = self._model
+        event = step.event
+        self._result.calls += 1
         if step.error is not None:
             self._note_error(parent, step)
         if step.state == parent.state:
             return None
         world.meter.work += STEP_COST
+        # The step is a feature too: its kind, the code that it ran, and its first outcomes.
         outcomes = tuple(min(draw.index, FAILURE + 1) for draw in event.draws[:2])
-        change = self._features.bit((_kind_of(event), frozenset(world.stubs.passed), outcomes))
+        change = self._features.bit(
+            (_kind_of(event), frozenset(world.stubs.covered_blocks), outcomes)
+        )
         features = 0
         for node in range(len(model.nodes)):
             features |= self._features.of(model.facts(step.state, node))
         invented = parent.invented or any(draw.is_invented for draw in event.draws)
         visit = Visit(step.state, features, parent, event, parent.depth + 1, invented, self._width)
         visit.large = parent.large or has_large_number(event.args)
-        self._found.longest = max(self._found.longest, visit.depth)
+        self._result.longest = max(self._result.longest, visit.depth)
         if len(model.nodes) == 1 and visit.depth <= WALK:
-            self._guards.note(visit)
-        if self._checks:
+            self._guard_search.note(visit)
+        if self._checks_each_step:
             self._check(visit, step.node)
         changed = features & ~parent.features | change
         is_new = partial(self._features.is_new, features | change, changed)
+        # Novelty counts per epoch and per size of numbers, but progress over the whole search.
         if visit.depth <= DEPTH_MAX and is_new((self._epoch_end, visit.large)):
-            self._keep(visit, features | change)
+            self._add_starting_point(visit, features | change)
             if is_new(None):
                 self._last_progress = self._attempts
         if event.user and 1 < visit.depth <= WALK and self._contests[change] < CONTESTS:
@@ -498,54 +600,69 @@ class GuidedSearch:
         return visit
 
     def _check(self, visit: Visit, node: int) -> None:
+        """Report each undecided property that the state of `visit` decides."""
         for prop, _ in self._model.decided(visit.state, node):
             if not (visit.invented and prop.name in self._inconclusive):
                 self._report(prop, visit.trace())
 
-    def _keep(self, visit: Visit, features: int) -> None:
-        for bit in (0, *bits_of(features)):
-            self._starts.setdefault(bit, ([], []))[visit.large].append(visit)
+    def _add_starting_point(self, visit: Visit, features: int) -> None:
+        """Make `visit` a starting point for each of `features`."""
+        for bit in (_ALL, *bits_of(features)):
+            if bit not in self._starts:
+                self._starts[bit] = _StartingPoints([], [])
+            group = self._starts[bit]
+            starts = group.large if visit.large else group.small
+            starts.append(visit)
 
     def _report(self, prop: StateProperty, trace: Trace) -> None:
+        """Minimize and record a violation. It decides `prop` unless it needs invented results."""
         violation = minimal_violation(self._model, prop, trace)
         if violation is None:
             return
-        self._found.broken.append(violation)
+        self._result.violations.append(violation)
         if violation.has_invented_results:
             self._inconclusive.add(prop.name)
         else:
             self._model.props.remove(prop)
 
     def _note_error(self, parent: Visit, step: Step) -> None:
+        """Record the error of a step with a minimal trace, if it is a bug that is not yet known."""
         assert step.error is not None
-        if step.error.message == ENDLESS:
-            self._world.endless.add(step.event.handler)
+        if step.error.message == TIMEOUT_MESSAGE:
+            self._world.timed_out_handlers.add(step.event.handler)
         failure = self._failure(step)
         if failure is None or failure.key in self._failed or parent.invented:
             return
         self._failed.add(failure.key)
         trace = (*parent.trace(), step.event)
-        if step.error.message != ENDLESS:
-            same = partial(self._is_failure, failure.key)
-            trace = tuple(one.event for one in Minimizer(self._model, same).minimize(trace))
+        # Minimizing would repeat a call that times out.
+        if step.error.message != TIMEOUT_MESSAGE:
+            is_same_failure = partial(self._is_failure, failure.key)
+            trace = tuple(
+                minimal.event for minimal in Minimizer(self._model, is_same_failure).minimize(trace)
+            )
         if trace and not any(event.is_fault or event.node for event in trace):
-            self._found.failing.append(replace(failure, steps=trace))
+            self._result.failing.append(replace(failure, steps=trace))
 
     def _failure(self, step: Step) -> FailedCall | None:
+        """Return the failure that a step shows, or None if it has no error that is a bug."""
         facts = self._model.facts(step.state, step.node)
         if step.error is None:
             return None
         return failure_of(self._model.actions, facts, step.event, step.error)
 
     def _is_failure(self, key: object, step: Step) -> bool:
+        """Return whether a step shows the failure with this `FailedCall.key`."""
         failure = self._failure(step)
         return failure is not None and failure.key == key
 
 
 def _kind_of(event: TraceEvent) -> str:
     """Return what a step does, without its arguments and durations."""
-    if event.wait or event.is_restart:
-        return RESTART * event.is_restart
+    if event.is_restart:
+        return RESTART
+    if event.wait:
+        return ""
     return event.handler or event.description.partition("(")[0].partition(" runs for ")[0]
 
 
@@ -553,7 +670,9 @@ def minimal_violation(model: NodeModel, prop: StateProperty, trace: Trace) -> Vi
     """Replay and minimize a trace that decides `prop`. Return None if it does not."""
 
     def reasons(step: Step) -> list[str]:
-        return [why for one, why in model.decided(step.state, step.node) if one is prop]
+        return [
+            reason for decided, reason in model.decided(step.state, step.node) if decided is prop
+        ]
 
     steps = Minimizer(model, reasons).minimize(trace)
     if not steps:

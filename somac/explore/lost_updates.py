@@ -2,6 +2,9 @@
 
 An update is lost if the merged value is one that the two calls produce in neither serial order.
 Blind writes, and increments that replicas add up, are therefore not reported.
+
+With a count of 0, two nodes that each run `count = count + 1` merge to 1, while both serial orders
+give 2.
 """
 
 from __future__ import annotations
@@ -42,28 +45,30 @@ class LostUpdateSearch:
 
     def run(self, seconds: float) -> list[LostUpdate]:
         """Return a lost update for each slot and handler, as far as `seconds` allow."""
-        model, world = self._model, self._world
+        model = self._model
+        world = self._world
         end = world.meter.seconds() + seconds
-        found: dict[tuple[str, str], LostUpdate] = {}
-        todo: list[tuple[ClusterState, Trace]] = [(model.start, ())]
+        updates: dict[tuple[str, str], LostUpdate] = {}
+        queue: list[tuple[ClusterState, Trace]] = [(model.start, ())]
         features = FeatureMap(world, model.actions.values.hints.literals)
         seen = {features.of(model.facts(model.start, 0))}
-        for state, trace in todo:
+        for state, trace in queue:
             writers: dict[Location, list[Action]] = {}
             for step in self._calls(state, writers):
                 shape = features.of(model.facts(step.state, 0))
-                if shape not in seen and len(todo) < STATES_MAX:
+                if shape not in seen and len(queue) < STATES_MAX:
                     seen.add(shape)
                     reached, events = model.converge(step.state)
-                    todo.append((reached, (*trace, step.event, *events)))
+                    queue.append((reached, (*trace, step.event, *events)))
             for location, actions in writers.items():
-                for one, other in product(actions, repeat=2):
-                    key = location[0].name, one.happening.handler
-                    if key not in found and self._is_lost(state, location, one, other):
-                        found[key] = self._describe(state, trace, location, one, other)
+                for first, second in product(actions, repeat=2):
+                    table, _ = location
+                    key = table.name, first.event.handler
+                    if key not in updates and self._is_lost(state, location, first, second):
+                        updates[key] = self._describe(state, trace, location, first, second)
             if world.meter.seconds() > end:
                 break
-        return list(found.values())[:REPORTED_MAX]
+        return list(updates.values())[:REPORTED_MAX]
 
     def _calls(self, state: ClusterState, writers: dict[Location, list[Action]]) -> Iterator[Step]:
         """Yield the calls that change `state`, and add them to the `writers` of their keys."""
@@ -73,35 +78,36 @@ class LostUpdateSearch:
             if step.state == state or step.event.draws:
                 continue
             for location, entry in self._world.written:
-                table = location[0]
+                table, _ = location
                 is_slot = not (table.log or is_bookkeeping(table) or ".#" in table.name)
                 if is_slot and table.name in model.merged and entry is not None:
                     known = writers.setdefault(location, [])
-                    name = action.happening.handler
-                    if sum(one.happening.handler == name for one in known) < CALLS_MAX:
+                    name = action.event.handler
+                    if sum(writer.event.handler == name for writer in known) < CALLS_MAX:
                         known.append(action)
             yield step
 
-    def _is_lost(self, state: ClusterState, location: Location, one: Action, other: Action) -> bool:
-        """Return whether `other` on the second node discards the effect of `one` on the first."""
-        model, facts = self._model, self._model.facts(state, 0)
-        alone, serial = self._value(facts, location, other), self._value(
-            facts, location, one, other
-        )
-        if alone in (serial, self._value(facts, location, other, one)):
+    def _is_lost(
+        self, state: ClusterState, location: Location, first: Action, second: Action
+    ) -> bool:
+        """Return whether `second`, on the other node, discards the effect of `first`."""
+        model = self._model
+        facts = self._model.facts(state, 0)
+        second_alone = self._value(facts, location, second)
+        serial = self._value(facts, location, first, second)
+        reverse_serial = self._value(facts, location, second, first)
+        if second_alone in (serial, reverse_serial):
+            return False  # A serial order has the same result.
+        if serial is None and second_alone == self._value(facts, location, first):
+            return False  # One node would reject the second call, but both write the same value.
+        concurrent = model.step(model.step(state, 0, first).state, 1, second)
+        if concurrent.error is not None:
             return False
-        if serial is None and alone == self._value(
-            facts, location, one
-        ):  # They agree on the value.
-            return False
-        both = model.step(model.step(state, 0, one).state, 1, other)
-        return (
-            both.error is None
-            and self._value(model.facts(model.converge(both.state)[0], 0), location) == alone
-        )
+        merged, _ = model.converge(concurrent.state)
+        return self._value(model.facts(merged, 0), location) == second_alone
 
     def _value(self, facts: State, location: Location, *actions: Action) -> str | None:
-        """Return the value at `location` after `actions` on one node, or None on a rejection."""
+        """Return the `repr` of a stored value after `actions`, or None if one is rejected."""
         self._world.load_state(facts)
         for action in actions:
             result = self._world.perform(action)
@@ -112,10 +118,13 @@ class LostUpdateSearch:
         return repr(None if entry is None else entry.value)
 
     def _describe(
-        self, state: ClusterState, trace: Trace, location: Location, one: Action, other: Action
+        self, state: ClusterState, trace: Trace, location: Location, first: Action, second: Action
     ) -> LostUpdate:
-        lost = self._model.step(state, 0, one)
-        retained = self._model.step(lost.state, 1, other)
-        steps = (*trace, lost.event, retained.event, *self._model.converge(retained.state)[1])
-        slot = location[0].name.rpartition(".")[2]
-        return LostUpdate(slot, str(location[1]), lost.event, retained.event, steps)
+        """Return the lost update in which `second` overwrites `first`, with its whole trace."""
+        lost = self._model.step(state, 0, first)
+        retained = self._model.step(lost.state, 1, second)
+        _, deliveries = self._model.converge(retained.state)
+        steps = (*trace, lost.event, retained.event, *deliveries)
+        table, key = location
+        slot = table.name.rpartition(".")[2]
+        return LostUpdate(slot, str(key), lost.event, retained.event, steps)

@@ -1,4 +1,12 @@
-"""Minimization of traces: fewer steps, simpler arguments and ordinary outcomes."""
+"""Minimization (shrinking) of traces: fewer steps, simpler arguments and ordinary outcomes.
+
+    before: open("c"), open("d"), deposit("d", 100), withdraw("d", 101)
+    after:  open("a"), withdraw("a", 1)
+
+As in delta debugging, ever smaller ranges of steps are removed, and then values are replaced by
+simpler ones, until nothing changes. Invariant: a candidate is adopted only after a replay has shown
+that it still reaches the goal.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +45,7 @@ class Minimizer:
         self._end = model.world.meter.seconds() + SECONDS_MAX
 
     def minimize(self, trace: Trace) -> list[Step]:
-        """Return the steps of a minimal trace, or none if `trace` does not reach the goal."""
+        """Return the steps of a minimal trace, or [] if `trace` does not reach the goal."""
         if self._adopt(trace):
             before = None
             while before != self._trace:
@@ -45,7 +53,7 @@ class Minimizer:
                 self._find_derived()
                 self._remove_steps()
                 for variations in (self._simpler_values, self._simpler_steps):
-                    while any(self._adopt(one) for one in variations(self._trace)):
+                    while any(self._adopt(candidate) for candidate in variations(self._trace)):
                         pass
             self._adopt(_substituted(self._trace, _ids_in_order(self._trace)))
         return self._steps
@@ -55,10 +63,15 @@ class Minimizer:
         return tuple(step.event for step in self._steps)
 
     def _adopt(self, trace: Trace) -> bool:
-        """Run `trace`. If it reaches the goal, keep the steps that have an effect until then."""
-        model, steps = self._model, list[Step]()
+        """Run `trace` and, if it reaches the goal, keep its steps that have an effect until then.
+
+        Return whether that has changed the current trace. After `SECONDS_MAX`, nothing is adopted.
+        """
+        model = self._model
+        steps = list[Step]()
         if self._steps and model.world.meter.seconds() > self._end:
             return False
+        # Reuse the results of the steps that both traces begin with.
         for known, event in zip(self._steps[:-1], trace, strict=False):
             if known.event is not event:
                 break
@@ -67,28 +80,41 @@ class Minimizer:
             state = steps[-1].state if steps else model.start
             step = self._repeat(state, event)
             if step is not None and self._is_goal(step):
-                before, self._steps = self._trace, [*steps, step]
+                before = self._trace
+                self._steps = [*steps, step]
                 return self._trace != before
             if step is not None and step.state != state:
                 steps.append(step)
         return False
 
     def _repeat(self, state: Any, event: TraceEvent) -> Step | None:
-        """Take a step. If a derived argument is stored no longer, try what has taken its place."""
+        """Take a step, or return None if it is not enabled.
+
+        An argument may be a string that the program has computed, such as the slug of a title. If
+        an earlier step has been simplified, that string is no longer stored and the call fails. It
+        is then repeated with the string that is now stored in the same field.
+        """
         step = self._model.repeat(state, event)
-        for arg in event.args if step and step.error else ():
-            if step and isinstance(arg, str) and (field := self._derived.get(arg)):
+        if step is None or not step.error:
+            return step
+        for arg in event.args:
+            if isinstance(arg, str) and (field := self._derived.get(arg)):
                 stored = [value for value, name in self._strings(step) if name == field]
                 if stored and arg not in stored:
-                    self._derived[stored[-1]] = field
-                    return self._model.repeat(state, *_substituted((event,), {arg: stored[-1]}))
+                    replacement = stored[-1]
+                    self._derived[replacement] = field
+                    [repaired] = _substituted((event,), {arg: replacement})
+                    return self._model.repeat(state, repaired)
         return step
 
     def _find_derived(self) -> None:
+        """Add to `_derived` the stored strings that no client had sent until they were stored."""
         sent = ""
         for step in self._steps:
             sent += repr(step.event.args)
-            self._derived.update(one for one in self._strings(step) if repr(one[0]) not in sent)
+            for value, field in self._strings(step):
+                if repr(value) not in sent:
+                    self._derived[value] = field
 
     def _strings(self, step: Step) -> Iterator[tuple[str, str]]:
         """Yield each string in a stored record after a step, with the name of its field."""
@@ -98,14 +124,18 @@ class Minimizer:
             yield from ((value, name) for name, value in fields if isinstance(value, str))
 
     def _remove_steps(self) -> None:
+        """Remove ranges of steps, halving their size down to 1, and then pairs of steps."""
         size = len(self._steps) // 2
         while size:
-            for at in reversed(range(0, len(self._steps), size)):
-                trace, renamed = self._trace, self._renumbering(at, at + size)
-                rest = trace[at + size :]
-                if not self._adopt(trace[:at] + rest) and renamed:
-                    self._adopt(trace[:at] + _substituted(rest, renamed))
+            for index in reversed(range(0, len(self._steps), size)):
+                trace = self._trace
+                renamed = self._renumbering(index, index + size)
+                rest = trace[index + size :]
+                # If the removed steps have generated ids, the later steps must use other ones.
+                if not self._adopt(trace[:index] + rest) and renamed:
+                    self._adopt(trace[:index] + _substituted(rest, renamed))
             size //= 2
+        # Some steps can only go together, such as an `add` and its `remove`.
         while len(self._steps) <= PAIRS_MAX and any(map(self._adopt, _without_pairs(self._trace))):
             pass
 
@@ -113,23 +143,26 @@ class Minimizer:
         """Return the ids that the program would generate instead without the steps in a range."""
         model = self._model
         created: dict[str, int] = {}
-        for at, step in enumerate(self._steps):
+        for index, step in enumerate(self._steps):
             for key in model.world.keys(model.facts(step.state, step.node)):
                 if _GENERATED.fullmatch(key) and key not in map(str, step.event.args):
-                    created.setdefault(key, at)
-        retained = [key for key, at in created.items() if not begin <= at < end]
+                    created.setdefault(key, index)
+        retained = [key for key, index in created.items() if not begin <= index < end]
         names = {old: new for old, new in zip(retained, created, strict=False) if old != new}
-        numbers = {int(k): int(v) for k, v in names.items() if k.isdecimal() and v.isdecimal()}
+        numbers = {
+            int(old): int(new) for old, new in names.items() if old.isdecimal() and new.isdecimal()
+        }
         return dict([*names.items(), *numbers.items()])
 
     def _simpler_values(self, trace: Trace) -> Iterator[Trace]:
         """Yield `trace` with one value replaced in all calls, which may have to agree."""
         values = {
-            arg: self._simpler(event, at)
+            arg: self._simpler(event, index)
             for event in reversed(trace)
-            for at, arg in enumerate(event.args if event.handler else ())
+            for index, arg in enumerate(event.args if event.handler else ())
             if type(arg) in (str, int)
         }
+        # A value's rank is the number of simpler ones. It must fall, or two values could alternate.
         ranks = {value: len(simpler) for value, simpler in values.items()}
         for value, simpler in values.items():
             for other in simpler:
@@ -137,43 +170,54 @@ class Minimizer:
                     yield _substituted(trace, {value: other})
 
     def _simpler_steps(self, trace: Trace) -> Iterator[Trace]:
-        for at, event in enumerate(trace):
+        """Yield `trace` with one step simplified."""
+        for index, event in enumerate(trace):
             for other in self._variations(event):
-                yield (*trace[:at], other, *trace[at + 1 :])
+                yield (*trace[:index], other, *trace[index + 1 :])
 
     def _variations(self, event: TraceEvent) -> Iterator[TraceEvent]:
+        """Yield a step with one simpler argument or outcome, and a restart as a plain wait."""
         if event.is_restart:
             yield TraceEvent(wait=LONG)
-        for at in range(len(event.args) if event.handler else 0):
-            for value in self._simpler(event, at):
-                yield replace(event, args=(*event.args[:at], value, *event.args[at + 1 :]))
-        for at, draw in enumerate(event.draws):
+        if event.handler:
+            for index in range(len(event.args)):
+                for value in self._simpler(event, index):
+                    yield replace(
+                        event, args=(*event.args[:index], value, *event.args[index + 1 :])
+                    )
+        for index, draw in enumerate(event.draws):
             # The failure of a Python function comes first, because it needs no invented result.
             order = [FAILURE, 0] if draw.kind == PYTHON else [0, FAILURE]
             order += range(FAILURE + 1, draw.outcomes)
-            for index in order[: order.index(draw.index)][:SIMPLER_MAX]:
-                other = draw._replace(index=index)
-                yield replace(event, draws=(*event.draws[:at], other, *event.draws[at + 1 :]))
+            for outcome in order[: order.index(draw.index)][:SIMPLER_MAX]:
+                other = draw._replace(index=outcome)
+                yield replace(event, draws=(*event.draws[:index], other, *event.draws[index + 1 :]))
 
-    def _simpler(self, call: TraceEvent, at: int) -> list[object]:
-        """Return the candidate values of a parameter that precede the call's argument."""
+    def _simpler(self, call: TraceEvent, index: int) -> list[object]:
+        """Return simpler values for a call's argument at `index`.
+
+        They are the candidates that precede it. An argument that is not among them is also
+        simplified part by part.
+        """
         entry = self._model.actions.entry_point_of(call)
         assert entry is not None
-        values = entry.values[entry.info.params.index(entry.info.given.params[at])]
-        found = list(MANY_IDS if values is None else values)
-        shown = list(map(repr, found))
-        end = shown.index(repr(call.args[at])) if repr(call.args[at]) in shown else len(found)
-        parts = _towards(call.args[at], found[0]) if end == len(found) else ()
-        return [*found[: min(end, SIMPLER_MAX)], *parts]
+        values = entry.domains[entry.info.params.index(entry.info.given.params[index])]
+        candidates = list(MANY_IDS if values is None else values)
+        shown = list(map(repr, candidates))
+        argument = call.args[index]
+        if repr(argument) in shown:
+            return candidates[: min(shown.index(repr(argument)), SIMPLER_MAX)]
+        return [*candidates[:SIMPLER_MAX], *_towards(argument, candidates[0])]
 
 
 def _towards(value: object, simplest: object) -> Iterator[object]:
     """Yield a list or record without one of its items, or with one field as in `simplest`."""
     if isinstance(value, list) and isinstance(simplest, list):
-        for at, item in enumerate(value):
-            yield value[:at] + value[at + 1 :]
-            for other in _towards(item, simplest[0]) if simplest else ():
-                yield [*value[:at], other, *value[at + 1 :]]
+        for index, item in enumerate(value):
+            yield value[:index] + value[index + 1 :]
+            if simplest:
+                for other in _towards(item, simplest[0]):
+                    yield [*value[:index], other, *value[index + 1 :]]
     elif isinstance(value, dict) and isinstance(simplest, dict):
         for name in (name for name in value if value[name] != simplest.get(name, value[name])):
             for other in (simplest[name], *_towards(value[name], simplest[name])):
@@ -181,27 +225,33 @@ def _towards(value: object, simplest: object) -> Iterator[object]:
 
 
 def _without_pairs(trace: Trace) -> Iterator[Trace]:
-    for one, other in combinations(range(len(trace)), 2):
-        yield trace[:one] + trace[one + 1 : other] + trace[other + 1 :]
+    """Yield `trace` without each pair of its steps."""
+    for first, second in combinations(range(len(trace)), 2):
+        yield trace[:first] + trace[first + 1 : second] + trace[second + 1 :]
 
 
 def _ids_in_order(trace: Trace) -> dict[object, object]:
+    """Return the renaming after which a trace uses the ids "a", "b", … in that order."""
     used = dict.fromkeys(arg for event in trace for arg in event.args if arg in MANY_IDS)
     return dict(zip(used, MANY_IDS, strict=False))
 
 
 def _substituted(trace: Trace, names: Mapping[object, object]) -> Trace:
-    def other(arg: object) -> object:
+    """Return `trace` with the strings and Ints in `names` replaced in all arguments and users."""
+
+    def substitute(arg: object) -> object:
         if isinstance(arg, dict):
-            return {name: other(value) for name, value in arg.items()}
+            return {name: substitute(value) for name, value in arg.items()}
         if isinstance(arg, list):
-            return list(map(other, arg))
+            return list(map(substitute, arg))
         return names.get(arg, arg) if type(arg) in (str, int) else arg
 
     def renamed(event: TraceEvent) -> TraceEvent:
         if event.handler:
-            return replace(event, args=tuple(map(other, event.args)), user=str(other(event.user)))
-        description = _IDS_IN_EVENT.sub(lambda found: str(other(found[0])), event.description)
+            return replace(
+                event, args=tuple(map(substitute, event.args)), user=str(substitute(event.user))
+            )
+        description = _IDS_IN_EVENT.sub(lambda match: str(substitute(match[0])), event.description)
         return replace(event, description=description)
 
     return tuple(map(renamed, trace))

@@ -11,15 +11,16 @@ from dataclasses import dataclass
 from somart.core.base import system
 from somart.core.base.system import cpu_clock
 
-SOME = 256
+MEMORY_CHECK_INTERVAL = 256
 """The number of states between checks of memory use."""
-SPARE = 1.25
+WALK_MEMORY_FACTOR = 1.25
 """The factor by which random walks may exceed the memory limit, which stored states have used up.
 """
-GRACE, SLACK = 10.0, 10.0
+GRACE = 10.0
+SLACK = 10.0
 """The safety limit for slow handlers: `GRACE` CPU seconds plus `SLACK` times the nominal time."""
 
-SECONDS = 1.0
+CALL_SECONDS_MAX = 1.0
 """CPU time allowed for one call. A typical call takes a few microseconds."""
 
 
@@ -44,7 +45,8 @@ class WorkMeter:
 
     def seconds(self) -> float:
         """Return the nominal time so far, or more if the safety limit is exceeded."""
-        nominal, measured = self.work / 1e6, (time.thread_time() - self._begin - GRACE) / SLACK
+        nominal = self.work / 1e6
+        measured = (time.thread_time() - self._begin - GRACE) / SLACK
         self.timed_out |= measured > nominal
         return max(nominal, measured)
 
@@ -65,22 +67,24 @@ class ExplorationMonitor:
     """Whether the last search ended because it ran out of memory."""
     timed_out: bool = False
     """Whether a limit on CPU time has cut the search for faults of policies short."""
-    _checked_at: int = 0
+    _checks: int = 0
 
     def continues(self, states: int, depth: int) -> bool:
         """Record the progress of a search, and return False if it must stop."""
-        self.states, self.depth = states, depth
+        self.states = states
+        self.depth = depth
         self.full = self._exceeds_memory(1)
         return not (self.stopped or self.full)
 
     def may_continue_walk(self) -> bool:
         """Count one step of a random walk, and return False if the walk must stop."""
         self.states += 1
-        return not (self.stopped or self._exceeds_memory(SPARE))
+        return not (self.stopped or self._exceeds_memory(WALK_MEMORY_FACTOR))
 
     def _exceeds_memory(self, share: float) -> bool:
-        self._checked_at += 1
-        due = self.memory > 0 and self._checked_at % SOME == 0
+        """Return whether memory use exceeds `share` of the limit. Most calls do not measure it."""
+        self._checks += 1
+        due = self.memory > 0 and self._checks % MEMORY_CHECK_INTERVAL == 0
         return due and (system.resident_bytes() or system.peak_bytes() or 0) > share * self.memory
 
 
@@ -107,7 +111,8 @@ class Watchdog:
     @contextmanager
     def watching(self) -> Iterator[None]:
         """Interrupt any call inside the block that runs too long with `HandlerTimeout`."""
-        done, thread = threading.Event(), threading.get_ident()
+        done = threading.Event()
+        thread = threading.get_ident()
         watch = threading.Thread(target=self._watch, args=(done, thread), daemon=True)
         watch.start()
         try:
@@ -117,16 +122,19 @@ class Watchdog:
             watch.join()
 
     def _watch(self, done: threading.Event, thread: int) -> None:
+        """Poll `thread`, and interrupt a call that has used more than its CPU time."""
         clock = cpu_clock(thread)
-        call, since = -1, 0.0
-        while not done.wait(SECONDS / 4):
+        call: int | None = None
+        since = 0.0
+        while not done.wait(CALL_SECONDS_MAX / 4):
             now = clock()
             if self.begun != call or not self.busy:
-                call, since = self.begun, now
-            elif now - since > SECONDS:
+                call = self.begun
+                since = now
+            elif now - since > CALL_SECONDS_MAX:
                 import ctypes  # Rarely needed.
 
                 ctypes.pythonapi.PyThreadState_SetAsyncExc(
                     ctypes.c_ulong(thread), ctypes.py_object(HandlerTimeout)
                 )
-                call = -1
+                call = None

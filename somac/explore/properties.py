@@ -44,56 +44,62 @@ RULE_COST = 5
 """The nominal microseconds that it takes to check a property for one id."""
 _OF_STATES = builtins_with(Effect.READ_STATE)
 Test = Callable[[Sequence[str]], str]
+"""Returns why a property does not hold for some ids, or "" if it holds."""
 
 
 class StateProperty(Frozen):
     """A property to check in every state.
 
-    `broken` is called inside a transaction with the known ids. It returns why the property does not
-    hold, or "" if it does. `is_goal` marks a reachability property, which must hold in some state.
-    `reads` names the slots that it depends on, or is None if they are unknown. `mistake` explains
-    why the property is malformed or vacuous. `over_values` means that it also needs the stored
-    values as ids. `memo` has its earlier results.
+    `find_violation` is called inside a transaction with the known ids. It returns why the property
+    does not hold, or "" if it does. `is_goal` marks a reachability property, which must hold in
+    some state. `reads` names the slots that it depends on, or is None if they are unknown.
+    `definition_error` explains why the property is malformed or vacuous. `over_values` means that
+    it also needs the stored values as ids. `memo` has its earlier results.
     """
 
     kind: str
     name: str
-    broken: Test
+    find_violation: Test
     location: Span | None = None
     is_goal: bool = False
     reads: frozenset[str] | None = frozenset({STATES})
-    mistake: str = ""
+    definition_error: str = ""
     rule: n.DataRule | None = None
     over_values: bool = False
     memo: RuleMemo | None = None
 
 
 Decided = list[tuple[StateProperty, str]]
-"""The properties that a state violates, or reaches if they are wishes, with the reasons."""
+"""The properties that a state violates, or reaches if they are goals, with the reasons."""
 
 
 def decided_by(
     world: ModelWorld, state: State, ids: Sequence[str], props: Sequence[StateProperty]
 ) -> Decided:
-    """Check `props` in `state`, which the current transaction must show."""
-    found, values = [], None
+    """Return those of `props` that `state` decides. The current transaction must show it."""
+    decided = []
+    values = None
     for prop in props:
         if prop.memo is not None:
-            if why := prop.memo.result(state, prop.broken):
-                found.append((prop, why))
+            if reason := prop.memo.result(state, prop.find_violation):
+                decided.append((prop, reason))
             continue
         if prop.over_values and values is None:
             values = with_stored_values(world, state, ids)
-        every = values if values and prop.over_values else ids
-        world.meter.work += RULE_COST * len(every)
+        tested_ids = values if values and prop.over_values else ids
+        world.meter.work += RULE_COST * len(tested_ids)
         world.stubs.compared.clear()
-        why = prop.broken(every)
-        if not why and (computed := [one for one in world.stubs.compared if one not in every]):
+        reason = prop.find_violation(tested_ids)
+        # The rule may have compared `_id` with computed strings, for which it must hold too.
+        if not reason and (
+            computed := [value for value in world.stubs.compared if value not in tested_ids]
+        ):
             world.meter.work += RULE_COST * len(computed)
-            why = prop.broken(computed)
-        if bool(why) is not prop.is_goal:
-            found.append((prop, why))
-    return found
+            reason = prop.find_violation(computed)
+        # A goal is decided by a state in which it holds, and any other property by a violation.
+        if bool(reason) is not prop.is_goal:
+            decided.append((prop, reason))
+    return decided
 
 
 def with_stored_values(world: ModelWorld, state: State, ids: Sequence[str]) -> list[str]:
@@ -138,26 +144,32 @@ class StateProperties:
         manifest: Manifest,
         unread: Callable[[n.DataRule], frozenset[str]],
     ) -> None:
-        self._world, self._unread = world, unread
-        self._machines = [machine for c in world.app.cells.values() for machine in c.soma_bound]
+        self._world = world
+        self._unread = unread
+        self._machines = [
+            machine for cell in world.app.cells.values() for machine in cell.soma_bound
+        ]
         self._wanted = manifest.verify
         self._source = manifest.source
         self.all: list[StateProperty] = [*self._rules(rules), *self._state_properties()]
 
     def _rules(self, rules: Mapping[str, n.DataRule]) -> Iterator[StateProperty]:
+        """Yield a property for each rule, given by the name of its hidden handler."""
         for cell in self._world.app.cells.values():
             for name in cell.soma_handlers:
                 if name in rules:
-                    found = cell.soma_find(name)
-                    assert found is not None
+                    declared = cell.soma_find(name)
+                    assert declared is not None
+                    _, handler = declared
                     rule = rules[name]
+                    error = self._unknown_status_error(rule, cell) or self._effect_error(rule)
                     yield StateProperty(
                         "rule",
                         rule.name,
-                        self._test_of(rule, found[1]),
+                        self._test_of(rule, handler),
                         rule.span,
                         reads=self._reads(rule),
-                        mistake=self._unknown_status_error(rule, cell) or self._effect_error(rule),
+                        definition_error=error,
                         rule=rule,
                         over_values=not id_is_only_a_key(rule),
                         memo=(
@@ -168,19 +180,22 @@ class StateProperties:
                     )
 
     def _test_of(self, rule: n.DataRule, handler: Callable[[str], Any]) -> Test:
+        """Return a rule's test. One about changes only looks up what the monitor has recorded."""
         if rule.of_changes:
-            return lambda _: self._world.monitor.violation(rule.name)
+            return lambda _: self._world.change_monitor.violation(rule.name)
         return rule_test(handler, uses_id(rule))
 
     def _effect_error(self, rule: n.DataRule) -> str:
         """Return an error message for a rule about changes that the evaluator has left out."""
-        known = (one.rule.name for one in self._world.monitor.conditions)
+        known = (condition.rule.name for condition in self._world.change_monitor.conditions)
         return "a rule may not have effects" if rule.of_changes and rule.name not in known else ""
 
     def _unknown_status_error(self, rule: n.DataRule, cell: Cell) -> str:
         """Return an error message if a rule compares `get_status` with an impossible state."""
         machines = (cell.soma_bound or self._world.app.only_machine)[:1]
-        for state in _statuses(rule) if machines else ():
+        if not machines:
+            return ""
+        for state in _statuses(rule):
             if state not in machines[0].decl.states:
                 return self._unknown_state_error(state) or (
                     f"`get_status` reads state machine '{machines[0].decl.name}', which has no"
@@ -189,6 +204,7 @@ class StateProperties:
         return ""
 
     def _reads(self, rule: n.DataRule) -> frozenset[str] | None:
+        """Return names that include all slots which a rule reads, or None if it calls a handler."""
         if rule.of_changes:
             return frozenset({change_of(rule.value).slot})
         nodes = list(walk(rule.value))
@@ -200,12 +216,15 @@ class StateProperties:
         return frozenset(names | ({STATES} if called & _OF_STATES else set()))
 
     def _state_properties(self) -> Iterator[StateProperty]:
+        """Yield the properties of state machines that `[verify]` in soma.toml declares."""
         names = {machine.decl.name for machine in self._machines}
         wanted = {key: self._wanted.get(key) for key in DATA_KEYS - names}
         together = wanted.get("together") or {}
         if not isinstance(together, Mapping) or not all(map(named_states, together.values())):
-            mistake = 'write `together = { shipped = "paid" }`, or a list of states for "paid"'
-            yield self._make_property("together", "together", lambda _: "", mistake)
+            definition_error = (
+                'write `together = { shipped = "paid" }`, or a list of states for "paid"'
+            )
+            yield self._make_property("together", "together", lambda _: "", definition_error)
             together = {}
         for state, others in together.items():
             also = named_states(others)
@@ -227,9 +246,14 @@ class StateProperties:
                 "possible", title, self._reachability_test(state), self._unknown_state_error(state)
             )
 
-    def _make_property(self, kind: str, title: str, test: Test, mistake: str) -> StateProperty:
+    def _make_property(
+        self, kind: str, title: str, test: Test, definition_error: str
+    ) -> StateProperty:
+        """Return a property that the key `kind` of `[verify]` in soma.toml declares."""
         location = manifest_line("verify", kind, self._source)
-        return StateProperty(kind, title, test, location, kind == "possible", mistake=mistake)
+        return StateProperty(
+            kind, title, test, location, kind == "possible", definition_error=definition_error
+        )
 
     def _machines_with(self, state: str) -> list[Machine]:
         return [machine for machine in self._machines if state in machine.decl.states]
@@ -238,73 +262,85 @@ class StateProperties:
         """Return an error message for the first of `states` that no machine has, or ""."""
         for state in states:
             if not self._machines_with(state):
-                near = nearest(state, [s for m in self._machines for s in m.decl.states])
+                near = nearest(
+                    state, [known for machine in self._machines for known in machine.decl.states]
+                )
                 hint = f" (did you mean '{near}'?)" if near else ""
                 return f"no machine has the state '{state}'{hint}"
         return ""
 
     def _coexistence_test(self, state: str, others: Sequence[str]) -> Test:
+        """Return the test that an entity in `state` is in one of `others` in their machines."""
         machines = self._machines_with(state)
-        partners = list(dict.fromkeys(m for other in others for m in self._machines_with(other)))
+        partners = list(
+            dict.fromkeys(machine for other in others for machine in self._machines_with(other))
+        )
 
-        def broken(ids: Sequence[str]) -> str:
-            for one in ids:
-                if all(machine.status(one) != state for machine in machines):
+        def find_violation(ids: Sequence[str]) -> str:
+            for entity in ids:
+                if all(machine.status(entity) != state for machine in machines):
                     continue
                 for partner in partners:
-                    if (status := partner.status(one)) not in others:
-                        return f"{one} is '{state}', and its {partner.decl.name} is '{status}'"
+                    if (status := partner.status(entity)) not in others:
+                        return f"{entity} is '{state}', and its {partner.decl.name} is '{status}'"
             return ""
 
-        return broken
+        return find_violation
 
     def _uniqueness_test(self, state: str) -> Test:
+        """Return the test that at most one entity is in `state`."""
         machines = self._machines_with(state)
 
-        def broken(ids: Sequence[str]) -> str:
+        def find_violation(ids: Sequence[str]) -> str:
             for machine in machines:
                 if state == machine.decl.initial:
                     return f"every {machine.decl.name} is '{state}'"
-                there = [one for one in ids if machine.status(one) == state]
-                if len(there) > 1:
-                    return f"{there[0]} and {there[1]} are '{state}'"
+                in_state = [entity for entity in ids if machine.status(entity) == state]
+                if len(in_state) > 1:
+                    return f"{in_state[0]} and {in_state[1]} are '{state}'"
             return ""
 
-        return broken
+        return find_violation
 
     def _once_property(self, edge: str) -> StateProperty:
-        found = TRANSITION.fullmatch(edge)
-        source, target = found.groups() if found else ("*", edge)
-        title = StateRule(ONCE, target, (source,)).name if found else f"{edge} once"
+        """Return the property that no entity takes the transition `edge` twice."""
+        match = TRANSITION.fullmatch(edge)
+        source, target = match.groups() if match else ("*", edge)
+        title = StateRule(ONCE, target, (source,)).name if match else f"{edge} once"
         taken = self._world.taken
         machines = [
             machine
             for machine in self._machines
-            for one in machine.decl.arrows
-            if one.target == target and (one.source in (source, "*") or source == "*")
+            for transition in machine.decl.arrows
+            if transition.target == target and (transition.source in (source, "*") or source == "*")
         ]
         for machine in dict.fromkeys(machines):
             count_transitions(machine, source, target, taken)
 
-        def broken(_: Sequence[str]) -> str:
+        def find_violation(_: Sequence[str]) -> str:
             twice = CURRENT.get().get(taken, f"{source} -> {target}")
             return "" if twice is None else f"{twice.value} enters '{target}' twice"
 
-        mistake = self._unknown_state_error(*(state for state in (source, target) if state != "*"))
-        if found is None:
-            mistake = f"'{edge}' is not a valid transition: expected \"from -> to\""
-        elif not (mistake or machines):
-            mistake = f"no machine has the transition {source} -> {target}"
-        return self._make_property("once", title, broken, mistake)
+        definition_error = self._unknown_state_error(
+            *(state for state in (source, target) if state != "*")
+        )
+        if match is None:
+            definition_error = f"'{edge}' is not a valid transition: expected \"from -> to\""
+        elif not (definition_error or machines):
+            definition_error = f"no machine has the transition {source} -> {target}"
+        return self._make_property("once", title, find_violation, definition_error)
 
     def _reachability_test(self, state: str) -> Test:
+        """Return the test that some entity is in `state`."""
         machines = self._machines_with(state)
 
-        def broken(ids: Sequence[str]) -> str:
-            there = any(machine.status(one) == state for machine in machines for one in ids)
-            return "" if there else "not yet"
+        def find_violation(ids: Sequence[str]) -> str:
+            is_reached = any(
+                machine.status(entity) == state for machine in machines for entity in ids
+            )
+            return "" if is_reached else "not yet"
 
-        return broken
+        return find_violation
 
 
 def count_transitions(machine: Machine, source: str, target: str, taken: TableHandle) -> None:
@@ -313,12 +349,14 @@ def count_transitions(machine: Machine, source: str, target: str, taken: TableHa
     An entity that takes it again is recorded under the transition's own key. Every transition
     counts, including several in one call, and `try` rolls the record back with the transition.
     """
-    at_once, waiting = machine.transition, machine.transition_async
+    at_once = machine.transition
+    waiting = machine.transition_async
     edge = f"{source} -> {target}"
 
     def noted(moved: dict[str, Any]) -> dict[str, Any]:
         if moved["to"] == target and source in (moved["from"], "*"):
-            transaction, key = CURRENT.get(), f"{machine.table.name} {edge} {moved['id']}"
+            transaction = CURRENT.get()
+            key = f"{machine.table.name} {edge} {moved['id']}"
             if transaction.get(taken, key) is not None:
                 transaction.write(taken, edge, TableEntry(moved["id"]))
             transaction.write(taken, key, TableEntry(True))
@@ -344,23 +382,26 @@ def _statuses(rule: n.DataRule) -> Iterator[str]:
 
 
 def rule_test(rule: Callable[[str], Any], per_entity: bool) -> Test:
-    def broken(ids: Sequence[str]) -> str:
-        for one in ids if per_entity else ("",):
+    """Return the test that calls a rule's handler: for each id if `per_entity`, or else once."""
+
+    def find_violation(ids: Sequence[str]) -> str:
+        entities = ids if per_entity else ("",)
+        for entity in entities:
             try:
-                holds = rule(one)
+                holds = rule(entity)
                 if isawaitable(holds):
                     holds = drive(holds, "a rule")
             except FAILURES as error:
-                return f"the rule raises an error{_entity_suffix(one)}: {as_soma_error(error)}"
+                return f"the rule raises an error{_entity_suffix(entity)}: {as_soma_error(error)}"
             if holds is False:
-                return f"the rule is false{_entity_suffix(one)}"
+                return f"the rule is false{_entity_suffix(entity)}"
             if holds is not True:
                 value = "()" if holds is None else text(holds)
-                return f"the rule must return a Bool, but returns {value}{_entity_suffix(one)}"
+                return f"the rule must return a Bool, but returns {value}{_entity_suffix(entity)}"
         return ""
 
-    return broken
+    return find_violation
 
 
-def _entity_suffix(one: str) -> str:
-    return f" for {one}" if one else ""
+def _entity_suffix(entity: str) -> str:
+    return f" for {entity}" if entity else ""

@@ -14,9 +14,9 @@ from .counterexample_report import TracedFinding
 def emitted_tests(findings: Iterable[Finding], source: str) -> dict[str, str]:
     """Return the test sources by file name. `source` is the program's path relative to them."""
     files: dict[str, str] = {}
-    for found in findings:
-        if isinstance(found, TracedFinding) and _is_replayable(found):
-            stem = re.sub(r"[^a-z0-9]+", "_", found.prop.lower()).strip("_")[:80]
+    for finding in findings:
+        if isinstance(finding, TracedFinding) and _is_replayable(finding):
+            stem = re.sub(r"[^a-z0-9]+", "_", finding.prop.lower()).strip("_")[:80]
             name = f"test_data_{stem}"
             while f"{name}.py" in files:
                 name += "_"
@@ -25,12 +25,12 @@ def emitted_tests(findings: Iterable[Finding], source: str) -> dict[str, str]:
                 mark=MARK,
                 source=source,
                 name=name,
-                rule=found.prop,
-                steps=found.trace,
+                rule=finding.prop,
+                steps=finding.trace,
             )
     return files
 
 
-def _is_replayable(found: TracedFinding) -> bool:
+def _is_replayable(finding: TracedFinding) -> bool:
     """Return whether the finding has a trace that violates a property."""
-    return found.status != "pass" and bool(found.prop and found.trace)
+    return finding.status != "pass" and bool(finding.prop and finding.trace)

@@ -14,10 +14,13 @@ from .input_values import ValueHints
 TIME_TYPES = ("Date", "DateTime")
 EARLIER = 0.15
 """The probability of a time before the one that it is derived from."""
-_MINUTE, _HOUR, _DAY = 60_000, 3_600_000, 86_400_000
+_MINUTE = 60_000
+_HOUR = 3_600_000
+_DAY = 86_400_000
 
 
 def is_time(value: object) -> bool:
+    """Return whether a value is a Date or DateTime, which are strings."""
     return (
         type(value) is str
         and value[4:5] == "-"
@@ -43,13 +46,26 @@ class RelatedTimes:
         self, type_name: str, now: int, arguments: Sequence[object], stored: Sequence[object]
     ) -> str | None:
         """Return a time for the next argument, or None if it would be out of range."""
-        rng, own = self._rng, list(filter(is_time, arguments))
-        groups: list[Sequence[object]] = [own[-1:], own[-1:], own, stored, self._literals, [now]]
+        rng = self._rng
+        time_arguments = list(filter(is_time, arguments))
+        # The previous argument is the likeliest base, as for the end of a period.
+        groups: list[Sequence[object]] = [
+            time_arguments[-1:],
+            time_arguments[-1:],
+            time_arguments,
+            stored,
+            self._literals,
+            [now],
+        ]
         base = rng.choice(rng.choice([group for group in groups if group]))
         unit = _DAY if type_name == "Date" else rng.choice((_MINUTE, _HOUR, _DAY))
         given = [number for number in arguments if type(number) is int]
-        distances = [[unit * x for x in some] for some in ((0, 1), self._numbers, given)]
-        distance = rng.choice(rng.choice([x for x in (*distances, self._durations) if x]))
+        distances = [
+            [unit * count for count in counts] for counts in ((0, 1), self._numbers, given)
+        ]
+        distance = rng.choice(
+            rng.choice([group for group in (*distances, self._durations) if group])
+        )
         distance += unit * rng.choice((0, 0, 0, 1, -1))
         moment = time_between(0, base) + (-distance if rng.random() < EARLIER else distance)
         try:

@@ -11,12 +11,12 @@ from ..load import load
 from ..manifest import Manifest, load_manifest
 from ..verify.data_rules import with_rules
 from .explorer import ProgramExplorer
-from .liveness_search import Target, liveness_search
-from .replicas import NODES as NAMES
-from .search_schedule import FAULTS, NODES
+from .liveness_search import LivenessTarget, liveness_search
+from .replicas import NODE_NAMES
+from .search_schedule import FAULTS, TWO_NODES
 from .trace_step import current_title
 
-_ON_NODES = re.compile(rf" on ({'|'.join(NAMES)})(, [^()]*)?$")
+_ON_NODES = re.compile(rf" on ({'|'.join(NODE_NAMES)})(, [^()]*)?$")
 
 
 def broken_after(source: Path, prop: str, steps: Sequence[str]) -> str:
@@ -31,10 +31,10 @@ def broken_after(source: Path, prop: str, steps: Sequence[str]) -> str:
     program, manifest = _loaded(source)
     program, _ = with_rules(program, manifest)
     explorer = ProgramExplorer(program, manifest)
-    wanted = next((one for one in explorer.props.all if one.name == prop), None)
+    wanted = next((candidate for candidate in explorer.props.all if candidate.name == prop), None)
     if wanted is None:
         raise ValueError(f"{source} has no such property: {prop}")
-    environment = NODES if any(map(_ON_NODES.search, steps)) else FAULTS
+    environment = TWO_NODES if any(map(_ON_NODES.search, steps)) else FAULTS
     try:
         with explorer.model(environment, [wanted]) as model:
             return model.replay(model.props[0], map(current_title, steps))
@@ -58,7 +58,9 @@ def stuck_after(
     ValueError if the program cannot be loaded, or lacks the machine.
     """
     with liveness_search(*_loaded(source), *machine.rsplit(".", 1)) as search:
-        return search.replay(Target(goals, start, [state], loops=not state), steps, is_final)
+        return search.replay(
+            LivenessTarget(goals, start, [state], loops=not state), steps, is_final
+        )
 
 
 def _loaded(source: Path) -> tuple[Program, Manifest]:

@@ -38,7 +38,7 @@ from .actions import VIA
 from .drawn_settings import DrawnSettings
 from .external_stubs import ReplayStubs
 from .replay_plan import PlannedStep, Rows
-from .stepped_jobs import SteppedJobs
+from .stepped_jobs import ClaimResult, Delayed, SteppedJobs
 from .timer_actions import job_description
 from .trace_step import JOB, NO_RESPONSE, RESUMED, TraceEvent
 from .work_log import TimerRun
@@ -68,13 +68,16 @@ class ReplayNode:
         prepare: Callable[[App], None],
         depends_on_time: bool,
     ) -> None:
-        self._spec, self._stubs, self._folder, self._prepare = spec, stubs, folder, prepare
+        self._spec = spec
+        self._stubs = stubs
+        self._folder = folder
+        self._prepare = prepare
         self._depends_on_time = depends_on_time
         self._resources = ExitStack()
         self._interrupted: tuple[Cell, Steps] | None = None
 
     async def start(self, runs_hook: bool = True) -> None:
-        """Start the node, or restart it."""
+        """Start the node, or restart it. The start hook runs only with `runs_hook`."""
         self.close()
         engine = StandaloneEngine(self._folder, clock=self._stubs.wall)
         engine.notify = _ignore
@@ -86,7 +89,7 @@ class ReplayNode:
         self._prepare(app)
         self._timers = schedule_of(app, _ignore).timers if app.has_timers else []
         self.tables = {table.name: table for table in engine.tables}
-        self._served: list[TimerInfo] = []
+        self._timers_run: list[TimerInfo] = []
         await engine.load()
         await (await check_schema_once(app, _ignore)).build_indexes()
         self.jobs = SteppedJobs(app)
@@ -99,7 +102,7 @@ class ReplayNode:
         self._resources.close()
 
     async def take(self, step: PlannedStep) -> None:
-        """Take a step. Raises Divergence."""
+        """Take a planned step: its timers and job, then its call or restart. Raises Divergence."""
         event = step.event
         self._stubs.begin_step(event.script, step.generated)
         for run in step.work:
@@ -125,7 +128,7 @@ class ReplayNode:
             if ref in dict(self.jobs.pending()) and await self._may_start(ref):
                 await self.jobs.attempt(ref)
         for timer in self._timers:
-            if timer.stay or timer.info.kind == "every" or timer.info not in self._served:
+            if timer.stay or timer.info.kind == "every" or timer.info not in self._timers_run:
                 await apply_decision(self.app, timer, RUN, _ignore)
 
     async def receive(self, rows: Rows) -> None:
@@ -135,7 +138,7 @@ class ReplayNode:
             CURRENT.get().unchecked = True
             for (name, key), row in rows.items():
                 if name in self.tables:  # the others exist only in the search
-                    entry = row and TableEntry(row.value, row.written, row.expires)
+                    entry = None if row is None else TableEntry(row.value, row.written, row.expires)
                     CURRENT.get().write(self.tables[name], key, entry)
 
         if rows:
@@ -144,11 +147,15 @@ class ReplayNode:
     # --- Calls and timers -------------------------------------------------------------------------
 
     async def _call(self, step: PlannedStep) -> None:
-        event, cell = step.event, self.app.cells[step.event.cell]
-        info, given = cell.soma_handlers[event.handler], iter(event.args)
+        """Make a client's call. Raise Divergence unless it fails or succeeds as predicted."""
+        event = step.event
+        cell = self.app.cells[step.event.cell]
+        info = cell.soma_handlers[event.handler]
+        given = iter(event.args)
         request = request_value(VIA, {"method": "POST", **fields_of(step.caller)})
         args = [request if name in info.requests else next(given) for name in info.params]
-        caller, error = SYSTEM if info.runs_as == "system" else step.caller, None
+        caller = SYSTEM if info.runs_as == "system" else step.caller
+        error = None
         with (
             self._interrupting(cell, info.method, event),
             call_scope(cell.soma_path, info.name, VIA, caller),
@@ -161,11 +168,12 @@ class ReplayNode:
             raise Divergence(f"`{event.short}` {f'fails ({error})' if error else 'succeeds'}")
 
     async def _run_timer(self, run: TimerRun, event: TraceEvent) -> None:
+        """Run an `every` or `after` block, or one entity's state timeout, at the planned time."""
         cell = self.app.cells[run.cell]
         info = cell.soma_timers[run.index]
         timer = next(timer for timer in self._timers if timer.info is info)
         self._stubs.advance(run.time)
-        self._served.append(info)
+        self._timers_run.append(info)
         with self._interrupting(cell, info.method, event):
             if timer.stay is None:
                 await apply_decision(self.app, timer, RUN, _ignore)
@@ -189,9 +197,13 @@ class ReplayNode:
     # --- Jobs -------------------------------------------------------------------------------------
 
     async def _run_job(self, expected: Job, step: PlannedStep) -> None:
-        """Run one stage of a job. The search has run only its last attempt."""
+        """Run one stage of a job: its first attempt and, if that is retried, its last.
+
+        The search has run only the last attempt.
+        """
         outcomes = [draw.value for draw in step.event.draws if draw.kind == JOB]
-        is_lost, was_interrupted = NO_RESPONSE in outcomes, False in outcomes
+        is_lost = NO_RESPONSE in outcomes
+        was_interrupted = False in outcomes
         ref, job = await self._claim(job_description(self.app, expected), was_interrupted)
         self._stubs.begin_step(step.event.script, step.generated)
         await self._attempt(ref, job, step.event, is_lost)
@@ -205,8 +217,9 @@ class ReplayNode:
             await self._attempt(ref, job, step.event, is_lost)
 
     async def _claim(self, description: str, was_interrupted: bool) -> tuple[JobRef, Job]:
+        """Claim a pending job with this description. Raises Divergence if none may start."""
         jobs = self.jobs.pending()
-        alike = [x for x in jobs if job_description(self.app, x[1]) == description]
+        alike = [(ref, job) for ref, job in jobs if job_description(self.app, job) == description]
         for ref, job in alike:
             is_early = self._depends_on_time and job.due > self._stubs.wall() and not job.tried
             if was_interrupted and not is_early:  # the node of an earlier attempt has stopped
@@ -219,15 +232,21 @@ class ReplayNode:
         raise Divergence(f"a node cannot take the step `{description}`: {reason}")
 
     async def _may_start(self, ref: JobRef) -> bool:
-        while not isinstance(verdict := await self.jobs.claim(ref), bool):
-            if isinstance(verdict, int):  # a rate limit only delays a job
-                self._stubs.advance(verdict)
-            elif not await self._fails_once(verdict):
+        """Claim a job, and return whether that is possible after any wait or overtaking."""
+        while True:
+            result = await self.jobs.claim(ref)
+            if isinstance(result, ClaimResult):
+                return result is ClaimResult.CLAIMED
+            if isinstance(result, Delayed):
+                self._stubs.advance(result.until)
+            elif not await self._fails_once(result.ahead):
                 return False
-        return verdict
 
     async def _fails_once(self, ref: JobRef) -> bool:
-        """Try to make the first attempt of a job fail, so that later jobs overtake its retry."""
+        """Make the first attempt of a job fail, so that later jobs overtake its retry.
+
+        Return whether that has worked.
+        """
         job = dict(self.jobs.pending()).get(ref)
         if job is None or job.tried or not await self._may_start(ref):
             return False
@@ -237,19 +256,25 @@ class ReplayNode:
         return retry is not None and retry.stage == job.stage and retry.tried > 0
 
     async def _attempt(self, ref: JobRef, job: Job, event: TraceEvent, is_lost: bool) -> None:
+        """Run an attempt of a claimed job. With `is_lost`, it runs but its response is lost."""
+
         def lose_response(_: object) -> dict[str, str]:
             begin_effect()
             return {"error": NO_RESPONSE}
 
         with ExitStack() as changes:
             if handler := find_handler(self.app, job, job.runs):
-                cell, method = handler[1].__self__, handler[0].method  # type: ignore[attr-defined]
+                info, body = handler
+                cell = body.__self__  # type: ignore[attr-defined]
+                method = info.method
                 changes.enter_context(self._interrupting(cell, method, event))
                 if is_lost:
                     changes.enter_context(_changing_result(cell, method, lose_response))
             await self.jobs.attempt(ref)
 
     async def _replace(self, ref: JobRef, job: Job) -> None:
+        """Overwrite the stored row of a job."""
+
         def write() -> None:
             CURRENT.get().write(*ref, job_entry(ref.key, job))
 

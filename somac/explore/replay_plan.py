@@ -48,15 +48,19 @@ class Plan(NamedTuple):
 
 def plan_of(model: NodeModel, trace: Iterable[TraceEvent]) -> Plan:
     """Return the plan for a trace. A step that is not enabled is left out."""
-    world, nodes, state = model.world, range(len(model.nodes)), model.start
-    start, steps = _start(model), []
+    world = model.world
+    nodes = range(len(model.nodes))
+    state = model.start
+    start = _start(model)
+    steps = []
     for event in trace:
         world.work_log = work = list[Work]()
         step = model.repeat(state, event)
         world.work_log = None
         if step is None:
             continue
-        generated, is_rejected = tuple(world.stubs.generated), step.error is not None
+        generated = tuple(world.stubs.generated)
+        is_rejected = step.error is not None
         world.load_state(model.facts(step.state, step.node))
         planned = PlannedStep(step.event, world.now, generated, tuple(work), is_rejected)
         received = [_received(model, state, step, node) for node in nodes]
@@ -69,13 +73,17 @@ def plan_of(model: NodeModel, trace: Iterable[TraceEvent]) -> Plan:
 
 def plan_of_calls(model: NodeModel, access: AccessModel, calls: Iterable[Call]) -> Plan:
     """Return the plan for calls whose callers the search for policy faults has chosen."""
-    world, state = model.world, model.start
-    start, steps = _start(model), []
+    world = model.world
+    state = model.start
+    start = _start(model)
+    steps = []
     for call in calls:
         world.work_log = work = list[Work]()
         step = access.step(state, call)
-        world.work_log, state = None, step.after
-        generated, is_rejected = tuple(world.stubs.generated), step.error is not None
+        world.work_log = None
+        state = step.after
+        generated = tuple(world.stubs.generated)
+        is_rejected = step.error is not None
         world.load_state(state)
         planned = PlannedStep(call.event, world.now, generated, tuple(work), is_rejected)
         steps.append(planned._replace(caller=call.caller))
@@ -83,8 +91,12 @@ def plan_of_calls(model: NodeModel, access: AccessModel, calls: Iterable[Call]) 
 
 
 def _start(model: NodeModel) -> PlannedStep:
-    """One node runs its start hook. Several nodes receive the rows on which they have agreed."""
-    world, nodes = model.world, range(len(model.nodes))
+    """Return the first step of a plan.
+
+    One node runs its start hook. Several nodes instead receive the rows on which they have agreed.
+    """
+    world = model.world
+    nodes = range(len(model.nodes))
     model.actions.start()
     rows = partial(_difference, world, frozenset())
     received = [rows(model.facts(model.start, node)) for node in nodes if len(nodes) > 1]
@@ -92,6 +104,7 @@ def _start(model: NodeModel) -> PlannedStep:
 
 
 def _caller(event: TraceEvent) -> Identity | None:
+    """Return the identity of the user who makes a call, or None if there is none."""
     claims = event.claims if isinstance(event.claims, dict) else None
     return Identity(event.user, event.roles, claims) if event.user else None
 
@@ -105,6 +118,7 @@ def _received(model: NodeModel, before: object, step: Step, node: int) -> Rows:
 
 
 def _difference(world: ModelWorld, before: State, after: State) -> Rows:
+    """Return the writes that turn the state `before` into `after`."""
     rows: Rows = {}
     for number in (*sorted(before - after), *sorted(after - before)):
         table, key, entry = world.facts[number]

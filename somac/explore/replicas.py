@@ -3,6 +3,9 @@
 Each node runs handlers on its local state. Its writes reach the other node later, and conflicts are
 resolved by the merge functions that real nodes use. The memory of `strong` cells is always
 identical on both nodes.
+
+A state of the model has each node's facts and the batches in flight to it. A step runs an action on
+one node, or delivers one batch: in order under `causal`, and in any order under `eventual`.
 """
 
 from __future__ import annotations
@@ -12,8 +15,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from somart.core.protocols.conflict_resolution import HlcTimestamp, tick
-from somart.core.protocols.key_versions import ABSENT, NEVER, Version, increment, merge
-from somart.core.protocols.key_versions import KeyState as Kept
+from somart.core.protocols.key_versions import ABSENT, NEVER, KeyState, Version, increment, merge
 from somart.core.storage.rows import IncrementEntry, TableEntry
 from somart.core.txn.entity_state_machine import SINCE
 
@@ -28,8 +30,10 @@ if TYPE_CHECKING:
     from somart.core.txn.cell import Cell
     from somart.core.txn.program import ProgramSpec
 
-NODES = ("n1", "n2")
-_DELIVERIES = tuple(f"{one} {DELIVERY} {other}" for one, other in (NODES, NODES[::-1]))
+NODE_NAMES = ("n1", "n2")
+_DELIVERIES = tuple(
+    f"{receiver} {DELIVERY} {sender}" for receiver, sender in (NODE_NAMES, NODE_NAMES[::-1])
+)
 RECORDS_MAX = 1_000_000
 """Maximum log records per call. Records are numbered by timestamp, then by position in the call."""
 ID_BLOCK = 64
@@ -63,16 +67,16 @@ class ClusterState(NamedTuple):
     """The state of both nodes and the batches in flight to each."""
 
     nodes: tuple[ReplicaState, ReplicaState]
-    coming: tuple[tuple[Batch, ...], tuple[Batch, ...]]
+    in_flight: tuple[tuple[Batch, ...], tuple[Batch, ...]]
 
 
 def merged_tables(spec: ProgramSpec) -> frozenset[str]:
     """Return the names of the tables that replicas merge."""
-    found = set()
+    names = set()
     for cell in spec.all_cells:
         if cell.soma_scale is not None and cell.soma_scale.consistency in _WEAK:
-            found |= set(_replicated_tables(cell))
-    return frozenset(found)
+            names |= set(_replicated_tables(cell))
+    return frozenset(names)
 
 
 def nodes_differ(spec: ProgramSpec) -> bool:
@@ -81,11 +85,12 @@ def nodes_differ(spec: ProgramSpec) -> bool:
     if not any(cell.soma_scale is not None and cell.soma_scale.replicas > 1 for cell in cells):
         return bool(merged_tables(spec))
     slots = any(not slot.shared for cell in cells for slot in cell.soma_slots.values())
-    machines = any(not one.shared for cell in cells for one in cell.soma_machines.values())
+    machines = any(not machine.shared for cell in cells for machine in cell.soma_machines.values())
     return slots or machines or bool(merged_tables(spec))
 
 
 def _replicated_tables(cell: type[Cell]) -> Iterator[str]:
+    """Yield the names of the tables of a cell's shared slots and state machines."""
     for slot in cell.soma_slots.values():
         if slot.shared:
             yield f"{cell.soma_path}.{slot.name}"
@@ -99,7 +104,7 @@ def _replicated_tables(cell: type[Cell]) -> Iterator[str]:
 class ReplicaModel(NodeModel):
     """Two nodes. They may be partitioned for any time, so each runs the timers of its side."""
 
-    nodes = NODES
+    nodes = NODE_NAMES
     start: ClusterState
 
     def __init__(self, actions: ActionGenerator, props: Sequence[StateProperty]) -> None:
@@ -109,32 +114,39 @@ class ReplicaModel(NodeModel):
         scales = [cell.soma_scale for cell in spec.all_cells if cell.soma_scale is not None]
         self._in_order = all(scale.consistency != "eventual" for scale in scales)
         strong = [cell for cell in spec.all_cells if _is_strong(cell)]
-        self._everywhere = {name for cell in strong for name in _replicated_tables(cell)}
-        self._everywhere |= {f"{cell.soma_path}.#next_id" for cell in strong}
-        self._everywhere |= {world.taken.name, world.names.name}
+        self._synchronous = {name for cell in strong for name in _replicated_tables(cell)}
+        """The tables whose writes reach both nodes at once."""
+        self._synchronous |= {f"{cell.soma_path}.#next_id" for cell in strong}
+        self._synchronous |= {world.taken.name, world.names.name}
         self._versions: dict[str, Version] = {}
         super().__init__(actions, props)
 
     def _started(self) -> ClusterState:
         """Start the first node, then let the second one join and start."""
-        world, hook = self.world, self.actions.hook
-        weak = (c for c in world.app.spec.all_cells if c.soma_scale and not _is_strong(c))
+        world = self.world
+        hook = self.actions.start_hook
+        weak = (
+            cell for cell in world.app.spec.all_cells if cell.soma_scale and not _is_strong(cell)
+        )
         names = {f"{cell.soma_path}.#next_id" for cell in weak}
         counters = (table for table in world.tables if table.name in names)
-        later = frozenset(world.number(one, "next_id", TableEntry(ID_BLOCK)) for one in counters)
+        # The second node takes its ids from the next block.
+        second_counters = frozenset(
+            world.intern(table, "next_id", TableEntry(ID_BLOCK)) for table in counters
+        )
         first = ReplicaState(frozenset(), frozenset(), 0)
-        state = ClusterState((first, first._replace(facts=later)), ((), ()))
+        state = ClusterState((first, first._replace(facts=second_counters)), ((), ()))
         if hook is not None:
-            start = Action(TraceEvent(), lambda look: world.run(hook, (), look))
-            for at in range(len(NODES)):
-                state, _ = self.converge(self.step(state, at, start).state)
+            start = Action(TraceEvent(), lambda inspect: world.run(hook, (), inspect))
+            for node in range(len(NODE_NAMES)):
+                state, _ = self.converge(self.step(state, node, start).state)
         return state
 
     def facts(self, state: ClusterState, node: int) -> State:
         return state.nodes[node].facts
 
     def located(self, event: TraceEvent, node: int) -> TraceEvent:
-        return event if event.wait else replace(event, node=NODES[node])
+        return event if event.wait else replace(event, node=NODE_NAMES[node])
 
     def _may_be_skipped(self, title: str) -> bool:
         return title in _DELIVERIES
@@ -142,44 +154,54 @@ class ReplicaModel(NodeModel):
     def events(self, state: ClusterState, node: int) -> list[Action]:
         """Return a node's jobs, timers and deliveries. The first node leads `strong` cells."""
         self.world.load_state(state.nodes[node].facts)
-        found = list(self.actions.times.all(lambda cell: node == 0 or not _is_strong(cell)))
-        waits = [action for action in found if action.happening.wait]
-        others = [action for action in found if not action.happening.wait]
-        # Only the shortest wait skips no timer.
-        return [*others, *waits[: node == 0], *self.deliveries(state, node)]
+        actions = list(self.actions.times.all(lambda cell: node == 0 or not _is_strong(cell)))
+        waits = [action for action in actions if action.event.wait]
+        others = [action for action in actions if not action.event.wait]
+        # Time passes on both nodes at once, so only the first offers a wait: the shortest, since
+        # only that skips no timer.
+        first_wait = waits[:1] if node == 0 else []
+        return [*others, *first_wait, *self.deliveries(state, node)]
 
     def deliveries(self, state: ClusterState, node: int) -> list[Action]:
-        count = len(state.coming[node])
-        numbers = range(min(1, count) if self._in_order else count)
-        return [Action(TraceEvent(_DELIVERIES[node], args=(at,)), _undefined) for at in numbers]
+        """Return an action for each batch that `node` may receive next, oldest first."""
+        count = len(state.in_flight[node])
+        if self._in_order:
+            count = min(count, 1)
+        return [
+            Action(TraceEvent(_DELIVERIES[node], args=(index,)), _undefined)
+            for index in range(count)
+        ]
 
     def converge(self, state: ClusterState) -> tuple[ClusterState, Trace]:
         """Deliver all writes in order, and return the state and the steps."""
         events = []
-        for at in range(len(NODES)):
-            while pending := self.deliveries(state, at):
-                state, event, _, _ = self.step(state, at, pending[0])
+        for node in range(len(NODE_NAMES)):
+            while pending := self.deliveries(state, node):
+                state, event, _, _ = self.step(state, node, pending[0])
                 events.append(event)
         return state, tuple(events)
 
     def decided(self, state: ClusterState, node: int = 0) -> Decided:
-        found: dict[str, tuple[StateProperty, str]] = {}
-        for at in (node, 1 - node):
-            for prop, why in super().decided(state.nodes[at].facts):
-                found.setdefault(prop.name, (prop, f"{why} on {NODES[at]}"))
-        return list(found.values())
+        """Return the properties that either node decides. The reasons of `node` come first."""
+        decided: dict[str, tuple[StateProperty, str]] = {}
+        for index in (node, 1 - node):
+            for prop, reason in super().decided(state.nodes[index].facts):
+                decided.setdefault(prop.name, (prop, f"{reason} on {NODE_NAMES[index]}"))
+        return list(decided.values())
 
     def step(self, state: ClusterState, node: int, action: Action, script: Script = ()) -> Step:
-        world, event = self.world, action.happening
+        """Take an action on a node: a wait of both nodes, a delivery, or a local transaction."""
+        world = self.world
+        event = action.event
         world.meter.work += STEP_COST
         world.stubs.begin()
         if event.wait:
             return Step(self._advance_time(state, event.wait), event)
         if event.description in _DELIVERIES:
             number: Any = event.args[0]
-            world.stubs.passed.clear()
+            world.stubs.covered_blocks.clear()
             return Step(
-                self._deliver_write(state, node, number), self.located(event, node), None, node
+                self._deliver_batch(state, node, number), self.located(event, node), None, node
             )
         world.load_state(state.nodes[node].facts)
         outcome = world.perform(action, script)
@@ -187,43 +209,46 @@ class ReplicaModel(NodeModel):
             state = self._replicate(state, node, outcome.state)
         return Step(state, self.located(world.event_of(action), node), outcome.error, node)
 
-    def _replicate(self, joint: ClusterState, at: int, facts: State) -> ClusterState:
-        """Return the state in which the node has `facts`, and its last writes are under way."""
-        world, node = self.world, joint.nodes[at]
-        stamp = tick(HlcTimestamp(0, node.clock, ""), 0, NODES[at])
+    def _replicate(self, cluster: ClusterState, index: int, facts: State) -> ClusterState:
+        """Return the state in which node `index` has `facts`, and its last writes are in flight."""
+        world = self.world
+        node = cluster.nodes[index]
+        stamp = tick(HlcTimestamp(0, node.clock, ""), 0, NODE_NAMES[index])
         versions = dict(node.versions)
         batch: list[ReplicaWrite] = []
-        everywhere: list[tuple[Location, int | None]] = []
-        for written, entry in world.written:
-            location = written
-            if location[0].name in self.merged:
-                if location[0].log and entry is not None:
-                    facts -= {world.number(*location, entry)}
-                    location = (location[0], (stamp.logical * 2 + at) * RECORDS_MAX + len(batch))
-                    facts |= {world.number(*location, entry)}
-                write = self._versioned_write(location, entry, versions, stamp, NODES[at])
+        synchronous_writes: list[tuple[Location, int | None]] = []
+        for location, entry in world.written:
+            table, _ = location
+            if table.name in self.merged:
+                # Both nodes number their log records alike, so give each record a unique key.
+                if table.log and entry is not None:
+                    facts -= {world.intern(*location, entry)}
+                    location = (table, (stamp.logical * 2 + index) * RECORDS_MAX + len(batch))
+                    facts |= {world.intern(*location, entry)}
+                write = self._versioned_write(location, entry, versions, stamp, NODE_NAMES[index])
                 versions[location] = write.version
                 batch.append(write)
-            elif location[0].name in self._everywhere:
-                new = None if entry is None else world.number(*location, entry)
-                everywhere.append((location, new))
+            elif table.name in self._synchronous:
+                new = None if entry is None else world.intern(*location, entry)
+                synchronous_writes.append((location, new))
         mine = ReplicaState(facts, frozenset(versions.items()), stamp.logical)
-        other = joint.nodes[1 - at]
-        if everywhere:
-            other = other._replace(facts=self._put(other.facts, everywhere))
-        coming = list(joint.coming)
+        other = cluster.nodes[1 - index]
+        if synchronous_writes:
+            other = other._replace(facts=self._with_changes(other.facts, synchronous_writes))
+        in_flight = list(cluster.in_flight)
         if batch:
-            coming[1 - at] = (*coming[1 - at], tuple(batch))
-        return self._cluster_state(at, mine, other, coming)
+            in_flight[1 - index] = (*in_flight[1 - index], tuple(batch))
+        return self._cluster_state(index, mine, other, in_flight)
 
-    def _advance_time(self, joint: ClusterState, span: int) -> ClusterState:
+    def _advance_time(self, cluster: ClusterState, span: int) -> ClusterState:
         """Advance time equally on both nodes, so that new writes are ordered after all others."""
-        world, nodes = self.world, []
-        clock = max(node.clock for node in joint.nodes)
-        for node in joint.nodes:
+        world = self.world
+        nodes = []
+        clock = max(node.clock for node in cluster.nodes)
+        for node in cluster.nodes:
             world.load_state(node.facts)
-            nodes.append(node._replace(facts=world.at(world.now + span), clock=clock))
-        return joint._replace(nodes=(nodes[0], nodes[1]))
+            nodes.append(node._replace(facts=world.state_at(world.now + span), clock=clock))
+        return cluster._replace(nodes=(nodes[0], nodes[1]))
 
     def _versioned_write(
         self,
@@ -236,101 +261,116 @@ class ReplicaModel(NodeModel):
         """Return a write with the version that a cluster node would assign to it."""
         world = self.world
         if isinstance(entry, IncrementEntry):
-            held = versions.get(location)
+            version_name = versions.get(location)
             before = world.entry(location)
             value = ABSENT if before is None else before.value
-            retained = NEVER if held is None else Kept(self._versions[held], value)
-            summed = increment(retained, node, entry.amount, entry.default)
-            return ReplicaWrite(
-                location, self._version_name(summed.version), world.number(*location, entry)
+            current = (
+                NEVER if version_name is None else KeyState(self._versions[version_name], value)
             )
-        fact = None if entry is None else world.number(*location, entry)
+            summed = increment(current, node, entry.amount, entry.default)
+            return ReplicaWrite(
+                location, self._version_name(summed.version), world.intern(*location, entry)
+            )
+        fact = None if entry is None else world.intern(*location, entry)
         return ReplicaWrite(location, self._version_name(Version(stamp)), fact)
 
-    def _deliver_write(self, joint: ClusterState, at: int, number: int) -> ClusterState:
-        """Deliver batch `number` to node `at` and merge it into that node's state."""
-        world, node = self.world, joint.nodes[at]
-        batch = joint.coming[at][number]
+    def _deliver_batch(self, cluster: ClusterState, index: int, number: int) -> ClusterState:
+        """Deliver batch `number` to node `index`, and merge it into that node's state."""
+        world = self.world
+        node = cluster.nodes[index]
+        batch = cluster.in_flight[index][number]
         world.load_state(node.facts)
-        versions, clock = dict(node.versions), node.clock
+        versions = dict(node.versions)
+        clock = node.clock
         changes: list[tuple[Location, int | None]] = []
         for location, version, fact in batch:
-            held, entry = versions.get(location), world.entry(location)
+            own_version = versions.get(location)
+            entry = world.entry(location)
             mine = NEVER
-            if held is not None:
-                mine = Kept(self._versions[held], ABSENT if entry is None else entry.value)
+            if own_version is not None:
+                mine = KeyState(
+                    self._versions[own_version], ABSENT if entry is None else entry.value
+                )
             value = ABSENT if fact is None else world.facts[fact].entry.value
-            theirs = Kept(self._versions[version], value)
+            theirs = KeyState(self._versions[version], value)
             merged = merge(mine, theirs)
             versions[location] = self._version_name(merged.version)
             clock = max(clock, theirs.stamp.logical)
-            gone = merged.value is ABSENT
+            is_deleted = merged.value is ABSENT
             changes.append(
-                (location, None if gone else world.number(*location, TableEntry(merged.value)))
+                (
+                    location,
+                    None if is_deleted else world.intern(*location, TableEntry(merged.value)),
+                )
             )
-        facts = self._put(node.facts, changes) | world.violations_of(changes)
-        coming = list(joint.coming)
-        coming[at] = coming[at][:number] + coming[at][number + 1 :]
+        facts = self._with_changes(node.facts, changes) | world.violations_of(changes)
+        in_flight = list(cluster.in_flight)
+        in_flight[index] = in_flight[index][:number] + in_flight[index][number + 1 :]
         mine_after = ReplicaState(facts, frozenset(versions.items()), clock)
-        return self._cluster_state(at, mine_after, joint.nodes[1 - at], coming)
+        return self._cluster_state(index, mine_after, cluster.nodes[1 - index], in_flight)
 
-    def _put(self, facts: State, changes: Sequence[tuple[Location, int | None]]) -> State:
+    def _with_changes(self, facts: State, changes: Sequence[tuple[Location, int | None]]) -> State:
+        """Return `facts` with each changed location replaced or deleted."""
         locations = {location for location, _ in changes}
-        retained = [one for one in facts if self.world.facts[one][:2] not in locations]
+        retained = [number for number in facts if self.world.facts[number][:2] not in locations]
         return frozenset([*retained, *(fact for _, fact in changes if fact is not None)])
 
     def _version_name(self, version: Version) -> str:
+        """Return a hashable name for a version, under which `_versions` has it."""
         name = repr(version)
         self._versions.setdefault(name, version)
         return name
 
     @staticmethod
     def _cluster_state(
-        at: int, mine: ReplicaState, other: ReplicaState, coming: Sequence[tuple[Batch, ...]]
+        index: int, mine: ReplicaState, other: ReplicaState, in_flight: Sequence[tuple[Batch, ...]]
     ) -> ClusterState:
-        nodes = (mine, other) if at == 0 else (other, mine)
-        return ClusterState(nodes, (coming[0], coming[1]))
+        """Return the cluster in which node `index` is in state `mine`, and its peer in `other`."""
+        nodes = (mine, other) if index == 0 else (other, mine)
+        return ClusterState(nodes, (in_flight[0], in_flight[1]))
 
 
 def search_replicas(model: ReplicaModel, budget: SearchBudget) -> SearchResult:
     """Search two nodes breadth-first until the budget is exhausted or no property is undecided."""
-    meter, actions = model.world.meter, model.actions
-    found, end = SearchResult(ids=actions.usual, sampled=actions.sampled), meter.seconds()
-    end += budget.seconds
+    meter = model.world.meter
+    actions = model.actions
+    result = SearchResult(ids=actions.default_ids, sampled=actions.sampled)
+    end = meter.seconds() + budget.seconds
     traces: dict[ClusterState, Trace] = {model.start: ()}
     level = [model.start]
-    while level and model.props and found.depth < budget.depth:
-        after: list[ClusterState] = []
+    while level and model.props and result.depth < budget.depth:
+        next_level: list[ClusterState] = []
         for state in level:
             for step in _successors(model, state):
-                found.calls += 1
-                found.guessed |= bool(step.event.draws)
+                result.calls += 1
+                result.has_draws |= bool(step.event.draws)
                 if step.state not in traces:
                     trace = traces[step.state] = (*traces[state], step.event)
-                    after.append(step.state)
-                    for prop, why in model.decided(step.state, step.node):
+                    next_level.append(step.state)
+                    for prop, reason in model.decided(step.state, step.node):
                         model.props.remove(prop)
-                        found.broken.append(Violation(prop, why, trace))
+                        result.violations.append(Violation(prop, reason, trace))
             continues = (
-                budget.pace.continues(len(traces), found.depth) and len(traces) <= budget.states
+                budget.monitor.continues(len(traces), result.depth) and len(traces) <= budget.states
             )
             if meter.seconds() > end or not model.props or not continues:
-                return found
-        found.depth += 1
-        found.sampled |= found.guessed or not actions.complete
-        level = after
-        found.states = len(traces)
-    found.whole = not level and actions.complete
-    return found
+                return result
+        result.depth += 1
+        result.sampled |= result.has_draws or not actions.complete
+        level = next_level
+        result.states = len(traces)
+    result.is_complete = not level and actions.complete
+    return result
 
 
 def _successors(model: ReplicaModel, state: ClusterState) -> Iterator[Step]:
+    """Yield the steps of both nodes, except calls that are memoized as having no effect."""
     world = model.world
-    for at, node in enumerate(state.nodes):
-        for action in [*model.actions.calls(node.facts), *model.events(state, at)]:
+    for index, node in enumerate(state.nodes):
+        for action in [*model.actions.calls(node.facts), *model.events(state, index)]:
             world.load_state(node.facts)
-            if not (action.memory and world.recall(action.memory) is node.facts):
-                yield from model.outcomes(state, at, action)
+            if not (action.memo and world.memoized_successor(action.memo) is node.facts):
+                yield from model.outcomes(state, index, action)
 
 
 def _is_strong(cell: Cell | type[Cell]) -> bool:

@@ -1,4 +1,9 @@
-"""The results of stubbed servers and Python functions, built from what the program reads."""
+"""The results of stubbed servers and Python functions, built from what the program reads.
+
+If a handler tests `http_get(url).status == "paid"`, the stub responds with `{"status": "paid"}`,
+with other strings in that field, and without it. A flow-insensitive analysis follows responses
+through variables, slots and calls to find such fields.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +33,7 @@ RESPONSES_MAX = 64
 DEPTH_MAX = 5
 """Maximum nesting of fields in a body, and of the handlers that pass it on."""
 
-Path = tuple[str, ...]
+FieldPath = tuple[str, ...]
 """The fields that lead from a body to a value. `_ITEM` stands for an item of a List."""
 _ITEM = "[]"
 _WRAPPERS = {"#response": "body", "#try": "value"}
@@ -51,8 +56,9 @@ class ResponseShape:
 
     def __init__(self, program: Program) -> None:
         self._graph = call_graph(program)
-        self._held: dict[Hashable, set[Path]] = defaultdict(set)
-        self._examples: dict[Path, list[object]] = {}
+        self._flows: dict[Hashable, set[FieldPath]] = defaultdict(set)
+        """The parts of a response that each variable, handler result or slot may hold."""
+        self._examples: dict[FieldPath, list[object]] = {}
         self._analyzed = False
 
     def bodies(self, sent: object) -> list[object]:
@@ -62,43 +68,52 @@ class ResponseShape:
         """
         self._analyze()
         echo = sent if isinstance(sent, dict) else {}
-        inner = {path[:at] for path in self._examples for at in range(len(path))}
+        inner = {path[:index] for path in self._examples for index in range(len(path))}
         leaves = sorted(path for path in self._examples if path and path not in inner)
         domains = [
             self._values(path, echo.get(path[0]) if len(path) == 1 else None) for path in leaves
         ]
-        found: list[object] = []
+        bodies: list[object] = []
         for values in islice(combinations_simplest_first(domains), RESPONSES_MAX):
             body: Any = [] if leaves and leaves[0][0] == _ITEM else echo
             for path, value in zip(leaves, values, strict=True):
                 body = _with(body, path, value)
-            found.append(body)
+            bodies.append(body)
         if not leaves and self._examples.get(()):
-            found = [str(value) for value in self._values((), None) if value is not _MISSING]
-        return found
+            bodies = [str(value) for value in self._values((), None) if value is not _MISSING]
+        return bodies
 
-    def _values(self, path: Path, sent: object) -> list[object]:
+    def _values(self, path: FieldPath, sent: object) -> list[object]:
+        """Return the values to try at `path`.
+
+        First come the request's own (`sent`) and the examples, then their neighbors, and last
+        `_MISSING`, which omits the field.
+        """
         examples = [*([] if sent is None else [sent]), *self._examples[path]]
-        found = [*examples, *(near for one in examples for near in _neighbors(one))]
-        values = list({repr(one): one for one in found or _OF_UNKNOWN_TYPE}.values())
+        candidates = [*examples, *(near for value in examples for near in _neighbors(value))]
+        values = list({repr(value): value for value in candidates or _OF_UNKNOWN_TYPE}.values())
         return [*values, _MISSING]
 
     # --- Data flow, regardless of the order of statements -----------------------------------------
 
     def _analyze(self) -> None:
-        for _ in range(0 if self._analyzed else DEPTH_MAX):
+        """Propagate the parts of responses through the program, once."""
+        if self._analyzed:
+            return
+        for _ in range(DEPTH_MAX):
             for body in self._graph.bodies:
-                self._held[id(body.root), _RESULT] |= self._paths(body, body.root)
+                self._flows[id(body.root), _RESULT] |= self._paths(body, body.root)
+                # The last parameter of a job's callback gets the job's result.
                 if body.name.endswith("_done") and body.params:
                     job = self._graph.resolution.handler(body.cell, body.name.removesuffix("_done"))
-                    result = self._held[id(job.root), _RESULT] if job else set()
-                    self._held[id(body.root), body.params[-1]] |= result
+                    result = self._flows[id(job.root), _RESULT] if job else set()
+                    self._flows[id(body.root), body.params[-1]] |= result
                 for node in self._graph.resolution.nodes(body):
                     self._follow(body, node)
                     self._note_uses(body, node)
         self._analyzed = True
 
-    def _paths(self, body: Body, node: n.Node | None) -> set[Path]:
+    def _paths(self, body: Body, node: n.Node | None) -> set[FieldPath]:
         """Return the parts of a response that `node` may evaluate to."""
         match node:
             case n.Call("http_get" | "http_post", _) | n.PythonCall(pure=False):
@@ -106,9 +121,9 @@ class ResponseShape:
             case n.Call("http_request", _):
                 return {("#response",)}
             case n.Name(name):
-                return self._held[id(body.root), name]
+                return self._flows[id(body.root), name]
             case n.Method(target, "get", _) if self._graph.resolution.slot(body, target):
-                return self._held[target]
+                return self._flows[target]
             case n.Field(target, name) | n.Method(target, "get" | "[]", (n.Str(name), *_)):
                 return _inside(self._paths(body, target), name)
             case n.Method(target, "[]", _) | n.Call("first" | "last" | "nth", (target, *_)):
@@ -119,76 +134,87 @@ class ResponseShape:
                 return self._paths(body, inner)
             case n.Propagate(inner) | n.ExprStmt(inner) | n.Block((*_, inner)):
                 return self._paths(body, inner)
-            case n.Binary("??", one, other) | n.If(_, one, other):
-                return self._paths(body, one) | self._paths(body, other)
+            case n.Binary("??", first, second) | n.If(_, first, second):
+                return self._paths(body, first) | self._paths(body, second)
             case n.Call():
                 callees = (edge.callee.root for edge in self._graph.edges_at(body, node))
-                return {path for root in callees for path in self._held[id(root), _RESULT]}
+                return {path for root in callees for path in self._flows[id(root), _RESULT]}
         return set()
 
     def _follow(self, body: Body, node: n.Node) -> None:
         """Pass the parts of responses on to the variables, slots and parameters that get them."""
-        held, here = self._held, id(body.root)
+        flows = self._flows
+        here = id(body.root)
         match node:
             case n.Let(name, value) | n.Assign(name, _, value):
-                held[here, name] |= self._paths(body, value)
+                flows[here, name] |= self._paths(body, value)
             case n.Return(value):
-                held[here, _RESULT] |= self._paths(body, value)
+                flows[here, _RESULT] |= self._paths(body, value)
             case n.For(name, items) | n.Call(_, (items, n.Lambda(name), *_)):
-                held[here, name] |= _inside(self._paths(body, items), _ITEM)
+                flows[here, name] |= _inside(self._paths(body, items), _ITEM)
             case n.Method(target, "set" | "put", (_, value)):
-                if found := self._graph.resolution.slot(body, target):
-                    held[target] |= (paths := self._paths(body, value))
-                    self._note(paths, *(_BY_TYPE.get(one.name) for one in found[1].type.args[-1:]))
+                if slot := self._graph.resolution.slot(body, target):
+                    paths = self._paths(body, value)
+                    flows[target] |= paths
+                    _, declared = slot
+                    value_types = declared.type.args[-1:]
+                    self._add_example(
+                        paths, *(_BY_TYPE.get(value_type.name) for value_type in value_types)
+                    )
         for edge in self._graph.edges_at(body, node):
             params = edge.callee.handler.params if edge.callee.handler else ()
             for param, arg in zip(params, edge.args, strict=False):
-                held[id(edge.callee.root), param.name] |= (paths := self._paths(body, arg))
-                self._note(paths, _BY_TYPE.get(param.type.name))
+                paths = self._paths(body, arg)
+                flows[id(edge.callee.root), param.name] |= paths
+                self._add_example(paths, _BY_TYPE.get(param.type.name))
 
     def _note_uses(self, body: Body, node: n.Node) -> None:
         """Record the fields that `node` reads, and the values that it expects in them."""
         match node:
             case n.Field() | n.Method():
-                self._note(self._paths(body, node))
+                self._add_example(self._paths(body, node))
             case n.Call(name, (inner, *_)) if name in _CONVERSIONS:
-                self._note(self._paths(body, inner), _CONVERSIONS[name])
+                self._add_example(self._paths(body, inner), _CONVERSIONS[name])
             case n.If(test) | n.Require(test) | n.Not(test) | n.Unary("!", test):
-                self._note(self._paths(body, test) - {()}, True)
+                self._add_example(self._paths(body, test) - {()}, True)
             case n.Binary(op, left, right):
-                for one, other in ((left, right), (right, left)):
-                    self._note(self._paths(body, one), _expected(op, other))
+                for operand, other in ((left, right), (right, left)):
+                    self._add_example(self._paths(body, operand), _expected(op, other))
             case n.Match(subject, arms):
                 for pattern in (pattern for arm in arms for pattern in arm.patterns):
                     self._note_pattern(body, self._paths(body, subject), pattern)
 
-    def _note_pattern(self, body: Body, paths: set[Path], pattern: n.Pattern) -> None:
+    def _note_pattern(self, body: Body, paths: set[FieldPath], pattern: n.Pattern) -> None:
+        """Record the fields and values that a pattern expects at `paths` in a response."""
         match pattern:
             case n.LiteralPattern(literal):
-                self._note(paths, _expected("==", literal))
+                self._add_example(paths, _expected("==", literal))
             case n.Binding(name):
-                self._note(paths)
-                self._held[id(body.root), name] |= paths
+                self._add_example(paths)
+                self._flows[id(body.root), name] |= paths
             case n.MapPattern(fields):
                 for name, inner in fields:
                     self._note_pattern(body, _inside(paths, name), inner)
 
-    def _note(self, paths: Iterable[Path], example: object = None) -> None:
+    def _add_example(self, paths: Iterable[FieldPath], example: object = None) -> None:
+        """Record that the program reads `paths`, with an `example` value unless it is None."""
         for path in paths:
             if not (path and path[0] in _WRAPPERS):
                 known = self._examples.setdefault(path, [])
-                known += [] if example is None or example in known else [example]
+                if example is not None and example not in known:
+                    known.append(example)
 
 
-def _inside(paths: set[Path], name: str) -> set[Path]:
+def _inside(paths: set[FieldPath], name: str) -> set[FieldPath]:
     """Return the paths of the field `name` of the values at `paths`."""
-    found = set()
+    inner = set()
     for path in paths:
         if path and path[0] in _WRAPPERS:
-            found |= {path[1:]} if _WRAPPERS[path[0]] == name else set()
+            if _WRAPPERS[path[0]] == name:
+                inner.add(path[1:])
         elif len(path) < DEPTH_MAX and name not in HIDDEN_FIELDS and (path or name != "error"):
-            found.add((*path, name))
-    return found
+            inner.add((*path, name))
+    return inner
 
 
 def _expected(op: str, other: n.Node) -> object:
@@ -197,12 +223,13 @@ def _expected(op: str, other: n.Node) -> object:
         return True
     if isinstance(other, n.Str | n.Int | n.Float | n.Bool):
         return other.value
-    return (
-        1 if op in ("-", "*", "/", "%") or (op in COMPARISONS and op not in ("==", "!=")) else None
-    )
+    is_arithmetic = op in ("-", "*", "/", "%")
+    is_ordering = op in COMPARISONS and op not in ("==", "!=")
+    return 1 if is_arithmetic or is_ordering else None
 
 
 def _neighbors(value: object) -> Iterator[object]:
+    """Yield other values of the same type, which may take the other branch of a test."""
     if isinstance(value, bool):
         yield not value
     elif isinstance(value, int | float):
@@ -211,64 +238,72 @@ def _neighbors(value: object) -> Iterator[object]:
         yield from TEXTS
 
 
-def _with(container: Any, path: Path, value: object) -> Any:
-    """Return a copy of `container` that has `value` at `path`."""
+def _with(container: Any, path: FieldPath, value: object) -> Any:
+    """Return a copy of `container` that has `value` at `path`, or nothing there if `_MISSING`."""
     if not path:
         return value
     if path[0] == _ITEM:
         item = container[0] if isinstance(container, list) and container else None
-        return [one for one in [_with(item, path[1:], value)] if one is not _MISSING]
+        item = _with(item, path[1:], value)
+        return [] if item is _MISSING else [item]
     fields = container if isinstance(container, dict) else {}
     fields = {**fields, path[0]: _with(fields.get(path[0]), path[1:], value)}
-    return {name: one for name, one in fields.items() if one is not _MISSING}
+    return {name: field for name, field in fields.items() if field is not _MISSING}
 
 
 def invented_results(
     program: Program, world: ModelWorld, hints: ValueHints, shape: ResponseShape
 ) -> dict[str, list[object]]:
     """Return values of the declared result type for each function that is not `pure`."""
-    spec, values = world.app.spec, ValueGenerator(hints, wide=True)
+    spec = world.app.spec
+    values = ValueGenerator(hints, wide=True)
     infos = {
-        (c.soma_name, name): one for c in spec.all_cells for name, one in c.soma_handlers.items()
+        (cell.soma_name, name): info
+        for cell in spec.all_cells
+        for name, info in cell.soma_handlers.items()
     }
-    found: dict[str, list[object]] = {}
+    results: dict[str, list[object]] = {}
     for cell in program.all_cells:
         for name, handler in handlers_of(cell).items():
             for node in resolve(program).written(handler.body):
                 if isinstance(node, n.PythonCall) and not node.pure and (cell.name, name) in infos:
                     returns = infos[cell.name, name].returns
-                    kind = Codecs(spec.types).of(returns)
-                    is_open = returns in ("", "Any") or isinstance(kind.base, MapType)
-                    maps = [one for one in shape.bodies(None) if is_open and isinstance(one, dict)]
-                    found[node.target] = [*maps, *values.of(name, kind)]
-    return found
+                    result_type = Codecs(spec.types).of(returns)
+                    is_open = returns in ("", "Any") or isinstance(result_type.base, MapType)
+                    maps = [
+                        body for body in shape.bodies(None) if is_open and isinstance(body, dict)
+                    ]
+                    results[node.target] = [*maps, *values.of(name, result_type)]
+    return results
 
 
 def assumed_functions(model: NodeModel, trace: Trace) -> set[str]:
-    """Return the functions with another result for which `trace` does not violate the property.
+    """Return the stubbed Python functions on whose invented results a violation depends.
 
-    The real function returns something, so a violation that any result leads to is real.
+    A function counts if the start hook uses its result, or if another result makes `trace` satisfy
+    the property. The real function returns something, so a violation that every result leads to is
+    real.
     """
     model.actions.start()
     assumed = {draw.subject for draw in model.world.stubs.draws if draw.is_invented}
-    for at, event in enumerate(trace):
-        for number, draw in enumerate(event.draws):
-            for index in range(draw.outcomes if draw.is_invented else 0):
-                if index == FAILURE or draw.subject in assumed:
+    for step_index, event in enumerate(trace):
+        for draw_index, draw in enumerate(event.draws):
+            if not draw.is_invented:
+                continue
+            for outcome in range(draw.outcomes):
+                if outcome == FAILURE or draw.subject in assumed:
                     continue
-                draws = (
-                    *event.draws[:number],
-                    draw._replace(index=index),
-                    *event.draws[number + 1 :],
-                )
-                if not _violates(
-                    model, (*trace[:at], replace(event, draws=draws), *trace[at + 1 :])
-                ):
+                draws = list(event.draws)
+                draws[draw_index] = draw._replace(index=outcome)
+                varied = list(trace)
+                varied[step_index] = replace(event, draws=tuple(draws))
+                if not _violates(model, tuple(varied)):
                     assumed.add(draw.subject)
     return assumed
 
 
 def _violates(model: NodeModel, trace: Trace) -> bool:
+    """Return whether a property of the model is violated after the enabled steps of `trace`."""
     state = model.start
     for event in trace:
         step = model.repeat(state, event)

@@ -11,7 +11,7 @@ from somart.core.errors import SomaError
 from ..frontend.lazy_dataclass import Frozen
 from ..verify.data_rules import ClientCall
 from .search import SearchResult, Violation
-from .search_schedule import ALONE, NEAR, NODES, SearchRound
+from .search_schedule import EXHAUSTIVE, ONE_NODE, TWO_NODES, SearchRound
 
 if TYPE_CHECKING:
     from .lost_updates import LostUpdate
@@ -34,23 +34,16 @@ class PriorResults(Frozen):
 
     Properties in `proved` are not searched, and those in `proved_alone` only on two nodes.
     `candidates` pairs a property with client calls that may violate it. They are replayed first.
-    `failures` has the titles of the steps up to each call that has failed in an earlier search.
     `solve` returns more for the properties that remain open, and under "" calls that may commit
     for the handlers that never have. `on_violation` gets each property as soon as it is violated.
-    With `prove`, a short search comes first. It gets the names of the properties that this has
-    violated, and returns what is known for the main search. `prove_quickly` gets those names
-    after its first rounds, and returns the properties that the other rounds can skip.
     """
 
     proved: Collection[str] = ()
     proved_alone: Collection[str] = ()
     candidates: Candidates = ()
-    failures: Sequence[Sequence[str]] = ()
     leads: Sequence[tuple[str, Lead]] = ()
     solve: Callable[[Collection[str], Handlers], Candidates] | None = None
     on_violation: Callable[[str], None] | None = None
-    prove: Callable[[Collection[str]], PriorResults] | None = None
-    prove_quickly: Callable[[Collection[str]], Collection[str]] | None = None
 
 
 class SearchBounds(Frozen):
@@ -58,7 +51,7 @@ class SearchBounds(Frozen):
 
     The sequences of up to `steps` steps reach `states` states. `exhausted` means that longer ones
     reach no others. `longest` is the length of the longest sampled sequence. `sampled` means that
-    other steps are possible than those tried. `stand_ins` names what was simulated.
+    other steps are possible than those tried. `stubbed` names what was simulated.
     """
 
     ids: tuple[str, ...]
@@ -67,25 +60,26 @@ class SearchBounds(Frozen):
     exhausted: bool
     longest: int
     sampled: bool
-    stand_ins: tuple[str, ...]
+    stubbed: tuple[str, ...]
 
 
 class CombinedResults(Frozen):
     """The merged results of all rounds.
 
-    `alone` and `nodes` give the coverage on one node and on two. `broken` maps a property's name to
-    its most serious counterexample. `missed` lists the coverage blocks that no call ran. `closed`
-    means that the calls tried reach no other state, even if they miss some blocks.
+    `one_node` and `two_nodes` are the widest exhaustive searches. `violations` maps a property's
+    name to its most serious counterexample. `uncovered_blocks` are the coverage blocks that no call
+    ran. `is_closed` means that the calls tried reach no other state, even if they miss some blocks.
+
     `unmodeled` maps a property's name to the Python functions that can influence it and whose
     results the search had to invent, and `idle` to the handlers that write what it reads but have
     never committed a change. `rejections` has the error of the call that got furthest in a block.
     """
 
-    alone: SearchResult
-    nodes: SearchResult | None
-    broken: dict[str, Violation]
-    missed: tuple[CoverageBlock, ...]
-    closed: bool
+    one_node: SearchResult
+    two_nodes: SearchResult | None
+    violations: dict[str, Violation]
+    uncovered_blocks: tuple[CoverageBlock, ...]
+    is_closed: bool
     bounds: SearchBounds
     node_bounds: SearchBounds | None
     unmodeled: Mapping[str, tuple[str, ...]]
@@ -97,63 +91,80 @@ class CombinedResults(Frozen):
 
 def combine_results(
     done: Sequence[tuple[SearchRound, SearchResult]],
-    parts: Sequence[CoverageBlock],
-    stand_ins: tuple[str, ...],
+    blocks: Sequence[CoverageBlock],
+    stubbed: tuple[str, ...],
 ) -> CombinedResults:
     """Merge the results of the rounds in `done`, removing duplicate failures."""
-    every = [found for _, found in done]
-    exhaustive = [(one, found) for one, found in done if one.kind == NEAR]
-    near = [(one.edges, found) for one, found in exhaustive if one.environment == ALONE]
-    alone = _widest_search(near)
-    apart = [
-        (one.entities > 1, found)
-        for one, found in exhaustive
-        if one.environment == NODES and found.calls
-    ]
-    on_nodes = [found for one, found in done if one.environment == NODES]
-    failing = [one for found in every for one in found.failing]
-    traces = [one for found in every for one in found.broken]
-    traces.sort(key=lambda one: (not one.difference, not one.assumes, not one.needs_fault))
-    passed = {number for found in every for number in found.passed}
-    closed = alone.whole
-    alone = replace(
-        alone,
-        dry=any(found.dry for _, found in near),
-        failing=list({one.key: one for one in reversed(failing)}.values())[::-1],
-        whole=alone.whole and len(alone.passed) == len(parts),
+    results = [result for _, result in done]
+    one_node_results = [result for round_, result in done if round_.environment != TWO_NODES]
+    two_node_results = [result for round_, result in done if round_.environment == TWO_NODES]
+    one_node_searches = []
+    two_node_searches = []
+    for round_, result in done:
+        if round_.kind == EXHAUSTIVE and round_.environment == ONE_NODE:
+            one_node_searches.append((round_.edges, result))
+        elif round_.kind == EXHAUSTIVE and round_.environment == TWO_NODES and result.calls:
+            two_node_searches.append((round_.entities > 1, result))
+    failing = [failure for result in results for failure in result.failing]
+    violations = [violation for result in results for violation in result.violations]
+    violations.sort(key=_seriousness)  # The last one of each property is kept below.
+    covered = {number for result in results for number in result.covered_blocks}
+    widest = _widest_search(one_node_searches)
+    one_node = replace(
+        widest,
+        is_frontier_empty=any(result.is_frontier_empty for _, result in one_node_searches),
+        # Of the failures with the same key, the first is kept.
+        failing=list({failure.key: failure for failure in reversed(failing)}.values())[::-1],
+        is_complete=widest.is_complete and len(widest.covered_blocks) == len(blocks),
     )
-    nodes = _widest_search(apart) if apart else None
+    two_nodes = _widest_search(two_node_searches) if two_node_searches else None
     return CombinedResults(
-        alone,
-        nodes,
-        {one.prop.name: one for one in traces},
-        tuple(part for number, part in enumerate(parts) if number not in passed),
-        closed,
-        _bounds(alone, [found for one, found in done if one.environment != NODES], stand_ins),
-        None if nodes is None else _bounds(nodes, on_nodes, stand_ins),
-        {},
-        {},
-        (),
-        {},
+        one_node=one_node,
+        two_nodes=two_nodes,
+        violations={violation.prop.name: violation for violation in violations},
+        uncovered_blocks=tuple(
+            block for number, block in enumerate(blocks) if number not in covered
+        ),
+        is_closed=widest.is_complete,
+        bounds=_bounds(one_node, one_node_results, stubbed),
+        node_bounds=None if two_nodes is None else _bounds(two_nodes, two_node_results, stubbed),
+        unmodeled={},
+        idle={},
+        lost_updates=(),
+        rejections={},
     )
+
+
+def _seriousness(violation: Violation) -> tuple[bool, bool, bool]:
+    """Return a sort key that is highest for a confirmed violation without stubs or faults."""
+    return not violation.difference, not violation.assumes, not violation.needs_fault
 
 
 def _bounds(
-    found: SearchResult, every: list[SearchResult], stand_ins: tuple[str, ...]
+    widest: SearchResult, results: list[SearchResult], stubbed: tuple[str, ...]
 ) -> SearchBounds:
-    longest = max(max(one.longest, one.depth) for one in every)
+    """Return the bounds of the `widest` exhaustive search, with the longest trace of any."""
+    longest = max(max(result.longest, result.depth) for result in results)
     return SearchBounds(
-        found.ids, found.depth, found.states, found.whole, longest, found.sampled, stand_ins
+        widest.ids,
+        widest.depth,
+        widest.states,
+        widest.is_complete,
+        longest,
+        widest.sampled,
+        stubbed,
     )
 
 
-def _widest_search(every: list[tuple[bool, SearchResult]]) -> SearchResult:
+def _widest_search(searches: list[tuple[bool, SearchResult]]) -> SearchResult:
     """Return the exhaustive search with the most entities, or else the one with the most states.
 
     Each search is paired with whether exhausting it counts as a proof. It does not if the search
     omitted edge values or had only one entity.
     """
-    whole = [found for enough, found in every if enough and found.whole]
-    if whole:
-        return max(whole, key=lambda found: len(found.ids))
-    return replace(max((found for _, found in every), key=lambda found: found.states), whole=False)
+    complete = [result for is_proof, result in searches if is_proof and result.is_complete]
+    if complete:
+        return max(complete, key=lambda result: len(result.ids))
+    return replace(
+        max((result for _, result in searches), key=lambda result: result.states), is_complete=False
+    )

@@ -36,8 +36,12 @@ class ModelServer:
     def __init__(self, app: App, call_as: CallAs, run: Callable[..., Any]) -> None:
         dispatcher = Dispatcher(app.spec, codecs=app.codecs)
         routes = make_route_table(dispatcher.handlers, dispatcher.contracts)
-        self._app, self._call_as, self._run, self._served = app, call_as, run, dispatcher.served
-        self._router, self._browser = make_router(dispatcher, routes), Browser(app.spec)
+        self._app = app
+        self._call_as = call_as
+        self._run = run
+        self._served = dispatcher.served
+        self._router = make_router(dispatcher, routes)
+        self._browser = Browser(app.spec)
 
     def send(self, user: str | None, method: object, path: object, options: object) -> object:
         """Return the response. `user` is the caller, unless a bearer token names another."""
@@ -54,6 +58,7 @@ class ModelServer:
         return self._browser.receive(outgoing, response)
 
     def _respond(self, request: Request, user: str | None) -> Response:
+        """Route a request, and call its handler as `user`. Only sign-in is checked."""
         route = self._router.route(request)
         if not isinstance(route, HandlerCall | GuardedRoute):
             return Response(404)
@@ -72,7 +77,7 @@ class ModelServer:
 
 
 def _subject(authorization: str) -> str | None:
-    """Return the user that a JSON Web Token names."""
+    """Return the user that a bearer JSON Web Token names, or None if the header has none."""
     try:
         return str(json.loads(urlsafe_b64decode(authorization.split(".")[1] + "=="))["sub"])
     except (LookupError, TypeError, ValueError):

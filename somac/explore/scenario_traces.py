@@ -39,23 +39,27 @@ TESTS_MAX = 200
 def with_assertions_as_tests(program: Program) -> Program:
     """Return the program with one more test block for the single assertions of each test cell."""
 
-    def cell(one: n.Cell) -> n.Cell:
-        rules = [rule for block in sections(one, n.Rules) for rule in block.rules]
+    def with_test(cell: n.Cell) -> n.Cell:
+        rules = [rule for block in sections(cell, n.Rules) for rule in block.rules]
         values = [rule.value for rule in rules if isinstance(rule, n.Assert)]
-        if one.kind != "test" or not values:
-            return one
-        statements = tuple(n.ExprStmt(n.Try(v, span=v.span), span=v.span) for v in values)
-        others = tuple(part for part in one.sections if not isinstance(part, n.Rules))
-        test = n.Test("assertions", n.Block(statements, span=one.span), span=one.span)
-        return replace(one, sections=(*others, test))
+        if cell.kind != "test" or not values:
+            return cell
+        statements = tuple(
+            n.ExprStmt(n.Try(value, span=value.span), span=value.span) for value in values
+        )
+        others = tuple(part for part in cell.sections if not isinstance(part, n.Rules))
+        test = n.Test("assertions", n.Block(statements, span=cell.span), span=cell.span)
+        return replace(cell, sections=(*others, test))
 
-    return program.with_cells(tuple(map(cell, program.cells)))
+    return program.with_cells(tuple(map(with_test, program.cells)))
 
 
 def traces_of_tests(model: NodeModel) -> Iterator[Trace]:
     """Run each test block on `model`, and yield its steps."""
     cells = model.world.app.cells.values()
-    tests = [(c, one) for c in cells for one in c.soma_checks if isinstance(one, TestBlock)]
+    tests = [
+        (cell, test) for cell in cells for test in cell.soma_checks if isinstance(test, TestBlock)
+    ]
     for cell, test in tests[:TESTS_MAX]:
         recorder = _Recorder(model)
         model.world.watchdog.busy = True
@@ -108,7 +112,8 @@ class _Recorder:
         return []
 
     def as_user(self, user: object, *_: object) -> None:
-        self._user, self._signed_in = user, None
+        self._user = user
+        self._signed_in = None
 
     def test_request(self) -> object:
         return request_value(VIA, {"user": self._user})
@@ -116,15 +121,15 @@ class _Recorder:
     def advance_clock(self, milliseconds: int, *_: object) -> None:
         """Run the jobs and timers that are due, and wait for at least `milliseconds`."""
         while events := self._model.events(self._state, 0):
-            events = [one for one in events if not one.happening.is_restart]
-            waits = [one for one in events if one.happening.wait]
-            due = [one for one in events if not one.happening.wait]
+            events = [action for action in events if not action.event.is_restart]
+            waits = [action for action in events if action.event.wait]
+            due = [action for action in events if not action.event.wait]
             if due and self._take(due[0]):
                 continue
             if milliseconds <= 0 or not waits:
                 return
-            wait = min(waits, key=lambda one: abs(one.happening.wait - milliseconds))
-            milliseconds -= wait.happening.wait
+            wait = min(waits, key=lambda action: abs(action.event.wait - milliseconds))
+            milliseconds -= wait.event.wait
             self._take(wait)
 
     def call(self, cell: Cell, name: str, args: Sequence[object]) -> Any:
@@ -148,7 +153,8 @@ class _Recorder:
 
     def run(self, function: Callable[..., Any], /, *args: Any, **named: Any) -> Any:
         """Return the result of `function` in the current state, and discard its writes."""
-        world, results = self._model.world, []
+        world = self._model.world
+        results = []
 
         def body() -> None:
             result = function(*args, **named)
@@ -157,7 +163,7 @@ class _Recorder:
                 entry = session.data[SESSION]
                 self._signed_in = entry.value.user if entry else None
 
-        self._count()
+        self._count_step()
         world.load_state(self._model.facts(self._state, 0))
         world.stubs.begin()
         if error := world.run(body).error:
@@ -166,14 +172,18 @@ class _Recorder:
         return results[0]
 
     def _take(self, action: Action) -> bool:
-        self._count()
+        """Take an action, and record it if it changes the state. Return whether it does."""
+        self._count_step()
         step = self._model.step(self._state, 0, action)
-        changed, self._state = bool(step.state != self._state), step.state
-        self.trace += [step.event] if changed else []
+        changed = bool(step.state != self._state)
+        self._state = step.state
+        if changed:
+            self.trace.append(step.event)
         self._model.world.watchdog.busy = True
         return changed
 
-    def _count(self) -> None:
+    def _count_step(self) -> None:
+        """Count a step, and end the test if it has taken too many."""
         self._steps += 1
         if self._steps > STEPS_MAX:
             raise _TooLong

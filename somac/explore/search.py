@@ -2,6 +2,9 @@
 
 Calls are transactions, so sequences of calls cover everything that concurrent clients can do on one
 node. Breadth-first order makes each counterexample a shortest one.
+
+Invariant: `_parents` has each visited state, with the last step of a shortest trace to it. A state
+is not visited if a symmetric one has been.
 """
 
 from __future__ import annotations
@@ -19,7 +22,7 @@ from somart.core.txn.transaction import CURRENT
 
 from ..frontend.lazy_dataclass import Frozen
 from .actions import ActionGenerator
-from .program_state import ENDLESS, Action, ModelWorld, State
+from .program_state import TIMEOUT_MESSAGE, Action, ModelWorld, State
 from .progress import ExplorationMonitor
 from .properties import Decided, StateProperty, decided_by
 from .symmetry import id_swaps
@@ -31,9 +34,9 @@ STATE_COST = 30
 """The nominal microseconds that it takes to store and later load a state."""
 QUERIED_MAX = 200
 """Read-only handlers are tried in only this many states, the first ones of a search."""
-_KINDS = re.compile(r"\"[^\"]*\"|'[^']*'|-?[0-9.]+")
+_LITERALS = re.compile(r"\"[^\"]*\"|'[^']*'|-?[0-9.]+")
 """The literals that vary between messages about the same error."""
-_REJECTED = "memory invariant violated"
+_INVARIANT_VIOLATED = "memory invariant violated"
 
 
 @dataclass(eq=False, repr=False)
@@ -41,8 +44,8 @@ class SearchBudget:
     """The limits of a search: nominal seconds (see `WorkMeter`), states and depth.
 
     With no undecided property, the search looks for failing calls for at most `query_share`
-    seconds, and stops after `quiet` calls that find nothing new. `thorough` gives it the full time
-    instead.
+    seconds, and stops after `quiet` calls that find nothing new. One that `is_deep` gets the full
+    time instead. One that `is_short` gets a part of the time, however large the program is.
     """
 
     seconds: float = 2.0
@@ -50,8 +53,9 @@ class SearchBudget:
     quiet: int = 200
     states: int = STATES_MAX
     depth: int = 1_000
-    pace: ExplorationMonitor = field(default_factory=ExplorationMonitor)
-    thorough: bool = False
+    monitor: ExplorationMonitor = field(default_factory=ExplorationMonitor)
+    is_deep: bool = False
+    is_short: bool = False
 
 
 class ParentLink(NamedTuple):
@@ -69,7 +73,7 @@ class Violation(Frozen):
     """
 
     prop: StateProperty
-    why: str
+    reason: str
     steps: tuple[TraceEvent, ...]
     assumes: tuple[str, ...] = ()
     difference: str = ""
@@ -87,24 +91,31 @@ class Violation(Frozen):
     @property
     def needs_fault(self) -> bool:
         """Whether the trace includes a loss of memory or a handler that does not end."""
+        # An interrupted `each` that is resumed later is not a fault.
         resumed = sum(step.description == RESUMED for step in self.steps)
         return sum(step.is_fault for step in self.steps) > resumed
 
 
 class FailedCall(Frozen):
-    """A call that violates an invariant (`rejected`) or fails with a program error."""
+    """A call that violates a memory invariant, or fails with a runtime error."""
 
-    rejected: bool
+    violates_invariant: bool
     error: SomaError
     steps: tuple[TraceEvent, ...]
-    unknown: bool = False
+    has_unknown_id: bool = False
     """Whether an argument is an id for which no slot has an entry."""
+
+    @property
+    def site(self) -> tuple[str, str, str]:
+        """The cell, the handler and the message without its literals."""
+        last = self.steps[-1]
+        message = "" if self.violates_invariant else _LITERALS.sub("…", self.error.message)
+        return last.cell, last.handler or last.description, message
 
     @property
     def key(self) -> tuple[str, str, str, bool]:
         """A key that identifies the failure regardless of the call's arguments."""
-        last, message = self.steps[-1], "" if self.rejected else _KINDS.sub("…", self.error.message)
-        return last.cell, last.handler or last.description, message, self.unknown
+        return *self.site, self.has_unknown_id
 
 
 @dataclass(eq=False, repr=False)
@@ -112,25 +123,25 @@ class SearchResult:
     """The result of a search.
 
     `depth` is the number of steps explored exhaustively, and `states` the number of states that
-    they reach. `whole` means that this is the entire state space.
+    they reach. `is_complete` means that this is the entire state space.
     """
 
-    broken: list[Violation] = field(default_factory=list)
+    violations: list[Violation] = field(default_factory=list)
     failing: list[FailedCall] = field(default_factory=list)
     depth: int = 0
     states: int = 1
-    whole: bool = False
+    is_complete: bool = False
     calls: int = 0
     longest: int = 0
     """The length of the longest trace that was sampled."""
-    dry: bool = False
+    is_frontier_empty: bool = False
     """Whether the frontier became empty, even if some states were skipped."""
     ids: tuple[str, ...] = ()
     sampled: bool = False
     """Whether other arguments, callers or outcomes are possible than those tried."""
-    guessed: bool = False
+    has_draws: bool = False
     """Whether handlers used server responses or random numbers."""
-    passed: set[int] = field(default_factory=set)
+    covered_blocks: set[int] = field(default_factory=set)
     """The coverage blocks that ran."""
 
 
@@ -143,32 +154,34 @@ class StateSearch:
         actions: ActionGenerator,
         props: list[StateProperty],
         budget: SearchBudget,
-        alike: frozenset[str] | None,
+        source_words: frozenset[str] | None,
         quick: bool = False,
     ) -> None:
-        """Set up a search. With `quick`, it expands one state of each shape only.
+        """Set up a search. With `quick`, it expands only one state of each shape.
 
-        `alike` holds the words of a program that is symmetric in its ids (see `symmetry`). None
-        disables symmetry reduction.
+        `source_words` are the words of a program that is symmetric in its ids (see `symmetry`).
+        None disables symmetry reduction.
         """
         self._world = world
         self._actions = actions
-        self._open = list(props)
+        self._undecided = list(props)
         self._budget = budget
-        self._twins = id_swaps(world, actions.usual, alike) if alike is not None else ()
+        self._swaps = (
+            id_swaps(world, actions.default_ids, source_words) if source_words is not None else ()
+        )
         self._parents: dict[State, ParentLink | None] = {}
-        self._quick = quick or not (props or budget.thorough)
+        self._quick = quick or not (props or budget.is_deep)
         self._shapes: set[Hashable] = set()
         self._inconclusive: set[str] = set()
         """The properties that a trace with invented results violates. Others may do so too."""
-        self._unseen = False
-        """Whether a call was aborted before its effect was known."""
-        self._endless: set[str] = set()
+        self._has_missed_states = False
+        """Whether a call was aborted before its effect was known, or its outcomes were sampled."""
+        self._timed_out_handlers: set[str] = set()
         """Handlers that timed out. They are not called again, as each call would be as slow."""
         self._failed: set[tuple[str, str, str, bool]] = set()
-        self._reported = 0
+        self._calls_at_last_failure = 0
         """The call count when the last new failure was found."""
-        self.found = SearchResult(ids=actions.usual, sampled=actions.sampled)
+        self.result = SearchResult(ids=actions.default_ids, sampled=actions.sampled)
         self._queried = 0
 
     def run(self) -> SearchResult:
@@ -176,43 +189,50 @@ class StateSearch:
 
         Once all properties are decided, continue briefly to look for failing calls.
         """
-        found, begin = self.found, self._world.meter.seconds()
-        self._reported = self._world.watchdog.begun
+        result = self.result
+        begin = self._world.meter.seconds()
+        self._calls_at_last_failure = self._world.watchdog.begun
         start = self._actions.start()
         self._parents[start] = None
-        self._judge(self._world.run(_noop, look=self._decided).found, ())
+        self._record_violations(self._world.run(_noop, inspect=self._decided).inspection, ())
         level = [start]
-        while level and found.depth < self._budget.depth:
-            after: list[State] = []
+        while level and result.depth < self._budget.depth:
+            next_level: list[State] = []
             for state in level:
                 reached = self._successors(state)
-                after += filter(self._has_new_shape, reached) if self._quick else reached
+                next_level += filter(self._has_new_shape, reached) if self._quick else reached
                 if self._should_stop(begin):
-                    return found
-            found.depth += 1
-            found.sampled |= self._unseen or not self._actions.complete
-            level = after
-            found.states = len(self._parents)
-        found.dry = not level
-        found.whole = not (level or self._shapes or self._unseen) and self._actions.complete
-        found.depth -= not level  # The last level found no new state.
-        return found
+                    return result
+            result.depth += 1
+            result.sampled |= self._has_missed_states or not self._actions.complete
+            level = next_level
+            result.states = len(self._parents)
+        result.is_frontier_empty = not level
+        result.is_complete = (
+            not (level or self._shapes or self._has_missed_states) and self._actions.complete
+        )
+        if not level:  # The last level has found no new state.
+            result.depth -= 1
+        return result
 
     def _has_new_shape(self, state: State) -> bool:
+        """Record the abstraction of `state`, and return whether no earlier state had it."""
         known = len(self._shapes)
         self._shapes.add(self._world.shape(state))
         return len(self._shapes) > known
 
     def _should_stop(self, begin: float) -> bool:
         """Return whether the budget is exhausted or there is no reason to continue."""
-        budget, spent = self._budget, self._world.meter.seconds() - begin
-        continues = budget.pace.continues(len(self._parents), self.found.depth)
+        budget = self._budget
+        spent = self._world.meter.seconds() - begin
+        continues = budget.monitor.continues(len(self._parents), self.result.depth)
         if not continues or len(self._parents) > budget.states:
             return True
-        if self._open or budget.thorough:
+        if self._undecided or budget.is_deep:
             return spent > budget.seconds
         return (
-            spent > budget.query_share or self._world.watchdog.begun - self._reported > budget.quiet
+            spent > budget.query_share
+            or self._world.watchdog.begun - self._calls_at_last_failure > budget.quiet
         )
 
     def _successors(self, state: State) -> Iterator[State]:
@@ -220,11 +240,12 @@ class StateSearch:
         world = self._world
         world.load_state(state)
         for action in list(self._actions.all(state)):
-            if action.happening.handler in self._endless:
+            if action.event.handler in self._timed_out_handlers:
                 continue
-            self.found.calls += 1
-            known = world.recall(action.memory) if action.memory else None
-            if known is None or not self._is_known(known):
+            self.result.calls += 1
+            memoized = world.memoized_successor(action.memo) if action.memo else None
+            # The call need not run if it is known to lead to a visited state.
+            if memoized is None or not self._is_known(memoized):
                 outcomes = world.stubs.each_script(partial(self._try_action, state, action))
                 yield from (reached for reached in outcomes if reached is not None)
         self._run_queries(state)
@@ -232,32 +253,39 @@ class StateSearch:
     def _run_queries(self, state: State) -> None:
         """Try the read-only handlers. These calls do not count towards `SearchBudget.quiet`."""
         self._queried += 1
-        before = self._world.watchdog.begun
-        for action in self._actions.read_actions(state) if self._queried <= QUERIED_MAX else ():
-            known = action.memory and self._world.recall(action.memory) is not None
-            if not (known or action.happening.handler in self._endless):
-                error, reported = self._world.perform(action).error, self._reported
-                if error is not None:
-                    self._record_error(state, action, error)
-                if self._reported != reported:
-                    before = self._reported
-        self._reported += self._world.watchdog.begun - before
+        if self._queried > QUERIED_MAX:
+            return
+        uncounted_from = self._world.watchdog.begun
+        for action in self._actions.read_actions(state):
+            is_memoized = action.memo and self._world.memoized_successor(action.memo) is not None
+            if is_memoized or action.event.handler in self._timed_out_handlers:
+                continue
+            last_failure = self._calls_at_last_failure
+            error = self._world.perform(action).error
+            if error is not None:
+                self._record_error(state, action, error)
+            # A new failure restarts the count.
+            if self._calls_at_last_failure != last_failure:
+                uncounted_from = self._calls_at_last_failure
+        self._calls_at_last_failure += self._world.watchdog.begun - uncounted_from
 
     def _try_action(self, state: State, action: Action, script: Script) -> State | None:
+        """Run an action with one script. Return the next state if it is new, or else None."""
         world = self._world
         outcome = world.perform(action, script, self._check_state)
         if world.stubs.draws:
-            self.found.guessed = True
-            self._unseen |= any(draw.is_sample for draw in world.stubs.draws)
+            self.result.has_draws = True
+            self._has_missed_states |= any(draw.is_sample for draw in world.stubs.draws)
         if outcome.error is not None:
             self._record_error(state, action, outcome.error)
         reached = outcome.state
-        if reached in self._parents or outcome.found is None:
+        # There is no inspection after an error, or if a symmetric state has been visited.
+        if reached in self._parents or outcome.inspection is None:
             return None
         world.meter.work += STATE_COST
         self._parents[reached] = ParentLink(state, world.event_of(action))
-        if outcome.found:
-            self._judge(outcome.found, self.steps_to(reached))
+        if outcome.inspection:
+            self._record_violations(outcome.inspection, self.steps_to(reached))
         return reached
 
     def repeat(self, times: int, end: float) -> None:
@@ -269,9 +297,9 @@ class StateSearch:
             self._world.load_state(state)
             for action in list(self._actions.calls(state)):
                 for series in self._actions.series(action):
-                    if self._world.meter.seconds() > end or self._budget.pace.stopped:
+                    if self._world.meter.seconds() > end or self._budget.monitor.stopped:
                         return
-                    if action.happening.handler not in self._endless:
+                    if action.event.handler not in self._timed_out_handlers:
                         self._follow(state, itertools.islice(series, times))
 
     def _follow(self, state: State, series: Iterable[Action]) -> None:
@@ -281,14 +309,14 @@ class StateSearch:
             self._world.load_state(state)
             outcome = self._world.perform(action, (), self._decided)
             event = self._world.event_of(action)
-            self.found.calls += 1
-            if outcome.error is not None and _REJECTED in outcome.error.message:
+            self.result.calls += 1
+            if outcome.error is not None and _INVARIANT_VIOLATED in outcome.error.message:
                 self._add_failure(FailedCall(True, outcome.error, (*steps, event)))
             if outcome.state == state:
                 return
             state = outcome.state
             steps.append(event)
-            self._judge(outcome.found, tuple(steps))
+            self._record_violations(outcome.inspection, tuple(steps))
 
     # --- Properties -------------------------------------------------------------------------------
 
@@ -299,41 +327,48 @@ class StateSearch:
     def _is_known(self, state: State) -> bool:
         """Return whether `state` or a symmetric state has been visited."""
         parents = self._parents
-        return state in parents or any(twin.of(state) in parents for twin in self._twins)
+        return state in parents or any(swap.of(state) in parents for swap in self._swaps)
 
     def _decided(self, state: State) -> Decided:
-        if not self._open:
+        """Return the undecided properties that `state` decides."""
+        if not self._undecided:
             return []
         # This runs in the transaction of a call, whose policies would hide rows from the rules.
-        check = partial(decided_by, self._world, state, self._actions.ids(state), self._open)
+        check = partial(decided_by, self._world, state, self._actions.ids(state), self._undecided)
         decided: Decided = call_as(CHECKER, CURRENT.get().cause, check)
         return decided
 
-    def _judge(self, found: Decided, steps: tuple[TraceEvent, ...]) -> None:
-        for prop, why in found:
-            violation = Violation(prop, why, steps)
+    def _record_violations(self, decided: Decided, steps: tuple[TraceEvent, ...]) -> None:
+        """Record the violations at the end of `steps`.
+
+        One with invented Python results leaves its property undecided, and is recorded only once.
+        """
+        for prop, reason in decided:
+            violation = Violation(prop, reason, steps)
             if not violation.has_invented_results:
-                self._open.remove(prop)
+                self._undecided.remove(prop)
             elif prop.name in self._inconclusive:
                 continue
             self._inconclusive.add(prop.name)
-            self.found.broken.append(violation)
+            self.result.violations.append(violation)
 
     # --- Failing calls ----------------------------------------------------------------------------
 
     def _record_error(self, state: State, action: Action, error: SomaError) -> None:
-        self._unseen |= error.kind == FINAL or error.message == ENDLESS
-        if error.message == ENDLESS:
-            self._endless.add(action.happening.handler)
+        """Note whether an error leaves the search incomplete, and record it if it is a new bug."""
+        self._has_missed_states |= error.kind == FINAL or error.message == TIMEOUT_MESSAGE
+        if error.message == TIMEOUT_MESSAGE:
+            self._timed_out_handlers.add(action.event.handler)
         failure = failure_of(self._actions, state, self._world.event_of(action), error)
         if failure is not None and failure.key not in self._failed:
             self._add_failure(replace(failure, steps=(*self.steps_to(state), *failure.steps)))
 
     def _add_failure(self, failing: FailedCall) -> None:
+        """Record a failure, unless it is known already or needs invented Python results."""
         if failing.key not in self._failed and not _has_invented_results(failing.steps):
             self._failed.add(failing.key)
-            self._reported = self._world.watchdog.begun
-            self.found.failing.append(failing)
+            self._calls_at_last_failure = self._world.watchdog.begun
+            self.result.failing.append(failing)
 
     # --- Traces -----------------------------------------------------------------------------------
 
@@ -349,17 +384,24 @@ class StateSearch:
 def failure_of(
     actions: ActionGenerator, state: State, event: TraceEvent, error: SomaError
 ) -> FailedCall | None:
-    """Return the failure that the error of a step in `state` is, or None if it is no bug."""
-    rejected = _REJECTED in error.message
-    if not rejected and (event.draws or _is_rejection(error)):
+    """Return the error of a step in `state` as a failure, or None if it is not a bug.
+
+    A rejection is not a bug, nor is an error that may come from a stubbed outcome.
+    """
+    violates_invariant = _INVARIANT_VIOLATED in error.message
+    if not violates_invariant and (event.draws or _is_rejection(error)):
         return None
     present = actions.world.keys(state, machines=False)
     entry = actions.entry_point_of(event)
-    ids = [arg for arg in event.args if arg in actions.usual] + (
-        entry.ids_among(event.args) if entry else []
+    ids: list[object] = [arg for arg in event.args if arg in actions.default_ids]
+    if entry:
+        ids += entry.ids_among(event.args)
+    has_unknown_id = (
+        not violates_invariant
+        and error.message != TIMEOUT_MESSAGE
+        and any(id_ not in present for id_ in ids)
     )
-    unknown = not rejected and error.message != ENDLESS and any(one not in present for one in ids)
-    return FailedCall(rejected, error, (event,), unknown)
+    return FailedCall(violates_invariant, error, (event,), has_unknown_id)
 
 
 def _has_invented_results(steps: Iterable[TraceEvent]) -> bool:

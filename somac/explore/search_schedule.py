@@ -9,15 +9,21 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import NamedTuple
 
-NEAR = "near"
+EXHAUSTIVE = "near"
 """Exhaustive breadth-first search. Only this kind determines the coverage reported for one node."""
 GUIDED = "guided"
 """Coverage-guided search, with every value that the program mentions or stores."""
-AGAIN = "again"
+REPETITION = "again"
 """Repetition of one call until it reaches the program's limits."""
-ALONE, NODES, FAULTS = "alone", "nodes", "faults"
-"""The environments: one node, two nodes, and one node that loses memory or is interrupted."""
+ONE_NODE = "alone"
+"""The environment of one node without faults."""
+TWO_NODES = "nodes"
+"""The environment of two replicas."""
+FAULTS = "faults"
+"""The environment of one node that may lose memory or be interrupted."""
 
+SHORT = 0.25
+"""The share of its time that a short search has for its main rounds, or for policies."""
 DOUBLED = 10
 """The number of handlers that can influence a property at which its budget is doubled."""
 GROWTH_MAX = 7.0
@@ -31,42 +37,42 @@ class SearchRound(NamedTuple):
     share: float
     entities: int = 2
     edges: bool = False
-    environment: str = ALONE
+    environment: str = ONE_NODE
 
 
 FOR_PROPERTIES = (
-    SearchRound(NEAR, 0.15),
+    SearchRound(EXHAUSTIVE, 0.15),
     SearchRound(GUIDED, 0.35),
-    SearchRound(NEAR, 0.15, 1, environment=NODES),
-    SearchRound(AGAIN, 0.05),
-    SearchRound(NEAR, 0.1, environment=FAULTS),
-    SearchRound(NEAR, 0.2, environment=NODES),
-    SearchRound(GUIDED, 0.6, environment=NODES),
+    SearchRound(EXHAUSTIVE, 0.15, 1, environment=TWO_NODES),
+    SearchRound(REPETITION, 0.05),
+    SearchRound(EXHAUSTIVE, 0.1, environment=FAULTS),
+    SearchRound(EXHAUSTIVE, 0.2, environment=TWO_NODES),
+    SearchRound(GUIDED, 0.6, environment=TWO_NODES),
     SearchRound(GUIDED, 0.15, environment=FAULTS),
     SearchRound(GUIDED, 0.4),
-    SearchRound(NEAR, 0.25, edges=True),
-    SearchRound(NEAR, 0, 3, edges=True),
-    SearchRound(NEAR, 0, 4, edges=True),
+    SearchRound(EXHAUSTIVE, 0.25, edges=True),
+    SearchRound(EXHAUSTIVE, 0, 3, edges=True),
+    SearchRound(EXHAUSTIVE, 0, 4, edges=True),
     SearchRound(GUIDED, 0),
 )
-BEFORE_PROOFS = (SearchRound(NEAR, 0.05), SearchRound(GUIDED, 0.15))
+BEFORE_PROOFS = (SearchRound(EXHAUSTIVE, 0.05), SearchRound(GUIDED, 0.15))
 """The rounds for all properties, which would also expose a false proof."""
 BEFORE_LEMMAS = (SearchRound(GUIDED, 0.15),) * 5
 """The rounds before the prover searches for lemmas, which takes longest for false properties.
 
 They are short, because a violation is announced when its round ends.
 """
-FOR_FAILURES = (SearchRound(NEAR, 0.5, 1), SearchRound(NEAR, 0.5, edges=True))
+FOR_FAILURES = (SearchRound(EXHAUSTIVE, 0.5, 1), SearchRound(EXHAUSTIVE, 0.5, edges=True))
 """The rounds for a program without properties. Most failing calls need only one entity."""
-FOR_INVARIANTS = (*FOR_FAILURES, SearchRound(AGAIN, 0.05, 1))
+FOR_INVARIANTS = (*FOR_FAILURES, SearchRound(REPETITION, 0.05, 1))
 """The rounds for a program whose invariants have a limit that repeated calls can reach."""
 
 
 def plan_rounds(environments: Collection[str]) -> list[SearchRound]:
     """Return the rounds for these environments, with shares rescaled to sum to 1."""
-    retained = [one for one in FOR_PROPERTIES if one.environment in environments]
-    whole = sum(one.share for one in retained)
-    return [one._replace(share=one.share / whole) for one in retained]
+    retained = [round_ for round_ in FOR_PROPERTIES if round_.environment in environments]
+    total = sum(round_.share for round_ in retained)
+    return [round_._replace(share=round_.share / total) for round_ in retained]
 
 
 def growth(handlers: int) -> float:

@@ -1,4 +1,8 @@
-"""Program slicing: the handlers and Python functions that can influence a property."""
+"""Program slicing: the handlers and Python functions that can influence a property.
+
+If a rule reads `balances`, `pay` writes `balances` and reads `orders`, and `order` writes `orders`,
+the rule's slice has `pay` and `order`. It is the fixed point of "writes a slot that is read".
+"""
 
 from __future__ import annotations
 
@@ -53,16 +57,26 @@ def slots_written(operations: Iterable[Operation]) -> frozenset[str]:
 
 
 def _slots(operations: Iterable[Operation], wanted: Effect) -> frozenset[str]:
+    """Return the slots that the operations with one of the `wanted` effects use."""
     return frozenset(
-        one.slot[1].name if one.slot else STATES if one.effects & Effect.STATE else _JOBS
-        for one in operations
-        if one.effects & wanted
+        _slot_name(operation) for operation in operations if operation.effects & wanted
     )
 
 
+def _slot_name(operation: Operation) -> str:
+    """Return the slot that an operation uses, or the pseudo slot of state machines or jobs."""
+    if operation.slot:
+        _, slot = operation.slot
+        return slot.name
+    return STATES if operation.effects & Effect.STATE else _JOBS
+
+
 def slots_read(operations: Iterable[Operation]) -> frozenset[str]:
-    """Return the slots on which the results of `operations` may depend, as that of `delete`."""
-    reading = (one for one in operations if one.name not in ("set", "append"))
+    """Return the slots on which the results of `operations` may depend.
+
+    Only `set` and `append` are blind writes. The result of `delete`, for example, is a read.
+    """
+    reading = (operation for operation in operations if operation.name not in ("set", "append"))
     return _slots(reading, Effect.READ_SLOT | Effect.WRITE_SLOT | Effect.STATE | Effect.READ_JOBS)
 
 
@@ -93,39 +107,50 @@ class Slicer:
 
     def slice(self, rule: n.DataRule | None) -> Slice:
         """Return the code that writes what a rule reads, what that code reads, and so on."""
-        own = self.of_rule(rule)
-        found = self._writers(own.reads)
-        python = own.python.union(*(one.python for _, one in found))
-        handlers = frozenset((body.cell.name, body.name) for body, _ in found)
-        watched = {change_of(rule.value).slot} if rule and rule.of_changes else own.reads
-        writers = frozenset((b.cell.name, b.name) for b, one in found if one.writes & watched)
-        return Slice(own.reads, writers, handlers, tuple(sorted(python)))
+        rule_footprint = self.of_rule(rule)
+        influencing = self._writers(rule_footprint.reads)
+        python = rule_footprint.python.union(*(footprint.python for _, footprint in influencing))
+        handlers = frozenset((body.cell.name, body.name) for body, _ in influencing)
+        watched = {change_of(rule.value).slot} if rule and rule.of_changes else rule_footprint.reads
+        writers = frozenset(
+            (body.cell.name, body.name)
+            for body, footprint in influencing
+            if footprint.writes & watched
+        )
+        return Slice(rule_footprint.reads, writers, handlers, tuple(sorted(python)))
 
     def leading_to(self, body: Body, *slots: str) -> set[tuple[str, str]]:
         """Return a handler, those that enqueue it, and those that prepare its data or `slots`."""
         writers = self._writers(self._footprint(body).reads.union(slots))
-        enqueuing = (x for x in self._graph.bodies if body in self._jobs[id(x.root)])
+        enqueuing = (caller for caller in self._graph.bodies if body in self._jobs[id(caller.root)])
         bodies = (body, *self._graph.reaching(enqueuing), *(writer for writer, _ in writers))
-        return {(one.cell.name, one.name) for one in bodies}
+        return {(related.cell.name, related.name) for related in bodies}
 
     def _writers(self, slots: frozenset[str]) -> list[tuple[Body, Footprint]]:
+        """Return the entry points that write `slots`, or what those read, up to a fixed point."""
         while True:
-            found = [(body, one) for body, one in self._starts if one.writes & slots]
-            wider = slots.union(*(one.reads for _, one in found))
+            writers = [
+                (body, footprint) for body, footprint in self._starts if footprint.writes & slots
+            ]
+            wider = slots.union(*(footprint.reads for _, footprint in writers))
             if wider == slots:
-                return found
+                return writers
             slots = wider
 
     def _footprint(self, start: Body) -> Footprint:
+        """Return the footprint of a body with its callees, its jobs and the policies that apply."""
         graph = self._graph
-        bodies = graph.reachable([start], lambda b: graph.callees(b) + self._jobs[id(b.root)])
-        found = self._effects.in_bodies(bodies)
-        policies = (
-            () if is_exempt(start) else (x for y in found for x in policies_at(graph.program, y))
+        bodies = graph.reachable(
+            [start], lambda body: graph.callees(body) + self._jobs[id(body.root)]
         )
-        found += self._effects.in_bodies(graph.reachable(policy.body for policy in policies))
+        operations = self._effects.in_bodies(bodies)
+        policy_bodies = []
+        if not is_exempt(start):
+            for operation in operations:
+                policy_bodies += [policy.body for policy in policies_at(graph.program, operation)]
+        operations += self._effects.in_bodies(graph.reachable(policy_bodies))
         python = frozenset(name for body in bodies for name in self._python[id(body.root)])
-        return Footprint(slots_read(found), _slots(found, Effect.WRITE_DATA), python)
+        return Footprint(slots_read(operations), _slots(operations, Effect.WRITE_DATA), python)
 
     def _python_results(self, body: Body) -> list[str]:
         """Return the impure Python functions whose results `body` or its job callbacks use."""
@@ -135,13 +160,14 @@ class Slicer:
         edges = self._graph.steps(body)
         used = [edge.callee for edge in edges if not _is_discarded(edge.node, body, nodes, writes)]
         used += self._handlers(body, (job for job in jobs if self._result_is_read(body, job)))
-        found = self._effects.in_bodies(used, Effect.PYTHON)
-        return [one.name for one in found if one.effects & Effect.SEND]
+        operations = self._effects.in_bodies(used, Effect.PYTHON)
+        return [operation.name for operation in operations if operation.effects & Effect.SEND]
 
     def _handlers(self, body: Body, names: Iterable[str]) -> Iterator[Body]:
         return filter(None, (self._graph.resolution.handler(body.cell, name) for name in names))
 
     def _result_is_read(self, body: Body, job: str) -> bool:
+        """Return whether the `_done` callback of a job uses the job's result."""
         callbacks = (done for done in self._handlers(body, [job + DONE]) if done.params)
         return any(n.Name(done.params[-1]) in walk(done.root) for done in callbacks)
 
@@ -149,9 +175,9 @@ class Slicer:
 def _is_discarded(call: n.Node, body: Body, nodes: tuple[n.Node, ...], writes: bool) -> bool:
     """Return whether `call` is a statement whose value nothing can use."""
     blocks = (node for node in nodes if isinstance(node, n.Block))
-    statements = [one for block in blocks for one in block.statements[:-1]]
-    if isinstance(body.root, n.Block) and writes:
-        is_helper = body.name.startswith("_")  # Other results go to clients.
-        statements += () if is_helper else body.root.statements[-1:]
-    values = (one.value for one in statements if isinstance(one, n.ExprStmt))
-    return any(call is (one.body if isinstance(one, n.Try) else one) for one in values)
+    statements = [statement for block in blocks for statement in block.statements[:-1]]
+    # The last statement is the result. That of a public handler only goes to its client.
+    if isinstance(body.root, n.Block) and writes and not body.name.startswith("_"):
+        statements += body.root.statements[-1:]
+    values = (statement.value for statement in statements if isinstance(statement, n.ExprStmt))
+    return any(call is (value.body if isinstance(value, n.Try) else value) for value in values)

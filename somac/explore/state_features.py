@@ -40,7 +40,8 @@ class FeatureMap:
     def __init__(
         self, world: ModelWorld, literals: Collection[str], periods: Collection[int] = ()
     ) -> None:
-        self._world, self._periods = world, periods
+        self._world = world
+        self._periods = periods
         self._literals = literals
         self.numbers: Collection[object] = ()
         """The numbers of leads. Storing one is a step towards the state of a failed induction."""
@@ -60,10 +61,13 @@ class FeatureMap:
             mask = self._of_facts.get(number)
             if mask is None:
                 fact = self._world.facts[number]
-                mask = self._of_facts[number] = sum({self.bit(one) for one in self._of_fact(fact)})
+                mask = self._of_facts[number] = sum(
+                    {self.bit(feature) for feature in self._of_fact(fact)}
+                )
                 name = fact.table.name
                 slot = STATES if ".#machine." in name else name.rpartition(".")[2].partition("#")[0]
                 self._of_slots[slot] = self._of_slots.get(slot, 0) | mask
+            # Count each feature up to three, for all features at once.
             more |= twice & mask
             twice |= once & mask
             once |= mask
@@ -78,15 +82,18 @@ class FeatureMap:
 
         Return whether two of them occur together for the first time in this `group` of states.
         """
-        found = False
+        has_new_pair = False
         for bit in bits_of(changed):
             partners = self._partners.get((group, bit), 0)
             if mask & ~partners:
-                self._partners[group, bit], found = partners | mask, True
-        return found
+                self._partners[group, bit] = partners | mask
+                has_new_pair = True
+        return has_new_pair
 
     def _of_fact(self, fact: TableRow) -> Iterator[Hashable]:
-        name, value = fact.table.name, fact.entry.value
+        """Yield the features of one stored row."""
+        name = fact.table.name
+        value = fact.entry.value
         if name.endswith(".#outbox"):
             yield name, value["handler"], value["stage"], value["stopped"], value["cancelled"]
         elif ".#machine." in name and type(value) is str:
@@ -100,17 +107,18 @@ class FeatureMap:
             yield from self._of_value((name,), value)
 
     def _of_value(self, path: tuple[str, ...], value: object) -> Iterator[Hashable]:
+        """Yield the features of a value: signs, sizes, variants, and how its fields compare."""
         if isinstance(value, dict):
             fields = value.items() if len(path) <= DEPTH_MAX else ()
             for name, inner in fields:
                 yield from self._of_value((*path, name), inner)
             numbers = [(name, inner) for name, inner in fields if type(inner) in _NUMBERS]
-            for (one, left), (other, right) in combinations(numbers[:RELATED_MAX], 2):
-                yield path, one, other, (left > right) - (left < right)
+            for (first, left), (second, right) in combinations(numbers[:RELATED_MAX], 2):
+                yield path, first, second, (left > right) - (left < right)
             times = [(name, inner) for name, inner in fields if is_time(inner)]
-            for (one, start), (other, end) in combinations(times[:RELATED_MAX], 2):
+            for (first, start), (second, end) in combinations(times[:RELATED_MAX], 2):
                 period = time_between(start, end)
-                yield path, one, other, period > 0, period if period in self._periods else None
+                yield path, first, second, period > 0, period if period in self._periods else None
         elif isinstance(value, list):
             yield path, "items", min(len(value), 3)
         elif isinstance(value, Variant):
@@ -118,7 +126,9 @@ class FeatureMap:
         elif value is None or isinstance(value, bool):
             yield path, repr(value)
         elif isinstance(value, _NUMBERS):
+            # The classes are negative, zero, up to 1, and larger.
             yield path, (value > 0) - (value < 0) + (value > 1)
-            yield from [(path, "is", value)] if value in self.numbers else ()
+            if value in self.numbers:
+                yield path, "is", value
         else:
             yield path, value if value in self._literals else ""

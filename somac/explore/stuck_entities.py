@@ -16,7 +16,7 @@ from somart.core.values.slot_keys import escaped
 
 from ..verify.kripke import Kripke
 from .actions import ActionGenerator
-from .program_state import ENDLESS, ModelWorld, State
+from .program_state import TIMEOUT_MESSAGE, ModelWorld, State
 from .trace_step import TraceEvent
 
 STATES_MAX = 200
@@ -24,7 +24,10 @@ STATES_MAX = 200
 
 
 class StateGraph:
-    """A program's state graph in breadth-first order. `whole` is False if it is incomplete."""
+    """A program's state graph in breadth-first order.
+
+    `is_complete` is False if it has too many states, or if some transitions may be missing.
+    """
 
     def __init__(self, world: ModelWorld, actions: ActionGenerator) -> None:
         self._world = world
@@ -32,23 +35,25 @@ class StateGraph:
         self._numbers = {self.states[0]: 0}
         self._traces: list[tuple[TraceEvent, ...]] = [()]
         self._successors: list[list[int]] = []
-        self.whole = all(self._expand(at, actions) for at, _ in enumerate(self.states))
-        self.whole &= actions.complete
+        # `states` grows during the iteration.
+        self.is_complete = all(self._expand(index, actions) for index, _ in enumerate(self.states))
+        self.is_complete &= actions.complete
 
-    def _expand(self, at: int, actions: ActionGenerator) -> bool:
+    def _expand(self, index: int, actions: ActionGenerator) -> bool:
         """Add the successors of a state. Return False if the graph cannot be completed."""
-        world, targets = self._world, []
-        world.load_state(self.states[at])
+        world = self._world
+        targets = []
+        world.load_state(self.states[index])
         for action in list(actions.all(world.state)):
             for reached, error, _ in world.stubs.each_script(partial(world.perform, action)):
                 if any(draw.is_sample for draw in world.stubs.draws):
                     return False
-                if error is not None and (error.kind == FINAL or error.message == ENDLESS):
+                if error is not None and (error.kind == FINAL or error.message == TIMEOUT_MESSAGE):
                     return False
                 if reached not in self._numbers:
                     self._numbers[reached] = len(self.states)
                     self.states.append(reached)
-                    self._traces.append((*self._traces[at], world.event_of(action)))
+                    self._traces.append((*self._traces[index], world.event_of(action)))
                 targets.append(self._numbers[reached])
         self._successors.append(targets)
         return len(self.states) <= STATES_MAX
@@ -58,14 +63,18 @@ class StateGraph:
     ) -> Iterator[tuple[str, tuple[TraceEvent, ...]]]:
         """Yield each non-final state that `entity` can be stuck in, with a shortest trace."""
         graph = Kripke([""] * len(self.states), self._successors)
-        shown = [self._status(state, machine, entity) for state in self.states]
-        for name in dict.fromkeys(shown):
+        statuses = [self._status(state, machine, entity) for state in self.states]
+        for name in dict.fromkeys(statuses):
             if name is not None and name not in finals:
-                free = graph.backward(at for at, other in enumerate(shown) if other != name)
-                if 0 in free:
-                    yield name, self._traces[free.index(0)]
+                # Has a nonzero entry for each state from which the entity can leave `name`.
+                can_leave = graph.backward(
+                    index for index, other in enumerate(statuses) if other != name
+                )
+                if 0 in can_leave:
+                    yield name, self._traces[can_leave.index(0)]
 
     def _status(self, state: State, machine: Machine, entity: str) -> str | None:
+        """Return the machine state of `entity`, or None if it has no row."""
         facts = (self._world.facts[number] for number in state)
         key = escaped(entity) if machine.decl.any_id else entity
-        return next((f.entry.value for f in facts if f[:2] == (machine.table, key)), None)
+        return next((fact.entry.value for fact in facts if fact[:2] == (machine.table, key)), None)

@@ -2,6 +2,9 @@
 
 Of two states that differ only by a swap of ids, one is enough. This is sound only if the program
 neither names an id nor orders ids. If it might, no reduction is applied.
+
+For example, `{stock["a"] = 1}` and `{stock["b"] = 1}` are explored once. Ids are swapped as whole
+words, also inside strings such as "a/b".
 """
 
 from __future__ import annotations
@@ -38,7 +41,8 @@ _POSITIONAL = frozenset(
 )
 _RANK = frozenset({"min", "max", "min_by", "max_by", "random"})
 _LETTERS = frozenset({"len", "substring", "char_at", "join", "to_json", "hmac", "md5", "sha1"})
-_ORDERING = _ORDER | _POSITIONAL | _RANK | _LETTERS | {"sha256", "sha512", "uuid"}
+_WORDS = frozenset({"text_search", "collation_key"})
+_ORDERING = _ORDER | _POSITIONAL | _RANK | _LETTERS | _WORDS | {"sha256", "sha512", "uuid"}
 """Functions that may distinguish ids by their order or their characters."""
 _WORD = re.compile(r"[^\W_]+")
 _OF_THE_RUNTIME = frozenset(
@@ -46,6 +50,7 @@ _OF_THE_RUNTIME = frozenset(
 )
 """Words that the runtime writes in timer and job rows."""
 NO_FACT = -1
+"""The image of a fact that cannot be swapped. No reachable state contains it."""
 
 
 def interchangeable(program: Program, ids: Collection[str]) -> bool:
@@ -80,7 +85,7 @@ def words_of(program: Program) -> frozenset[str]:
 
 def id_swaps(world: ModelWorld, ids: Sequence[str], words: frozenset[str]) -> tuple[IdSwap, ...]:
     """Return a swap for each pair of ids."""
-    return tuple(IdSwap(world, one, other, words) for one, other in combinations(ids, 2))
+    return tuple(IdSwap(world, first, second, words) for first, second in combinations(ids, 2))
 
 
 class _NotSymmetric(Exception):
@@ -90,29 +95,33 @@ class _NotSymmetric(Exception):
 class IdSwap:
     """A permutation of states that exchanges two ids."""
 
-    def __init__(self, world: ModelWorld, one: str, other: str, words: frozenset[str]) -> None:
+    def __init__(self, world: ModelWorld, first: str, second: str, words: frozenset[str]) -> None:
         self._world = world
-        self._swapped = {one: other, other: one}
-        self._letters = frozenset(one + other + (one + other).upper())
+        self._swapped = {first: second, second: first}
+        self._letters = frozenset(first + second + (first + second).upper())
         self._words = words | _OF_THE_RUNTIME
         self._known: dict[int, int] = {}
 
     def of(self, state: State) -> State:
         """Return `state` with the ids exchanged, or an unreachable state if that is impossible."""
         known = self._known
-        return frozenset([known[one] if one in known else self._swap_fact(one) for one in state])
+        return frozenset(
+            [known[number] if number in known else self._swap_fact(number) for number in state]
+        )
 
     def _swap_fact(self, number: int) -> int:
+        """Return and cache the fact with the ids exchanged, or `NO_FACT` if that is impossible."""
         table, key, entry = self._world.facts[number]
         try:
             other = TableEntry(self._swap(entry.value), entry.written, entry.expires)
-            found = self._world.number(table, self._swap(key), other)
+            swapped = self._world.intern(table, self._swap(key), other)
         except _NotSymmetric:
-            found = NO_FACT
-        self._known[number] = found
-        return found
+            swapped = NO_FACT
+        self._known[number] = swapped
+        return swapped
 
     def _swap(self, value: Any) -> Any:
+        """Return a value with the ids exchanged. Raises _NotSymmetric."""
         if value.__class__ is str:
             return _WORD.sub(self._swap_word, value)
         if value.__class__ is list:
@@ -126,8 +135,9 @@ class IdSwap:
             return value
         raise _NotSymmetric
 
-    def _swap_word(self, found: re.Match[str]) -> str:
-        word = found[0]
+    def _swap_word(self, match: re.Match[str]) -> str:
+        """Return a word with the ids exchanged. Raise _NotSymmetric if it may be built from one."""
+        word = match[0]
         if word in self._swapped:
             return self._swapped[word]
         if word in self._words or self._letters.isdisjoint(word):

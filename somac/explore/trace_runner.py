@@ -40,7 +40,7 @@ class NodeModel:
         self.actions = actions
         self.props = list(props)
         """The undecided properties. A search may remove some, but not add any."""
-        self._checked: dict[State, Decided] = {}
+        self.checked: dict[State, Decided] = {}
         self.start: Any = self._started()
 
     def _started(self) -> Any:
@@ -69,16 +69,19 @@ class NodeModel:
 
     def decided(self, state: Any, node: int = 0) -> Decided:
         """Return the undecided properties that `state` decides, starting with `node`."""
-        found = self._checked.get(state)
-        if found is None:
-            world, ids = self.world, self.actions.ids(state)
-            if len(self._checked) > CHECKED_MAX:
-                self._checked.clear()
+        decided = self.checked.get(state)
+        if decided is None:
+            world = self.world
+            ids = self.actions.ids(state)
+            if len(self.checked) > CHECKED_MAX:
+                self.checked.clear()
             world.load_state(state)
             world.stubs.begin()
             check = partial(decided_by, world, ids=ids, props=self.props)
-            found = self._checked[state] = world.run(lambda: None, (), check).found or []
-        return [one for one in found if one[0] in self.props]
+            result = world.run(lambda: None, (), check)
+            decided = self.checked[state] = result.inspection or []
+        # A cached result may have properties that have been decided since.
+        return [(prop, reason) for prop, reason in decided if prop in self.props]
 
     # --- Replay -----------------------------------------------------------------------------------
 
@@ -96,15 +99,17 @@ class NodeModel:
             return None if action is None else self.step(state, node, action, event.script)
         enabled = self.events(state, node)
         if event.wait:  # Without an earlier step, the next timer may be due at another time.
-            alike = [one for one in enabled if one.happening.wait]
-            alike.sort(key=lambda one: abs(one.happening.wait - event.wait))
+            matching = [action for action in enabled if action.event.wait]
+            matching.sort(key=lambda action: abs(action.event.wait - event.wait))
         else:
             key = event.description, event.stopped
-            alike = [
-                one for one in enabled if (one.happening.description, one.happening.stopped) == key
+            matching = [
+                action
+                for action in enabled
+                if (action.event.description, action.event.stopped) == key
             ]
-            alike.sort(key=lambda one: one.happening.args != event.args)
-        return self.step(state, node, alike[0], event.script) if alike else None
+            matching.sort(key=lambda action: action.event.args != event.args)
+        return self.step(state, node, matching[0], event.script) if matching else None
 
     def replay(self, prop: StateProperty, titles: Iterable[str]) -> str:
         """Return why `prop` is violated after the steps with these titles, or "" if it holds.
@@ -119,12 +124,15 @@ class NodeModel:
                 raise ValueError(f"this step is not enabled: {title}")
             reached = {step.state: step.node for step in steps[:BRANCHES_MAX]} or reached
         verdicts = (self.decided(state, node) for state, node in reached.items())
-        reasons = [why for found in verdicts for one, why in found if one is prop]
+        reasons = [
+            reason for decided in verdicts for violated, reason in decided if violated is prop
+        ]
         if prop.is_goal:
             return "" if reasons else "not yet"
         return next(iter(reasons), "")
 
     def _steps_titled(self, state: Any, title: str) -> Iterator[Step]:
+        """Yield a step for each outcome of each enabled action with a title."""
         for node, action in self.actions_titled(state, title):
             yield from self.outcomes(state, node, action, every=True)
 
@@ -133,49 +141,44 @@ class NodeModel:
         call = parse_call(title)
         named = None if call is None else self.actions.call_of(call, or_query=True)
         for node in range(len(self.nodes)):
-            for action in [named] if named else self.events(state, node):
-                if self.located(action.happening, node).title == title:
+            actions = [named] if named else self.events(state, node)
+            for action in actions:
+                if self.located(action.event, node).title == title:
                     yield node, action
-
-    def runs(self, titles: Iterable[str]) -> list[tuple[Step, ...]]:
-        """Return the ways to take the steps with these titles, without invented results."""
-        runs: list[tuple[Step, ...]] = [()]
-        for title in titles:
-            distinct: dict[object, tuple[Step, ...]] = {}
-            for run in runs[:BRANCHES_MAX]:
-                for step in self._steps_titled(run[-1].state if run else self.start, title):
-                    if not any(draw.is_invented for draw in step.event.draws):
-                        distinct.setdefault((step.state, step.error is None), (*run, step))
-            runs = list(distinct.values())
-        return runs
 
     def located(self, event: TraceEvent, node: int) -> TraceEvent:
         """Return `event` as it is reported for a node."""
         return event
 
     def _may_be_skipped(self, title: str) -> bool:
+        """Return whether a replay may omit a step with this title if it is not enabled."""
         return False
 
     def complete(self, prop: StateProperty, calls: Sequence[TraceEvent]) -> Trace | None:
-        """Return a trace with these client calls, or some of them, that violates `prop`.
+        """Return a trace with these client calls, or a prefix of them, that violates `prop`.
 
-        The search chooses the nodes and outcomes, and inserts timers, jobs, waits and restarts.
-        It tries the traces with the fewest insertions first.
+        The search chooses the nodes and outcomes, and inserts timers, jobs, waits and restarts. It
+        tries the traces with the fewest insertions first, and returns None if it finds none.
         """
-        todo: deque[tuple[Any, int, Trace]] = deque([(self.start, 0, ())])
+        queue: deque[tuple[Any, int, Trace]] = deque([(self.start, 0, ())])
         seen = {(self.start, 0)}
-        while todo and len(seen) < BRANCHES_MAX:
-            state, done, trace = todo.popleft()
-            call = self.actions.call_of(calls[done]) if done < len(calls) else None
+        while queue and len(seen) < BRANCHES_MAX:
+            state, calls_made, trace = queue.popleft()
+            call = self.actions.call_of(calls[calls_made]) if calls_made < len(calls) else None
             for node in range(len(self.nodes)):
                 for action in [*filter(None, [call]), *self.events(state, node)]:
+                    is_call = action is call
+                    next_call = calls_made + 1 if is_call else calls_made
                     for step in self.outcomes(state, node, action):
-                        after = step.state, done + (action is call), (*trace, step.event)
-                        if after[:2] in seen:
+                        if (step.state, next_call) in seen:
                             continue
-                        if any(one is prop for one, _ in self.decided(step.state, node)):
-                            return after[2]
-                        seen.add(after[:2])
-                        continues = action is call and step.state != state
-                        (todo.appendleft if continues else todo.append)(after)
+                        longer = (*trace, step.event)
+                        if any(violated is prop for violated, _ in self.decided(step.state, node)):
+                            return longer
+                        seen.add((step.state, next_call))
+                        # A successful call is no insertion, so its trace goes to the front.
+                        if is_call and step.state != state:
+                            queue.appendleft((step.state, next_call, longer))
+                        else:
+                            queue.append((step.state, next_call, longer))
         return None

@@ -27,9 +27,13 @@ _CALL = re.compile(
 _OUTCOMES_OF_0_1 = ", without answers"
 """The end of the titles of version 0.1 for steps whose requests fail."""
 
-HTTP, RANDOM, PYTHON, JOB = "HTTP responses", "random numbers", "Python results", "job failures"
-"""The kinds of draw."""
-CLOCK, SETTINGS = "the clock", "settings"
+# The kinds of draw, as a report names them.
+HTTP = "HTTP responses"
+RANDOM = "random numbers"
+PYTHON = "Python results"
+JOB = "job failures"
+CLOCK = "the clock"
+SETTINGS = "settings"
 FAILURE = 1
 """The index of the outcome in which a request, Python call or job fails."""
 Script = tuple[int, ...]
@@ -67,7 +71,8 @@ class Draw(NamedTuple):
         if self.kind == SETTINGS:
             return f"and {self.subject} is {value}" if self.outcomes > 1 else ""
         if self.index == FAILURE:
-            return f"and {'the request to ' * (self.kind == HTTP)}{self.subject} fails"
+            subject = f"the request to {self.subject}" if self.kind == HTTP else self.subject
+            return f"and {subject} fails"
         verb = "responds with" if self.kind == HTTP else "returns"
         return "" if self.kind == JOB else f"and {self.subject} {verb} {value}"
 
@@ -160,16 +165,16 @@ def current_title(title: str) -> str:
 
 def parse_call(title: str) -> TraceEvent | None:
     """Parse a step's title as a handler call. Return None if it is not one."""
-    found = _CALL.fullmatch(title)
-    if found is None:
+    match = _CALL.fullmatch(title)
+    if match is None:
         return None
-    cell, _, handler = found["name"].rpartition(".")
+    cell, _, handler = match["name"].rpartition(".")
     try:
-        args = json.loads(f"[{found['args']}]")
+        args = json.loads(f"[{match['args']}]")
     except ValueError:
         return None
     return TraceEvent(
-        "", cell, handler, tuple(args), user=found["user"] or "", stopped=int(found["stopped"] or 0)
+        "", cell, handler, tuple(args), user=match["user"] or "", stopped=int(match["stopped"] or 0)
     )
 
 
@@ -186,13 +191,13 @@ def uuid_numbers(text: str) -> list[int]:
 
 
 def with_names(text: str) -> str:
-    """Return `text` with the short name of each of these UUIDs."""
-    return _UUID.sub(lambda found: f"new-{int(found[1])}", text)
+    """Return `text` with each result of `nth_uuid` replaced by a short name such as `new-1`."""
+    return _UUID.sub(lambda match: f"new-{int(match[1])}", text)
 
 
 def with_uuids(text: str) -> str:
     """Undo `with_names`."""
-    return _NAME.sub(lambda found: nth_uuid(int(found[1])), text)
+    return _NAME.sub(lambda match: nth_uuid(int(match[1])), text)
 
 
 def scalar_text(value: object) -> str:

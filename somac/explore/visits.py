@@ -11,10 +11,11 @@ from .trace_step import TraceEvent
 
 @dataclass(eq=False, repr=False, slots=True)
 class Visit:
-    """A state with the step that led to it.
+    """A state with the `event` that led to it from `parent`, which is None in the initial state.
 
-    `width` is the number of ids in use, and `large` whether an argument was a large number. `picks`
-    counts the walks that have started from it.
+    `features` is a mask of `state_features.py`. `invented` says whether the trace has an invented
+    Python result, and `large` whether it has a large number. `width` is the number of ids in use.
+    `picks` counts the walks that have started from it.
     """
 
     state: Any
@@ -29,7 +30,8 @@ class Visit:
 
     def trace(self) -> Trace:
         """Return the steps from the initial state."""
-        events, visit = [], self
+        events = []
+        visit = self
         while visit.parent is not None and visit.event is not None:
             events.append(visit.event)
             visit = visit.parent

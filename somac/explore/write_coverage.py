@@ -2,6 +2,9 @@
 
 Small inputs do not reach all code: possibly no tried value passes `if total > 40`. The absence of a
 counterexample says nothing about the code behind such a test, so the explorer must know about it.
+
+    before: if total > 40 { orders.delete(id) }
+    after:  if total > 40 { print(PASSED, 0) orders.delete(id) }
 """
 
 from __future__ import annotations
@@ -23,7 +26,7 @@ from .slicing import slots_written
 
 Written = frozenset[str]
 """A set of slot names, with `STATES` standing for the state machines."""
-_LEAVES = n.Return | n.Break | n.Continue | n.Propagate
+_EXITS = n.Return | n.Break | n.Continue | n.Propagate
 _STATEMENTS = ("handler", "every", "after", "effect")
 
 
@@ -37,39 +40,43 @@ class CoverageBlock(Frozen):
 def instrument_coverage(program: Program) -> tuple[Program, list[CoverageBlock]]:
     """Return the program with `print(PASSED, number)` before each block, and the blocks."""
     marker = _Instrumenter(program)
-    cells = tuple(marker.within(cell) for cell in program.cells)
-    return program.with_cells(cells), marker.parts
+    cells = tuple(marker.instrument(cell) for cell in program.cells)
+    return program.with_cells(cells), marker.blocks
 
 
 class _Instrumenter:
+    """Inserts a marker before each block that can influence memory, and lists those blocks."""
+
     def __init__(self, program: Program) -> None:
         self._graph = graph = call_graph(program)
         bodies = [body for body in graph.bodies if body.cell.kind in LIVE_KINDS]
         self._bodies = {id(body.root): body for body in self._running(program, bodies)}
-        self._writes = {root: self._written(b, b.root) for root, b in self._bodies.items()}
-        checks = (x for body in bodies for x in walk(body.root) if isinstance(x, n.Require))
-        errors = (part for one in checks for part in children(one)[1:])
+        self._writes = {root: self._written(body, body.root) for root, body in self._bodies.items()}
+        checks = (
+            node for body in bodies for node in walk(body.root) if isinstance(node, n.Require)
+        )
+        errors = (part for check in checks for part in children(check)[1:])
         self._in_errors = {id(node) for part in errors for node in walk(part)}
         """The nodes that only compute the error of a rejected call."""
         # After a `try`, a call commits although a helper has stopped at its `require`.
-        has_try = any(isinstance(x, n.Try) for body in bodies for x in walk(body.root))
-        self._leaves = _LEAVES | n.Require if has_try else _LEAVES
-        self.parts: list[CoverageBlock] = []
+        has_try = any(isinstance(node, n.Try) for body in bodies for node in walk(body.root))
+        self._exits = _EXITS | n.Require if has_try else _EXITS
+        self.blocks: list[CoverageBlock] = []
 
     def _running(self, program: Program, bodies: list[Body]) -> Iterator[Body]:
         """Return the bodies that are reachable from clients, timers and jobs."""
         nodes = (node for body in bodies for node in walk(body.root))
-        stored = tuple({node.name for node in nodes if isinstance(node, n.Later)})
+        job_names = tuple({node.name for node in nodes if isinstance(node, n.Later)})
         top = {id(cell) for cell in program.live}
 
-        def begins(body: Body) -> bool:
+        def is_entry(body: Body) -> bool:
             if body.kind != "handler":
                 return body.kind in ("every", "after") and id(body.cell) in top
             public = id(body.cell) in top and not body.name.startswith("_")
-            return public or body.name.startswith(stored)
+            return public or body.name.startswith(job_names)
 
-        found = self._graph.reachable(filter(begins, bodies))
-        return (body for body in found if body.kind in _STATEMENTS and not body.native)
+        reachable = self._graph.reachable(filter(is_entry, bodies))
+        return (body for body in reachable if body.kind in _STATEMENTS and not body.native)
 
     def _written(self, body: Body, part: n.Node) -> Written:
         """Return the slots that `part` may write, directly or through its callees."""
@@ -78,51 +85,53 @@ class _Instrumenter:
     def _dependent_writes(self, body: Body) -> Written:
         """Return the slots that may be written with a value that `body` computes."""
         own = self._writes[id(body.root)]
-        edges = (one for one in self._graph.callers(body) if id(one.node) not in self._in_errors)
+        edges = (edge for edge in self._graph.callers(body) if id(edge.node) not in self._in_errors)
         callers = (self._writes.get(id(edge.caller.root), ()) for edge in edges)
         return own or own.union(*callers)
 
     # --- Tree rewriting ---------------------------------------------------------------------------
 
-    def within(self, node: Any, body: Body | None = None, fed: bool = False) -> Any:
-        """Return `node` with coverage markers inserted. `fed` means that its value is used."""
+    def instrument(self, node: Any, body: Body | None = None, is_used: bool = False) -> Any:
+        """Return `node` with coverage markers inserted. `is_used` means that its value is used."""
         if type(node) is tuple:
-            return tuple(self.within(item, body, fed) for item in node)
+            return tuple(self.instrument(item, body, is_used) for item in node)
         if not isinstance(node, n.Node) or isinstance(node, n.Lambda | n.Str):
             return node
         if body is None and id(node) in self._bodies:
             body = self._bodies[id(node)]
-            fed = not self._writes[id(node)]  # A body that writes nothing is called for its value.
+            # A body that writes nothing is called for its value.
+            is_used = not self._writes[id(node)]
         if body is not None:
             match node:
                 case n.Block():
-                    return self._block(node, body, fed)
+                    return self._block(node, body, is_used)
                 case n.Arm(_, _, value) if not isinstance(value, n.Block):
                     block = n.Block((n.ExprStmt(value, span=value.span),), span=value.span)
-                    return replace(node, body=self._block(block, body, fed))
+                    return replace(node, body=self._block(block, body, is_used))
                 case n.Let() | n.Assign() | n.Call() | n.Method():
-                    fed = True
+                    is_used = True
         names = child_fields(type(node))
-        changed = {name: self.within(getattr(node, name), body, fed) for name in names}
+        changed = {name: self.instrument(getattr(node, name), body, is_used) for name in names}
         return replace(node, **changed) if changed else node
 
-    def _block(self, block: n.Block, body: Body, fed: bool) -> n.Block:
+    def _block(self, block: n.Block, body: Body, is_used: bool) -> n.Block:
         """Insert a marker at the start, and after each statement that may exit the block."""
         statements: list[n.Stmt] = []
-        begins = True
-        for at, statement in enumerate(block.statements):
-            if begins:
-                statements += self._mark(n.Block(block.statements[at:]), body, fed)
-            statements.append(self.within(statement, body, fed))
-            begins = any(isinstance(node, self._leaves) for node in walk(statement))
+        starts_block = True
+        for index, statement in enumerate(block.statements):
+            if starts_block:
+                statements += self._mark(n.Block(block.statements[index:]), body, is_used)
+            statements.append(self.instrument(statement, body, is_used))
+            starts_block = any(isinstance(node, self._exits) for node in walk(statement))
         return replace(block, statements=tuple(statements))
 
-    def _mark(self, part: n.Block, body: Body, fed: bool) -> Iterator[n.Stmt]:
+    def _mark(self, part: n.Block, body: Body, is_used: bool) -> Iterator[n.Stmt]:
+        """Yield the marker for the statements of `part`, unless they cannot influence any slot."""
         written = self._written(body, part)
-        if fed or any(isinstance(node, n.Assign) for node in walk(part)):
+        if is_used or any(isinstance(node, n.Assign) for node in walk(part)):
             written |= self._dependent_writes(body)
         if written:
             span = part.statements[0].span
-            args = (n.Str(PASSED, (PASSED,), span=span), n.Int(len(self.parts), span=span))
-            self.parts.append(CoverageBlock(span, written))
+            args = (n.Str(PASSED, (PASSED,), span=span), n.Int(len(self.blocks), span=span))
+            self.blocks.append(CoverageBlock(span, written))
             yield n.ExprStmt(n.Call("print", args, span=span), span=span)

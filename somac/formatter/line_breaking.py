@@ -47,18 +47,15 @@ class _LineBreaker:
         self.words, self.partner = tokens.words, tokens.partner
         self.blank, self.comma = spacing.blank, tokens.comma
         self.out = LineWriter()
-        self.texts = [
-            f"{' ' * blank}{word}{',' * comma}"
-            for blank, word, comma in zip(self.blank, tokens.words, self.comma, strict=True)
-        ]
+        self.texts = [self._spaced(index, word) for index, word in enumerate(tokens.words)]
         self.commented = [
             i for i, words in enumerate(zip(tokens.lead, tokens.rear, strict=True)) if any(words)
         ]
         if any(index and tokens.rear[index - 1] and tokens.lead[index] for index in self.commented):
             self.out.settled = False  # Adjacent comments are read back as one.
         for index in self.commented:
-            lead, rear, comma = tokens.lead[index], tokens.rear[index], "," * self.comma[index]
-            self.texts[index] = f"{' ' * self.blank[index]}{lead}{self.words[index]}{rear}{comma}"
+            commented_word = tokens.lead[index] + self.words[index] + tokens.rear[index]
+            self.texts[index] = self._spaced(index, commented_word)
         self.width = [0, *accumulate(map(len, self.texts))]
         # Prefix sums, by token, of forced line breaks and of brackets that stay expanded.
         ended = ["", *tokens.trails]
@@ -68,6 +65,12 @@ class _LineBreaker:
         remains = [word in _OPEN and self._remains_expanded(i) for i, word in enumerate(self.words)]
         self.breaks = [0, *accumulate(begins)]
         self.open = [0, *accumulate(remains)]
+
+    def _spaced(self, index: int, text: str) -> str:
+        """Return a token's text with the blank before it and the comma after it, if it has them."""
+        if self.blank[index]:
+            text = " " + text
+        return text + "," if self.comma[index] else text
 
     def _remains_expanded(self, index: int) -> bool:
         word = self.words[index]
@@ -145,7 +148,7 @@ class _LineBreaker:
         lead, rear = self.tokens.lead[index].rstrip(), self.tokens.rear[index].lstrip()
         for comment in filter(None, (lead, rear)):
             self.out.remark(comment)
-        self.texts[index] = f"{' ' * self.blank[index]}{self.words[index]}{',' * self.comma[index]}"
+        self.texts[index] = self._spaced(index, self.words[index])
 
     def lead(self, index: int, depth: int, *, first: bool) -> None:
         """Start a line for a token, after writing the comments and blank lines above it."""

@@ -69,10 +69,10 @@ def with_absence_guards(program: Program) -> Program:
     for use in changed:  # grows during iteration
         callers = (key for key, body in uses.bodies.items() if use in body.calls.values())
         changed += [key for key in callers if key not in changed]
-    names = {
-        use: f"{COPY}{at}_" * (use not in roots) + uses.bodies[use].handler.name
-        for at, use in enumerate(changed)
-    }
+    names = {}
+    for at, use in enumerate(changed):
+        prefix = "" if use in roots else f"{COPY}{at}_"
+        names[use] = prefix + uses.bodies[use].handler.name
 
     def extended(cell: n.Cell) -> n.Cell:
         own = {names[use]: uses.bodies[use] for use in changed if uses.bodies[use].cell is cell}

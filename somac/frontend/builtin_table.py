@@ -1,6 +1,12 @@
-"""The table of builtins, with one row for each. `builtins.py` reads it.
+"""The declarations of the builtins, which the checker, the manual and the editor all read.
 
-The columns are the name, the number of arguments, the result, the items, the places, and notes.
+An entry is one or more signatures, followed by an indented row of properties:
+
+    slice(items: List | String | Bytes, start: Int, end: Int?) -> List | String | Bytes
+        some  EIC late
+
+`builtin_signatures.py` describes the signatures. The properties are the items, the places, and
+notes.
 
 The items say what the result has of a List that is the first argument:
 
@@ -17,238 +23,552 @@ The places say where the builtin may run besides its handler:
 * `I`: in an index, which stores scalars and Lists of them.
 * `C`: in the compiler, for a default.
 
-The notes are the `Effect`s in capitals, and words for the other members of `Builtin`.
+The notes are the `Effect`s in capitals, and words for the other members of `Builtin`. A new
+builtin is `late`. Two notes replace what would otherwise follow from the signatures:
+
+* `min_args=0`: released versions resolve a call with too few arguments to the builtin.
+* `returns=Any`: the compiler must not rely on the documented result, as it has exceptions.
 """
 
 ROWS = """
 [core]
-to_string         1..1  String     -      EIC  native
-to_int            1..1  Int?       -      EIC  native
-to_float          1..1  Float?     -      EIC  native
-to_json           1..1  String     -      --C
-from_json         1..1  Any        -      --C
-type_of           1..1  String     -      --C
-is_type           0..2  Bool       -      --C
-is_a              0..2  Bool       -      --C
-decimal           1..3  Decimal    -      -IC  late
-print             0..   Unit       -      ---  PRINT
-next_id           0..0  Int        -      ---  NEXT_ID context
+to_string(value: Any) -> String
+    -     EIC native
+to_int(value: Any) -> Int?
+    -     EIC native
+to_float(value: Any) -> Float?
+    -     EIC native
+to_json(value: Any) -> String
+    -     --C
+from_json(text: as String) -> Any
+from_json(text: maybe PlainString | Bytes, type: Type) -> Any
+also from_json(parsed: maybe Number | Bool | List | Map | Variant | Lambda | (), type: Type)
+    -     --C
+type_of(value: Any) -> String
+    -     --C
+is_type(value: Any, name: as String) -> Bool
+    -     --C min_args=0
+is_a(value: Any, name: as String) -> Bool
+    -     --C min_args=0
+decimal(value: Number | PlainString, places: Int?, rounding: PlainString? = "half_up") -> Decimal
+older decimal(value: maybe Number | PlainString, places: maybe Int?, rounding: maybe PlainString?)
+    -     -IC late
+print(value: Any…) -> Unit
+    -     --- PRINT
+next_id() -> Int
+    -     --- NEXT_ID context
 
 [numbers]
-abs               1..1  Any        -      EIC  native
-round             1..1  Int        -      -IC  native
-floor             1..1  Int        -      EIC  native
-ceil              1..1  Int        -      EIC  native
-sqrt              1..1  Float      -      -IC  native
-log               1..1  Float      -      -IC  native
-ln                1..1  Float      -      -IC
-log10             1..1  Float      -      -IC
-exp               1..1  Float      -      -IC  native
-pow               0..2  Float      -      -IC  native
-min               1..2  Any        -      EIC  native
-max               1..2  Any        -      EIC  native
-clamp             0..3  Any        -      EIC
-idiv              0..2  Int        -      EIC
-sum               1..1  Any        -      -IC  late
+abs(number: Number) -> Number
+    -     EIC native returns=Any
+round(number: Number) -> Int
+    -     -IC native
+floor(number: Number) -> Int
+    -     EIC native
+ceil(number: Number) -> Int
+    -     EIC native
+sqrt(number: Int | Float [Decimal]) -> Float
+    -     -IC native
+log(number: Int | Float [Decimal]) -> Float
+    -     -IC native
+ln(number: Int | Float [Decimal]) -> Float
+    -     -IC
+log10(number: Int | Float [Decimal]) -> Float
+    -     -IC
+exp(number: Int | Float [Decimal]) -> Float
+    -     -IC native
+pow(base: Int | Float [Decimal], exponent: Int | Float [Decimal]) -> Float
+also pow(base: Number)
+    -     -IC native min_args=0
+min(a: Number, b: Number) -> Number
+min(a: Date | DateTime, b: Date | DateTime) -> Date | DateTime
+also min(a: Number)
+older min(a: Number | (), b: Number?)
+    -     EIC native returns=Any
+max(a: Number, b: Number) -> Number
+max(a: Date | DateTime, b: Date | DateTime) -> Date | DateTime
+also max(a: Number)
+older max(a: Number | (), b: Number?)
+    -     EIC native returns=Any
+clamp(number: Number, least: Number, most: Number) -> Number
+    -     EIC min_args=0 returns=Any
+idiv(a: Number, b: Number) -> Int
+    -     EIC min_args=0
+sum(numbers: List) -> Number
+    -     -IC late returns=Any
 
 [bits]
-band              2..2  Int        -      -IC  native
-bor               2..2  Int        -      -IC  native
-bxor              2..2  Int        -      -IC  native
-bnot              1..1  Int        -      -IC  native
-shl               2..2  Int        -      -IC  native
-shr               2..2  Int        -      -IC  native
-bit_test          2..2  Int        -      -IC  native
-bit_set           2..2  Int        -      -IC  native
-bit_clr           2..2  Int        -      -IC  native
-bit_next          2..2  Int        -      --C  native
-bit_len           1..1  Int        -      -IC  native
-gcd               2..2  Int        -      -IC  native
-sqrt_int          1..1  Int        -      -IC  native
-pow_mod           3..3  Int        -      --C  native
+band(a: Int, b: Int) -> Int
+    -     -IC native
+bor(a: Int, b: Int) -> Int
+    -     -IC native
+bxor(a: Int, b: Int) -> Int
+    -     -IC native
+bnot(a: Int) -> Int
+    -     -IC native
+shl(a: Int, places: Int) -> Int
+    -     -IC native
+shr(a: Int, places: Int) -> Int
+    -     -IC native
+bit_test(a: Int, place: Int) -> Int
+    -     -IC native
+bit_set(a: Int, place: Int) -> Int
+    -     -IC native
+bit_clr(a: Int, place: Int) -> Int
+    -     -IC native
+bit_next(a: Int, place: Int) -> Int
+    -     --C native
+bit_len(a: Int) -> Int
+    -     -IC native
+gcd(a: Int, b: Int) -> Int
+    -     -IC native
+sqrt_int(number: Int) -> Int
+    -     -IC native
+pow_mod(base: Int, exponent: Int, modulus: Int) -> Int
+    -     --C native
 
 [strings]
-len               1..1  Int        -      EIC  native
-concat            0..2  Any        -      EIC
-split             0..2  List       -      EIC
-replace           0..3  String     -      -IC
-contains          0..2  Bool       -      EIC
-starts_with       0..2  Bool       -      EIC
-ends_with         0..2  Bool       -      EIC
-lowercase         1..1  String     -      EIC
-uppercase         1..1  String     -      EIC
-trim              1..1  String     -      EIC
-index_of          0..2  Int        -      EIC
-substring         0..3  Any        -      EIC
-join              0..3  Any        -      -IC
-escape_html       0..1  String     -      --C
-str_len           1..1  Int        -      --C  native
-str_at            2..2  Int        -      --C  native
-str_eq            2..2  Bool       -      --C  native
+len(value: List | Map | String | Bytes) -> Int
+    -     EIC native
+concat(a: Any, b: Any) -> String
+also concat(a: Any)
+    -     EIC min_args=0 returns=Any
+split(text: String, separator: String) -> List
+    -     EIC min_args=0
+replace(text: String, old: String, new: String) -> String
+    -     -IC min_args=0
+contains(where: List | Map | String | Bytes, what: Any) -> Bool
+    -     EIC min_args=0
+starts_with(text: String, start: String) -> Bool
+    -     EIC min_args=0
+ends_with(text: String, end: String) -> Bool
+    -     EIC min_args=0
+lowercase(text: String) -> String
+    -     EIC
+uppercase(text: String) -> String
+    -     EIC
+trim(text: String) -> String
+    -     EIC
+index_of(where: List | Map | String | Bytes, what: Any) -> Int
+    -     EIC min_args=0
+substring(text: String | Bytes, start: Int, end: Int) -> String | Bytes
+    -     EIC min_args=0 returns=Any
+join(items: List, separator: as String = "") -> String
+also join(left: List, right: Any, key: Any)
+    -     -IC min_args=0 returns=Any
+escape_html(text: maybe String) -> String
+    -     --C min_args=0
+str_len(text: String) -> Int
+    -     --C native
+str_at(text: maybe String, index: maybe Int) -> Int
+    -     --C native
+str_eq(a: maybe String, b: maybe String) -> Bool
+    -     --C native
 
 [regular expressions]
-regex_test        2..2  Bool       -      EIC  late
-regex_find        2..2  Any        -      EIC  late
-regex_find_all    2..2  List       -      EIC  late
-regex_split       2..2  List       -      EIC  late
-regex_replace     3..3  String     -      -IC  late
-regex_count       2..2  Int        -      -IC  late
-regex_match       2..2  Int        -      -IC  late
+regex_test(text: String, pattern: String) -> Bool
+    -     EIC late
+regex_find(text: String, pattern: String) -> List?
+    -     EIC late returns=Any
+regex_find_all(text: String, pattern: String) -> List
+    -     EIC late
+regex_split(text: String, pattern: String) -> List
+    -     EIC late
+regex_replace(text: String, pattern: String, new: String) -> String
+    -     -IC late
+regex_count(text: String, pattern: String) -> Int
+    -     -IC late
+regex_match(text: String, pattern: String) -> Int
+    -     -IC late
 
 [formatting]
-format_number     2..3  String     -      -IC  late
-normalize         1..2  String     -      EIC  late
+format_number(number: Number, places: maybe Int, options: maybe String | Map?) -> String
+    -     -IC late
+normalize(text: String, form: maybe PlainString? = "NFC") -> String
+    -     EIC late
+collation_key(text: String) -> String
+    -     EIC late
 
 [lists]
-list              0..   List       -      --C
-push              0..   List       -      -IC
-nth               0..2  Any        one    EIC  native
-range             0..2  List       -      --C  native
-reverse           1..1  List       some   EIC
-sort              1..2  List       some   -IC
-flatten           1..1  List       -      -IC
-zip               0..2  List       each   --C
-enumerate         1..1  List       each   --C
-distinct          1..2  List       some*  EIC
-top               0..2  Any        some   -IC
-bottom            0..2  Any        some   -IC
-take              0..2  Any        some   EIC  late
-drop              0..2  List       some   EIC  late
-slice             0..3  Any        some   EIC  late
-first             1..1  Any        one    EIC  late
-last              1..1  Any        one    EIC  late
+list(item: Any…) -> List
+    -     --C
+push(items: List, item: Any…) -> List
+also push()
+    -     -IC
+nth(items: List, index: Int) -> Any
+    one   EIC native min_args=0
+range(start: Int, end: Int) -> List
+    -     --C native min_args=0
+reverse(items: List) -> List
+older reverse(items: List [String | Bytes])
+    some  EIC
+sort(items: List, order: PlainString = "asc") -> List
+    some  -IC
+flatten(items: List) -> List
+    -     -IC
+zip(left: List, right: List) -> List
+    each  --C min_args=0
+enumerate(items: List) -> List
+    each  --C
+distinct(items: List) -> List
+distinct(rows: List, field: as String) -> List
+    some* EIC
+top(items: List, most: Int) -> List
+    some  -IC min_args=0 returns=Any
+bottom(items: List, most: Int) -> List
+    some  -IC min_args=0 returns=Any
+take(items: List, most: Int) -> List
+    some  EIC late min_args=0 returns=Any
+drop(items: List, count: Int) -> List
+    some  EIC late min_args=0
+slice(items: List | String | Bytes, start: Int, end: Int?) -> List | String | Bytes
+    some  EIC late min_args=0 returns=Any
+first(items: List) -> Any
+    one   EIC late
+last(items: List) -> Any
+    one   EIC late
 
 [maps]
-map               0..   Any        each   --C  native pairs=0
-with              0..   Map        -      --C  pairs=1
-without           0..   Map        -      --C
-merge             0..2  Any        -      --C
+map(items: List, change: maybe Lambda) -> List
+also map(key: Any…, value: Any…)
+    each  --C native returns=Any
+with(entries: Map, key: as String…, value: Any…) -> Map
+    -     --C min_args=0
+without(entries: Map, key: as String…) -> Map
+    -     --C min_args=0
+merge(a: Map | (), b: Map | ()) -> Map
+    -     --C min_args=0 returns=Any
 
 [queries]
-filter_by         0..4  List       some   --C
-sort_by           0..   List       some   --C
-group_by          0..2  Map        each   --C
-agg               0..   List       each   --C
-sum_by            0..2  Any        -      --C
-avg_by            0..2  Any        -      --C
-min_by            0..2  Any        one    --C
-max_by            0..2  Any        one    --C
-count_by          0..3  Int        -      --C
-pluck             0..2  List       each   --C
-select            0..   List       each   --C
-inner_join        0..3  List       -      --C
-left_join         0..3  List       -      --C
+filter_by(rows: List, field: FieldName, operator: maybe PlainString, value: Any) -> List
+filter_by(rows: List, field: FieldName, value: Any) -> List
+    some  --C min_args=0
+sort_by(rows: List, key: FieldName | Lambda, order: maybe PlainString | Lambda? = "asc",
+        more: Any…) -> List
+    some  --C min_args=0
+text_search(rows: List, query: PlainString | (), field: FieldName | Lambda,
+            more: FieldName | Lambda…) -> List
+    some  --C late
+group_by(rows: List, key: FieldName | Lambda) -> Map
+    each  --C min_args=0
+agg(rows: List, key: FieldName | Lambda, measure: maybe PlainString | Lambda,
+    more: maybe PlainString | Lambda…) -> List
+    each  --C min_args=0
+sum_by(rows: List, key: FieldName | Lambda) -> Number
+    -     --C min_args=0 returns=Any
+avg_by(rows: List, key: FieldName | Lambda) -> Number?
+    -     --C min_args=0 returns=Any
+min_by(rows: List, key: FieldName | Lambda) -> Map?
+    one   --C min_args=0 returns=Any
+max_by(rows: List, key: FieldName | Lambda) -> Map?
+    one   --C min_args=0 returns=Any
+count_by(rows: List, field: FieldName, value: Any) -> Int
+    -     --C min_args=0
+pluck(rows: List, field: FieldName) -> List
+    each  --C min_args=0
+select(rows: List, field: FieldName, more: as FieldName…) -> List
+    each  --C min_args=0
+inner_join(left: List, right: List, key: as FieldName) -> List
+    -     --C min_args=0
+left_join(left: List, right: List, key: as FieldName) -> List
+    -     --C min_args=0
 
 [time]
-format_date       0..1  String     -      -IC
-format_time       1..3  String     -      -IC  late
-parse_time        1..3  Int        -      E-C  late
-now               0..0  Int        -      E--  CLOCK
-now_ms            0..0  Int        -      ---  CLOCK
-today             0..0  Date       -      E--  CLOCK
-sleep             0..1  Unit       -      ---  SLEEP async
+format_date(seconds: Number) -> String
+also format_date()
+    -     -IC
+format_time(time: Int | Date | DateTime [Number], zone: PlainString?, format: String?) -> String
+    -     -IC late
+parse_time(text: PlainString | Date | DateTime, zone: PlainString?, format: String?) -> Int
+    -     E-C late
+now() -> Int
+    -     E-- CLOCK
+now_ms() -> Int
+    -     --- CLOCK
+today() -> Date
+    -     E-- CLOCK
+sleep(milliseconds: Number) -> Unit
+also sleep()
+    -     --- SLEEP async
 
 [dates]
-date              1..3  Date       -      EIC  late
-datetime          1..2  DateTime   -      EIC  late
-date_parts        1..2  Map        -      -IC  late
-add_days          2..3  String     -      EIC  late
-add_months        2..3  String     -      EIC  late
-days_between      2..3  Int        -      -IC  late
-utc_now           0..0  DateTime   -      ---  CLOCK late
+date(year: Int [String], month: maybe Int, day: maybe Int) -> Date
+date(time: Time, zone: maybe PlainString?) -> Date
+    -     EIC late
+datetime(time: Time, zone: maybe PlainString?) -> DateTime
+    -     EIC late
+date_parts(time: Time, zone: maybe PlainString?) -> Map
+    -     -IC late
+add_days(time: Time, days: Int, zone: String?) -> Date | DateTime
+    -     EIC late returns=String
+add_months(time: Time, months: Int, zone: String?) -> Date | DateTime
+    -     EIC late returns=String
+days_between(start: Time, end: Time, zone: PlainString?) -> Int
+    -     -IC late
+utc_now() -> DateTime
+    -     --- CLOCK late
 
 [encodings]
-sha256            1..2  String     -      EIC  late
-sha512            1..2  String     -      EIC  late
-sha1              1..2  String     -      EIC  late
-md5               1..2  String     -      EIC  late
-hmac              2..4  String     -      --C  late
-base64_encode     1..2  String     -      EIC  late
-base64_decode     1..1  String     -      E-C  late
-bytes             1..2  Any        -      --C  late
-from_csv          1..3  List       -      --C  late
-to_csv            1..2  String     -      --C  late
-url_encode        1..1  String     -      EIC  late
-url_decode        1..1  String     -      EIC  late
-to_uuid           1..1  UUID?      -      E-C  late
+sha256(text: String | Bytes, encoding: PlainString?) -> String
+    -     EIC late
+sha512(text: String | Bytes, encoding: PlainString?) -> String
+    -     EIC late
+sha1(text: String | Bytes, encoding: PlainString?) -> String
+    -     EIC late
+md5(text: String | Bytes, encoding: PlainString?) -> String
+    -     EIC late
+hmac(key: String | Bytes, text: String | Bytes, algorithm: PlainString?,
+     encoding: PlainString?) -> String
+    -     --C late
+base64_encode(text: String | Bytes, encoding: PlainString?) -> String
+    -     EIC late
+base64_decode(text: PlainString) -> String
+    -     E-C late
+bytes(text: String | Bytes, encoding: PlainString?) -> Bytes
+    -     --C late returns=Any
+from_csv(source: maybe String | Bytes | Upload, row_or_options: maybe Type | Map | PlainString?,
+         options: Any?) -> List
+    -     --C late
+to_csv(rows: List<Map | String>, separator: maybe PlainString?) -> String
+    -     --C late
+url_encode(value: maybe String | Number | Bool | Bytes | Variant | Map) -> String
+also url_encode(value: maybe Lambda)
+    -     EIC late
+url_decode(text: String) -> String
+    -     EIC late
+to_uuid(text: String) -> UUID?
+    -     E-C late
 
 [text in bulk]
-word_count        0..1  Map        -      --C  rare
-par_word_count    0..1  Map        -      --C
+word_count(texts: maybe String | List<String | Map>) -> Map
+    -     --C rare min_args=0
+par_word_count(texts: maybe List<String | Map>) -> Map
+    -     --C min_args=0
 
 [responses]
-response          0..   Map        -      --C  pairs=2
-html              0..2  Map        -      --C
-redirect          0..2  Map        -      --C
-sse               0..   Map        -      --C
-markup            1..1  Any        -      --C  late
-stream_csv        1..2  Map        -      ---  ENVIRONMENT late
-stream_jsonl      1..2  Map        -      ---  ENVIRONMENT late
-send_file         1..1  Map        -      ---  ENVIRONMENT late
+response(status: Int, body: Any?, header: as String…, value: Any…) -> Response
+also response()
+    -     --C
+html(page: as String) -> Response
+html(status: maybe Int | PlainString, page: as String) -> Response
+also html()
+    -     --C
+redirect(address: String = "/", fallback: as String?) -> Response
+    -     --C
+sse(event: as String…) -> Response
+    -     --C
+markup(page: as String) -> Any
+    -     --C late
+stream_csv(rows: List<Map | String>, filename: String?) -> Response
+    -     --- ENVIRONMENT late
+stream_jsonl(rows: List, filename: String?) -> Response
+    -     --- ENVIRONMENT late
+send_file(file: maybe File) -> Response
+    -     --- ENVIRONMENT late
 
 [forms]
-new_form          1..3  Map        -      ---  late
-with_error        2..3  Map        -      --C  late
+new_form(record: Type, values: Map?, zone: PlainString? = "UTC") -> Map
+    -     --- late
+with_error(form: Map, message: String, field: as Map?) -> Map
+    -     --C late
 
 [templates]
-render            0..   String     -      --C  pairs=1 rare
-render_each       0..2  String     -      --C
-load_template     0..   String     -      ---  READ_FILE pairs=1 rare
-load              0..   String     -      ---  READ_FILE pairs=1 rare
-include           0..   String     -      ---  READ_FILE pairs=1 rare
+render(template: maybe String, key: as String…, value: Any…) -> String
+    -     --C rare min_args=0
+render_each(rows: maybe List<Map | String>, template: maybe String) -> String
+    -     --C min_args=0
+load_template(path: maybe String, key: as String…, value: Any…) -> String
+    -     --- READ_FILE rare min_args=0
+load(path: maybe String, key: as String…, value: Any…) -> String
+    -     --- READ_FILE rare min_args=0
+include(path: maybe String, key: as String…, value: Any…) -> String
+    -     --- READ_FILE rare min_args=0
 
 [randomness]
-random            0..2  Int|Float  -      ---  RANDOM native
-uuid              0..0  UUID       -      ---  RANDOM late
+random() -> Float
+random(end: Int) -> Int
+random(start: Int, end: Int) -> Int
+older random(start: Number?, end: Number?)
+    -     --- RANDOM native returns=Int|Float
+uuid() -> UUID
+    -     --- RANDOM late
 
 [surroundings]
-env               1..1  Any        -      ---  ENVIRONMENT late
+env(name: String) -> String?
+    -     --- ENVIRONMENT late returns=Any
 
 [files]
-read_file         0..2  Any        -      ---  READ_FILE native
-read_csv          0..2  Any        -      ---  READ_FILE
-write_file        0..2  Any        -      ---  WRITE_FILE
-write_csv         0..2  Any        -      ---  WRITE_FILE
-read_files        0..2  List       -      ---  READ_FILE
-par_read_files    0..2  List       -      ---  READ_FILE
+read_file(path: String, encoding: maybe PlainString?) -> Any
+    -     --- READ_FILE native min_args=0
+read_csv(path: String, options: maybe Map | PlainString?) -> List
+read_csv(path: String, row: Type, options: maybe Map | PlainString?) -> List
+    -     --- READ_FILE min_args=0 returns=Any
+write_file(path: String, content: Any) -> Bool
+    -     --- WRITE_FILE min_args=0 returns=Any
+write_csv(path: maybe String, rows: maybe List<Map | String>) -> Bool
+    -     --- WRITE_FILE min_args=0 returns=Any
+read_files(folder: maybe String, most: maybe Int) -> List
+    -     --- READ_FILE min_args=0
+par_read_files(folder: maybe String, most: maybe Int) -> List
+    -     --- READ_FILE min_args=0
 
 [state machines]
-transition        0..2  Map        -      ---  TRANSITION context
-get_status        0..1  String     -      ---  READ_STATE context
-valid_transitions 0..1  List       -      ---  READ_STATE context
-forget            1..1  Bool       -      ---  FORGET context late
+transition(id: Id, state: PlainString | Variant [Number]) -> Map
+    -     --- TRANSITION context min_args=0
+get_status(id: Id, machine: as Machine?) -> String
+    -     --- READ_STATE context min_args=0
+valid_transitions(id: Id, machine: as Machine?) -> List
+    -     --- READ_STATE context min_args=0
+forget(id: Id, machine: as Machine?) -> Bool
+    -     --- FORGET context late
+hand_over(id: Id, workflow: String, user: maybe String, roles: maybe List<String> | String? = [],
+          claims: maybe Map? = {}) -> Bool
+    -     --- ENQUEUE async late
 
 [events]
-publish           0..2  Unit       -      ---  PUBLISH context
-delegate          0..   Any        -      ---  DELEGATE context
-link              0..1  Map        -      ---  NETWORK async no-pipe rare
-ws_connect        0..1  Map        -      ---  NETWORK async
-subscribe         0..1  Map        -      ---  NETWORK SUBSCRIBE async no-pipe rare
-ws_send           0..1  Unit       -      ---  NETWORK SEND async no-pipe
+publish(name: as String, data: Any) -> Unit
+    -     --- PUBLISH context min_args=0
+delegate(cell: maybe PlainString | Variant, handler: maybe PlainString,
+         argument: Any…) -> Any
+    -     --- DELEGATE context min_args=0
+link(address: maybe PlainString) -> Map
+    -     --- NETWORK async no-pipe rare min_args=0
+ws_connect(url: maybe String) -> Map
+    -     --- NETWORK async min_args=0
+subscribe(url: maybe String) -> Map
+    -     --- NETWORK SUBSCRIBE async no-pipe rare min_args=0
+ws_send(message: Any) -> Unit
+also ws_send()
+    -     --- NETWORK SEND async no-pipe
 
 [background jobs]
-job_status        1..1  Any        -      ---  READ_JOBS context late
-progress          2..2  Unit       -      ---  WRITE_STREAM context late
-sse_progress      1..1  Map        -      ---  READ_STREAM context late
-call_key          0..0  Any        -      ---  ENVIRONMENT late
+job_status(key: Any) -> Map?
+    -     --- READ_JOBS context late returns=Any
+progress(stream: as String, value: Any) -> Unit
+    -     --- WRITE_STREAM context late
+sse_progress(stream: as String) -> Response
+    -     --- READ_STREAM context late
+call_key() -> String?
+    -     --- ENVIRONMENT late returns=Any
 
 [HTTP client]
-http_get          0..2  Any        -      ---  NETWORK async
-http_post         0..2  Any        -      ---  NETWORK SEND async
-http_request      2..3  Map        -      ---  NETWORK SEND async late
+http_get(url: String, options: as Map?) -> Any
+    -     --- NETWORK async min_args=0
+http_post(url: String, body: Any) -> Any
+    -     --- NETWORK SEND async min_args=0
+http_request(method: PlainString, url: String, options: maybe Map?) -> Map
+    -     --- NETWORK SEND async late
 
 [authentication]
-sign_in           1..3  Unit       -      ---  SIGN_IN late
-sign_out          0..1  Unit       -      ---  SIGN_OUT late
-issue_token       1..3  String     -      ---  CLOCK ENVIRONMENT late
-hash_password     1..1  String     -      ---  RANDOM WORKER async late
-check_password    2..2  Bool       -      ---  WORKER async late
+sign_in(user: String [Number | Variant], roles: maybe List<String> | String? = [],
+        claims: maybe Map = {}) -> Unit
+    -     --- SIGN_IN late
+sign_out() -> Unit
+sign_out(user: maybe String) -> Unit
+    -     --- SIGN_OUT late
+issue_token(user: maybe String, roles: maybe List<String> | String? = [],
+            claims: maybe Map = {}) -> String
+    -     --- CLOCK ENVIRONMENT late
+hash_password(password: String) -> String
+    -     --- RANDOM WORKER async late
+check_password(password: String, hash: maybe PlainString | ()) -> Bool
+    -     --- WORKER async late
 
 [higher order]
-filter            0..2  List       some   ---  lambda native
-find              0..2  Any        one    ---  lambda
-any               0..2  Bool       -      ---  lambda
-all               0..2  Bool       -      ---  lambda
-count             0..2  Int        -      ---  lambda
-reduce            0..3  Any        -      ---  lambda native
+filter(items: List, test: maybe Lambda) -> List
+    some  --- lambda native min_args=0
+find(items: List, test: maybe Lambda) -> Any
+    one   --- lambda min_args=0
+any(items: List, test: maybe Lambda) -> Bool
+    -     --- lambda min_args=0
+all(items: List, test: maybe Lambda) -> Bool
+    -     --- lambda min_args=0
+count(items: List, test: maybe Lambda) -> Int
+    -     --- lambda min_args=0
+reduce(items: List, start: Any, step: maybe Lambda) -> Any
+    -     --- lambda native min_args=0
+"""
+
+ROUND_PLACES_ROW = """
+round(number: Number, places: Int) -> Number
+    -     -IC returns=Int|Float|Decimal
+"""
+
+REDIRECT_WITHOUT_FALLBACK_ROW = """
+redirect(address: String = "/") -> Response
+    -     --C
+"""
+
+TEST_ROWS = """
+[tests]
+stub(target: maybe PlainString, result: Any…) -> Unit
+    -     --- ENVIRONMENT
+passthrough(target: maybe PlainString) -> Unit
+    -     --- ENVIRONMENT
+calls(target: maybe PlainString) -> List
+    -     --- ENVIRONMENT
+failure(message: as String) -> Any
+    -     --- ENVIRONMENT
+as_user(user: maybe String | (), roles: maybe List<String>?, claims: maybe Map?) -> Unit
+    -     --- ENVIRONMENT
+send_request(method: maybe PlainString, path: maybe PlainString, options: maybe Map?) -> Any
+    -     --- ENVIRONMENT
+advance_clock(milliseconds: maybe Int) -> Unit
+    -     --- ENVIRONMENT
+"""
+
+NATIVE_ROWS = """
+[native]
+sin(angle: Float) -> Float
+    -     ---
+cos(angle: Float) -> Float
+    -     ---
+buffer(size: Int) -> Buffer
+    -     --- returns=Any
+buffer_f(size: Int) -> Buffer
+    -     --- returns=Any
+buf_get(buffer: Buffer, index: Int) -> Int
+    -     ---
+buf_set(buffer: Buffer, index: Int, value: Int) -> Unit
+    -     ---
+buf_get_f(buffer: Buffer, index: Int) -> Float
+    -     ---
+buf_set_f(buffer: Buffer, index: Int, value: Float) -> Unit
+    -     ---
+hashmap() -> HashMap
+    -     --- returns=Any
+hm_get(table: HashMap, key: Int) -> Int
+    -     ---
+hm_set(table: HashMap, key: Int, value: Int) -> Unit
+    -     ---
+hm_inc(table: HashMap, key: Int) -> Unit
+    -     ---
+hm_has(table: HashMap, key: Int) -> Int
+    -     ---
+hm_len(table: HashMap) -> Int
+    -     ---
+strbuf(capacity: Int) -> StringBuffer
+    -     --- min_args=0 returns=Any
+sb_push(buffer: StringBuffer, text: String) -> Unit
+    -     ---
+sb_push_int(buffer: StringBuffer, number: Int) -> Unit
+    -     ---
+sb_push_char(buffer: StringBuffer, code: Int) -> Unit
+    -     ---
+sb_len(buffer: StringBuffer) -> Int
+    -     ---
+sb_finish(buffer: StringBuffer) -> String
+    -     ---
+regex_count(text: String, pattern: String) -> Int
+    -     ---
+regex_match(text: String, pattern: String) -> Int
+    -     ---
+regex_replace(text: String, pattern: String, new: String) -> String
+    -     ---
+read_stdin() -> String
+    -     --- READ_FILE
+write_str(text: String) -> Unit
+    -     --- PRINT
+fold(items: List, start: Int, step: Lambda) -> Int
+    -     --- min_args=0 returns=Any
 """

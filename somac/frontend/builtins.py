@@ -1,7 +1,8 @@
 """The catalogue of builtin functions, with the compile-time properties of each.
 
 A call resolves to a builtin only if it has at least `min_args` arguments. Otherwise resolution
-continues with the handlers. Each builtin is documented in `somac/reference/builtins.txt`.
+continues with the handlers. Each builtin is declared in `builtin_table.py`, and described in
+`somac/reference/builtins.txt`.
 """
 
 from __future__ import annotations
@@ -13,7 +14,14 @@ from typing import Any
 
 from somart.core.values.scalars import FORMATS
 
-from .builtin_table import ROWS
+from .builtin_signatures import Signature, parse_signature
+from .builtin_table import (
+    NATIVE_ROWS,
+    REDIRECT_WITHOUT_FALLBACK_ROW,
+    ROUND_PLACES_ROW,
+    ROWS,
+    TEST_ROWS,
+)
 from .lazy_dataclass import Frozen
 
 MODEL_CALLS = "model calls"
@@ -91,8 +99,7 @@ class Builtin(Frozen):
     * `returns` is the type of the result, such as "Date", "Int?" or "Int|Float".
     * `pipe` is False if the name cannot be the right side of a pipe. A plain call of such a name
       takes precedence over handlers.
-    * Arguments beyond `max_args` are evaluated and ignored.
-    * Arguments from index `pairs` on are alternating keys and values.
+    * `signatures` are the ways to call it. Only what no program can call has none.
     * A `lambda_only` name is a builtin only if one of its arguments is a lambda.
     * A `late` builtin was added after programs already existed. For compatibility, handlers,
       variables and literal text in braces take precedence over it.
@@ -108,8 +115,7 @@ class Builtin(Frozen):
     native_only: bool = False
     supported: bool = True
     pipe: bool = True
-    max_args: int | None = None  # None: unlimited
-    pairs: int | None = None
+    signatures: tuple[Signature, ...] = ()
     lambda_only: bool = False
     late: bool = False
     rare: bool = False
@@ -119,6 +125,28 @@ class Builtin(Frozen):
     runs_early: bool = False
     runs_in_index: bool = False
     runs_in_compiler: bool = False
+
+    @property
+    def required_args(self) -> int:
+        """The number of arguments without which every call fails."""
+        return min((signature.required_args for signature in self.signatures), default=0)
+
+    @property
+    def max_args(self) -> int | None:
+        """The most arguments besides a selector, or None for any number. More are ignored."""
+        is_variadic = any(signature.repeated for signature in self.signatures)
+        if is_variadic or self.native_only:  # the native compiler ignores further arguments
+            return None
+        counts = (len(form.parameters) - form.has_selector for form in self.signatures)
+        return max(counts, default=None)
+
+    @property
+    def pairs(self) -> int | None:
+        """The position from which the arguments are alternating keys and values, if they are."""
+        for signature in self.signatures:
+            if len(signature.repeated) == 2:
+                return len(signature.parameters) - 2
+        return None
 
     @property
     def format(self) -> str | None:
@@ -139,12 +167,15 @@ class Builtin(Frozen):
         return tuple("String" if name in FORMATS else name for name in names)
 
 
+TEXT_SEARCH = "text_search"
+
 ROW_STREAMS = ("stream_csv", "stream_jsonl")
 """The builtins whose response runs a query while it is sent."""
 
 _BASIC_TYPES = frozenset({"Int", "Float", "String", "Bool", "List", "Map", "Unit"})
-_NATIVE_EFFECTS = {"read_stdin": Effect.READ_FILE, "write_str": Effect.PRINT}
 _PLACES = re.compile("[E-][I-][C-]")
+_CONTINUED_SIGNATURE = re.compile(r",\n +")
+_ENTRY = re.compile(r"(?:\w.*\n)+ .*")
 
 _MODEL = """
     think, think_json, tokens_used, tokens_remaining, set_budget, approve, trace, clear_trace,
@@ -155,14 +186,6 @@ _MATRICES = """
     importance_sample_rows, svd_lowrank, regress_sgd, clean_covariance, quantile, var_historical,
     expected_shortfall_historical, var_gaussian, impact_sqrt"""
 
-_NATIVE = """
-    sin 1 Float, cos 1 Float,
-    buffer 1, buffer_f 1, buf_get 2 Int, buf_set 3 Unit, buf_get_f 2 Float,
-    buf_set_f 3 Unit, hashmap 0, hm_get 2 Int, hm_set 3 Unit, hm_inc 2 Unit, hm_has 2 Int,
-    hm_len 1 Int, strbuf 0, sb_push 2 Unit, sb_push_int 2 Unit, sb_push_char 2 Unit, sb_len 1 Int,
-    sb_finish 1 String, regex_count 2 Int, regex_match 2 Int, regex_replace 3 String,
-    read_stdin 0 String, write_str 1 Unit, fold 0"""
-
 
 def _entries(table: str) -> Iterable[tuple[str, int, str]]:
     for entry in table.split(","):
@@ -170,17 +193,25 @@ def _entries(table: str) -> Iterable[tuple[str, int, str]]:
         yield name, int(rest[0]) if rest else 0, rest[1] if len(rest) > 1 else "Any"
 
 
-def parse_row(row: str, family: str) -> Builtin:
-    """Return the builtin of a row of the table. Raises ValueError if a column is missing."""
-    name, counts, returns, items, places, *notes = row.split()
+def parse_row(entry: str, family: str) -> Builtin:
+    """Return the builtin of an entry of the table. Raises ValueError if a part is missing."""
+    *lines, properties = entry.strip().splitlines()
+    signatures = tuple(map(parse_signature, lines))
+    items, places, *notes = properties.split()
+    if not signatures:
+        raise ValueError(f"the row `{properties}` has no signature")
+    name = signatures[0].name
     if not _PLACES.fullmatch(places):
         raise ValueError(f"the row of `{name}` does not say where it may run")
-    least, most = counts.split("..")
+    min_args = min(signature.required_args for signature in signatures)
+    returns = signatures[0].result.replace("Response", "Map")
     effects, members = Effect.NONE, dict[str, Any]()
     for note in notes:
         match note.split("="):
-            case ["pairs", first]:
-                members["pairs"] = int(first)
+            case ["min_args", count]:
+                min_args = int(count)
+            case ["returns", result]:
+                returns = result
             case ["async" | "context"]:
                 members["convention"] = note
             case ["late" | "native" | "rare"]:
@@ -193,11 +224,12 @@ def parse_row(row: str, family: str) -> Builtin:
                 effects |= Effect[note]
     return Builtin(
         name,
-        int(least),
+        min_args,
         effects,
         returns,
         family,
-        max_args=int(most) if most else None,
+        native_only=family == "native",
+        signatures=signatures,
         items=Items(items),
         runs_early="E" in places,
         runs_in_index="I" in places,
@@ -206,10 +238,15 @@ def parse_row(row: str, family: str) -> Builtin:
     )
 
 
+def _parse_table(table: str) -> Iterable[Builtin]:
+    for section in _CONTINUED_SIGNATURE.sub(", ", table).strip().split("\n\n"):
+        heading, _, entries = section.partition("\n")
+        for entry in _ENTRY.findall(entries):
+            yield parse_row(entry, heading.strip("[]"))
+
+
 def _catalogue() -> Iterable[Builtin]:
-    for section in ROWS.strip().split("\n\n"):
-        heading, *rows = section.splitlines()
-        yield from (parse_row(row, heading.strip("[]")) for row in rows)
+    yield from _parse_table(ROWS)
     for family, table in ((MODEL_CALLS, _MODEL), (LINEAR_ALGEBRA, _MATRICES)):
         for name, _, _ in _entries(table):
             yield Builtin(name, family=family, supported=False)
@@ -218,10 +255,10 @@ def _catalogue() -> Iterable[Builtin]:
 BUILTINS: dict[str, Builtin] = {b.name: b for b in _catalogue()}
 """The builtins of ordinary (not `[native]`) handlers, by name."""
 
-ROUND_PLACES = parse_row("round  2..2  Int|Float|Decimal  -  -IC", "numbers")
+ROUND_PLACES = parse_row(ROUND_PLACES_ROW, "numbers")
 """`round(x, places)`. Without an edition, `round` ignores its second argument."""
 
-REDIRECT_WITHOUT_FALLBACK = parse_row("redirect  0..1  Map  -  --C", "responses")
+REDIRECT_WITHOUT_FALLBACK = parse_row(REDIRECT_WITHOUT_FALLBACK_ROW, "responses")
 """`redirect(address, 301)` before edition 2028, which ignores its second argument."""
 
 SETTING = Builtin("a setting", 2, Effect.ENVIRONMENT)  # no program can write this name
@@ -239,12 +276,7 @@ RUN_OPERATIONS: dict[str, Builtin] = {
 }
 """What a lowered workflow asks of `somart/core/workflows`. No program can write these names."""
 
-NATIVE: dict[str, Builtin] = {
-    name: Builtin(
-        name, least, _NATIVE_EFFECTS.get(name, Effect.NONE), result, "native", native_only=True
-    )
-    for name, least, result in _entries(_NATIVE)
-}
+NATIVE: dict[str, Builtin] = {builtin.name: builtin for builtin in _parse_table(NATIVE_ROWS)}
 """The builtins of `[native]` handlers. Other handlers have their own `regex_…` builtins."""
 
 TEST_REQUEST = "test request"  # no program can write this name
@@ -252,17 +284,8 @@ EVAL_HANDLER = "_soma_eval"
 """The handler that holds the code of `soma eval`. Like a test, it passes no `Request` arguments."""
 
 IN_TESTS: dict[str, Builtin] = {
-    name: Builtin(name, least, Effect.ENVIRONMENT, result, "tests", max_args=most)
-    for name, least, most, result in (
-        ("stub", 1, None, "Unit"),
-        ("passthrough", 1, 1, "Unit"),
-        ("calls", 1, 1, "List"),
-        ("failure", 1, 1, "Any"),
-        ("as_user", 1, 3, "Unit"),
-        ("send_request", 2, 3, "Any"),
-        ("advance_clock", 1, 1, "Unit"),
-        (TEST_REQUEST, 0, 0, "Any"),
-    )
+    **{builtin.name: builtin for builtin in _parse_table(TEST_ROWS)},
+    TEST_REQUEST: Builtin(TEST_REQUEST, 0, Effect.ENVIRONMENT, family="tests"),
 }
 """The builtins that exist only in `test` blocks. A handler of the same name takes precedence."""
 

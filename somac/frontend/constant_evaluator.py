@@ -282,13 +282,14 @@ class _Evaluator:
             for key, value in entries.items()
         }
         is_complete = record and not record.partial and self._program.has.plain_records
-        for field in record.fields if record else ():
-            if field.name in entries:
-                continue
-            if (default := self._inner_default(field)) is not None:
-                values[field.name] = default
-            elif is_complete and (field.type.optional or field.type == ANY):
-                values[field.name] = None
+        if record:
+            for field in record.fields:
+                if field.name in entries:
+                    continue
+                if (default := self._inner_default(field)) is not None:
+                    values[field.name] = default
+                elif is_complete and (field.type.optional or field.type == ANY):
+                    values[field.name] = None
         return values
 
     def _inner_default(self, field: n.Param) -> Value:

@@ -213,8 +213,9 @@ def _rule(key: ForeignKey, is_optional: bool) -> n.DataRule:
         candidates = n.Field(n.Name(key.target), "values")
         test = n.Call("any", (candidates, n.Lambda(other, is_same)), piped=True)
     outermost = min(depth, 0 if key.slot.type.args[1].optional else 1)
-    for at in range(depth, outermost - 1, -1) if is_optional else ():
-        test = n.Binary("||", n.Binary("==", value(at), n.Unit()), test)
+    if is_optional:
+        for at in range(depth, outermost - 1, -1):
+            test = n.Binary("||", n.Binary("==", value(at), n.Unit()), test)
     rows = n.Field(n.Name(key.slot.name), "keys" if fields is None else "values")
     whole = n.Call("all", (rows, n.Lambda(row, test)), piped=True)
     marks = ("enforced", REFERENCES, *filter(None, [key.on_delete]))

@@ -74,7 +74,7 @@ AMOUNT = r"[0-9]+(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?"
 # that `prefix` and `bracket` are operators, which are counted against limits.
 TOKEN = re.compile(
     rf"""
-    (?:{BLANKS})?+(?:
+    (?>{BLANKS})?+(?:
     (?P<name>[A-Za-z_][A-Za-z0-9_]*)
   | (?P<bracket>[(){{}}\[\]])
   | (?P<line>//[^\n]*)

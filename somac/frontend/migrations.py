@@ -38,9 +38,10 @@ def steps_of(
 def next_conversion(cell: n.Cell, kind: str, source: str, after: int) -> n.Handler | None:
     """Return the first function that converts something after the migration with a number."""
     for migration in sections(cell, n.Migration):
-        for step in migration.steps if migration.number > after else ():
-            if isinstance(step, n.Conversion) and (step.kind, step.source) == (kind, source):
-                return step.function or handlers_of(cell)[step.handler]
+        if migration.number > after:
+            for step in migration.steps:
+                if isinstance(step, n.Conversion) and (step.kind, step.source) == (kind, source):
+                    return step.function or handlers_of(cell)[step.handler]
     return None
 
 
@@ -90,7 +91,9 @@ def _extracted(
 ) -> n.Conversion:
     if step.function is None:
         return step
-    name = f"_migrate_{migration.number}_{step.target}" + f"_{step.kind}" * (step.kind != "rows")
+    name = f"_migrate_{migration.number}_{step.target}"
+    if step.kind != "rows":
+        name += f"_{step.kind}"
     while name in handlers_of(cell) or any(name == one.name for one in handlers):
         name += "_"
     returns = result_type(cell, step, migration.number)

@@ -310,7 +310,10 @@ class ExpressionPrinter:
         if step.result:
             declared = f": {type_text(step.type, True)}" if step.type else ""
             text += f"let {step.result.name}{declared} = "
-        text += f"{step.kind} " * (step.kind != "call") + "until " * step.is_deadline
+        if step.kind != "call":
+            text += f"{step.kind} "
+        if step.is_deadline:
+            text += "until "
         text += self.expr(step.value)
         if step.item and step.items:
             text += f" for {step.item.name} in {self.expr(step.items)}"
@@ -483,7 +486,9 @@ def type_text(ref: n.TypeRef, constraints: bool = False) -> str:
     inside = ", ".join(type_text(arg, constraints) for arg in ref.args)
     if ref.name == n.TUPLE:
         return f"({inside})"
-    text = (f"{ref.name}<{inside}>" if inside else ref.name) + "?" * ref.optional
+    text = f"{ref.name}<{inside}>" if inside else ref.name
+    if ref.optional:
+        text += "?"
     listed = ", ".join(
         one.name + "".join(f"({_argument_text(arg)})" for arg in one.args)
         for one in ref.constraints

@@ -94,7 +94,8 @@ def expanded(program: Program, cell: n.Cell, rule: n.DataRule) -> n.DataRule | D
     whole = replace(_quantified(program, "all", first, slots[0], test), span=rows.span)
     start = Span(rows.span.source, rows.body.span.start, rows.body.span.start)
     whole = rewrite(whole, lambda one: replace(one, span=start) if one.span is NOWHERE else one)
-    return replace(rule, value=whole, annotations=rule.annotations + (n.CHANGES,) * bool(first.old))
+    annotations = (*rule.annotations, n.CHANGES) if first.old else rule.annotations
+    return replace(rule, value=whole, annotations=annotations)
 
 
 def _check(program: Program, rows: n.ForRows) -> None:

@@ -63,7 +63,8 @@ def setting_text(setting: n.Setting) -> str:
     need = "optional" if field.type.optional else "required"
     need = need if field.default is None else f"default {expr_text(field.default)}"
     declared = type_text(replace(field.type, optional=False), constraints=True)
-    return " ".join(f"{field.name}: {declared} ({need}{', secret' * setting.secret})".split())
+    secret = ", secret" if setting.secret else ""
+    return " ".join(f"{field.name}: {declared} ({need}{secret})".split())
 
 
 def _error(message: str, node: n.Node, fix: str) -> Diagnostic:

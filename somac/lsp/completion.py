@@ -55,6 +55,7 @@ HANDLER_ANNOTATIONS = {
     "status": "the status of a success",
     "max_body": "the route's limit on the body; its files are streamed",
     "effects": "this GET route or `authenticate` handler may write",
+    "per_user": "its checks are meant to count only the rows that the caller may read",
     "rate_limit": 'at most so many calls: `rate_limit(100, "1min", user)`',
 }
 CELL_ANNOTATIONS = {
@@ -147,7 +148,7 @@ def _names(symbol_index: SymbolIndex, cell: str, piped: bool) -> list[Completion
     if piped:
         return functions
     in_workflow = re.findall(r"\b(on|workflow)\s+\w+\s*\(", cell)[-1:] == ["workflow"]
-    keywords = (*STATEMENTS, *_WORKFLOW_WORDS * in_workflow)
+    keywords = (*STATEMENTS, *_WORKFLOW_WORDS) if in_workflow else (*STATEMENTS,)
     words = [CompletionCandidate(word, "keyword") for word in keywords]
     variables = [CompletionCandidate(name, "variable") for name in _variables(cell)]
     return [
@@ -163,7 +164,7 @@ def _builtins(piped: bool) -> Iterator[CompletionCandidate]:
     for name, entry in entries().items():
         builtin = BUILTINS.get(name)
         if builtin is not None and builtin.supported and (builtin.pipe or not piped):
-            yield CompletionCandidate(name, "builtin", entry.signature, entry.text)
+            yield CompletionCandidate(name, "builtin", entry.signatures[0], entry.text)
 
 
 def _symbols(symbol_index: SymbolIndex, *kinds: SymbolKind) -> list[CompletionCandidate]:
@@ -181,9 +182,11 @@ def _imported(
 ) -> list[CompletionCandidate]:
     """Return the types and cells of the file that is imported as `module`."""
     files = program.imports.files.get(program.source, {}).get(module, ()) if program else ()
+    if not files:
+        return []
     return [
         CompletionCandidate(symbol.name, symbol.kind.value, symbol.declaration)
-        for symbol in (index.mentions if files else ())
+        for symbol in index.mentions
         if symbol.kind in (SymbolKind.TYPE, SymbolKind.CELL)
         and (declared := index.declaration(symbol))
         and declared.source in files
@@ -206,7 +209,8 @@ def _members(
     owned = [one for one in symbol_index.mentions if one.owner == name and one.kind in kinds]
     cells = () if program is None else program.declared_cells
     if named := [one for one in cells if one.name == name]:
-        written = (c for m in (program.modules if program else ()) for c in m.cells)
+        modules = program.modules if program else ()
+        written = (c for module in modules for c in module.cells)
         constants = (k for c in written if c.span == named[0].span for k in sections(c, n.Const))
         return [
             *(CompletionCandidate(one.name, one.kind.value, one.declaration) for one in owned),

@@ -6,13 +6,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from ..check import check
+from ..check.passes import Checker
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program
 from ..load import load_text
 from ..manifest import load_manifest
 from .indexer import build_symbol_index
+from .parse_cache import cached_parse
 from .projects import load_entry
+from .slow_diagnostics import SlowDiagnostics
 from .symbol_index import SymbolIndex
 
 
@@ -29,32 +31,64 @@ class DocumentAnalysis:
 
 
 def analyze_document(path: str, text: str, unsaved: Mapping[Path, str]) -> DocumentAnalysis:
-    """Parse and check a document. `unsaved` holds the contents of the other open files."""
-    if (imported := _analyze_as_import(path, text, unsaved)) is not None:
-        return imported
-    loaded = load_text(text, path, unsaved)
-    if loaded.program is None:
-        return DocumentAnalysis(text, loaded.diagnostics)
-    manifest, about_manifest = load_manifest(path)
-    wrong = [found for found in about_manifest if found.severity is Severity.ERROR]
-    found = (*wrong, *loaded.diagnostics, *check(loaded.program, manifest))
-    return DocumentAnalysis(text, found, loaded.program, build_symbol_index(loaded.program))
+    """Parse, check and index a document. `unsaved` holds the contents of the other open files."""
+    return _with_index(DocumentCheck(path, text, unsaved).complete())
 
 
-def _analyze_as_import(
-    path: str, text: str, unsaved: Mapping[Path, str]
-) -> DocumentAnalysis | None:
-    """Analyze a file as a part of its project's program, whose other files it may use."""
-    loaded = load_entry(path, {**unsaved, Path(path).resolve(): text})
-    program = None if loaded is None else loaded.program
-    sources = () if program is None else program.sources
-    source = next((one for one in sources if one.path == path), None)
-    if program is None or source is None:
-        return None
-    found = check(program, load_manifest(program.source.path)[0])
-    own = tuple(one for one in found if one.span is not None and one.span.source is source)
-    viewed = replace(program, source=source, analyses={})
-    return DocumentAnalysis(text, own, viewed, build_symbol_index(program), program)
+def index_document(path: str, text: str, unsaved: Mapping[Path, str]) -> DocumentAnalysis:
+    """Parse and index a document, without checking it."""
+    return _with_index(_load(path, text, unsaved))
+
+
+def _with_index(loaded: DocumentAnalysis) -> DocumentAnalysis:
+    program = loaded.importer or loaded.program
+    return loaded if program is None else replace(loaded, symbol_index=build_symbol_index(program))
+
+
+def _load(path: str, text: str, unsaved: Mapping[Path, str]) -> DocumentAnalysis:
+    """Load a file as a part of its project's program, or else by itself."""
+    entry = load_entry(path, {**unsaved, Path(path).resolve(): text})
+    if entry is not None and entry.program is not None:
+        for source in entry.program.sources:
+            if source.path == path:
+                view = replace(entry.program, source=source, analyses={})
+                return DocumentAnalysis(text, (), view, importer=entry.program)
+    loaded = load_text(text, path, unsaved, parser=cached_parse)
+    return DocumentAnalysis(text, loaded.diagnostics, loaded.program)
+
+
+class DocumentCheck:
+    """The check of one version of a document. Its phases are loading, `early` and `complete`."""
+
+    def __init__(self, path: str, text: str, unsaved: Mapping[Path, str]) -> None:
+        self._loaded = _load(path, text, unsaved)
+        self._checker: Checker | None = None
+        self._manifest_errors: list[Diagnostic] = []
+        if (program := self._loaded.importer or self._loaded.program) is not None:
+            manifest, diagnostics = load_manifest(program.source.path)
+            self._checker = Checker(program, manifest)
+            self._manifest_errors = [d for d in diagnostics if d.severity is Severity.ERROR]
+
+    def early(self) -> DocumentAnalysis:
+        """Return the analysis without the slow diagnostics, such as those about costs."""
+        if self._checker is None:
+            return self._loaded
+        return self._with(self._checker.early_diagnostics())
+
+    def complete(self) -> DocumentAnalysis:
+        """Return the analysis with all diagnostics."""
+        if self._checker is None:
+            return self._loaded
+        return self._with(self._checker.diagnostics())
+
+    def _with(self, diagnostics: tuple[Diagnostic, ...]) -> DocumentAnalysis:
+        loaded = self._loaded
+        if loaded.importer is not None and loaded.program is not None:
+            source = loaded.program.source
+            own = tuple(d for d in diagnostics if d.span is not None and d.span.source is source)
+        else:
+            own = (*self._manifest_errors, *loaded.diagnostics, *diagnostics)
+        return replace(loaded, diagnostics=own)
 
 
 @dataclass
@@ -62,13 +96,16 @@ class Document:
     """An open document.
 
     `newest` is its latest analysis and `understood` the latest one that parsed. Both are kept
-    because a document rarely parses while the user is typing.
+    because a document rarely parses while the user is typing. They serve navigation, and the
+    server does not check them. `checked` is the latest complete check, on a program of its own.
     """
 
     path: str
     text: str
     newest: DocumentAnalysis | None = None
     understood: DocumentAnalysis | None = None
+    checked: DocumentAnalysis | None = None
+    slow_diagnostics: SlowDiagnostics = field(default_factory=SlowDiagnostics)
 
     def take(self, found: DocumentAnalysis) -> None:
         """Record a finished analysis."""

@@ -21,6 +21,7 @@ from ..load import load_text
 from ..manifest import load_manifest
 from ..resolve.jobs import job_calls
 from .field_uses import FieldUses
+from .parse_cache import cached_parse
 from .symbol_index import CannotRename, Occurrence
 
 Changes = list[tuple[Occurrence, str]]
@@ -80,7 +81,9 @@ def _checked(program: Program, changes: Changes) -> Program:
     texts = {
         Path(s.path).resolve(): apply_edits(s.text, _edits(s, changes)) for s in program.sources
     }
-    loaded = load_text(texts[Path(path).resolve()], path, texts, program.edition)
+    loaded = load_text(
+        texts[Path(path).resolve()], path, texts, program.edition, parser=cached_parse
+    )
     manifest, changed = load_manifest(path)[0], loaded.program
     after = loaded.diagnostics if changed is None else check(changed, manifest)
     added = Counter(map(_identity, after)) - Counter(map(_identity, check(program, manifest)))

@@ -10,9 +10,12 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence
+from itertools import product
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.builtin_signatures import FIELD_NAME, Parameter
+from ..frontend.builtins import BUILTINS
 from ..frontend.foreign_keys import foreign_keys
 from ..frontend.form_records import NEW_FORM
 from ..frontend.program import Program, slots_of
@@ -27,12 +30,8 @@ from .symbol_index import Occurrence, Symbol, SymbolIndex, SymbolKind
 Owner = Hashable
 """The span of a field's declaration, or what identifies the field of an anonymous record."""
 
-_KEY_ARGUMENTS = {
-    "map": slice(0, None, 2),
-    "with": slice(1, None, 2),
-    **dict.fromkeys(("select", "without", "agg", "sort_by"), slice(1, None)),
-}
-"""The arguments of builtins that name fields. For other builtins, only the second may."""
+_KEY_PARAMETERS = frozenset({"key", "measure", "order", "more"})
+"""The parameters of Map and query builtins that take a field's name among other strings."""
 _COPYING = frozenset({"with", "merge", "without", "select", "push", "concat"})
 _PATH = re.compile(r'"?(?:lowercase\s*\(\s*)?([\w.]+)')
 
@@ -80,7 +79,9 @@ class FieldUses:
         found, symbol = SymbolIndex(), Symbol(SymbolKind.FIELD, self.name)
         spans = owners & {field.span for field in self.declared.values()}
         starts = {(span.source, span.start) for span in spans if isinstance(span, Span)}
-        for at, owner in self._owners.items() if starts else ():
+        if not starts:
+            return found
+        for at, owner in self._owners.items():
             if owner in owners:
                 end = at[1] + len(self.name)
                 found.note(Occurrence(*at, end, symbol, at in starts, at in self._shorthands))
@@ -135,7 +136,8 @@ class FieldUses:
             elif one.is_response and one.parts:
                 self._link(one.parts[0], other)
             elif other.item and not other.item.dynamic:
-                for item in own.values() if own else (one.element,):
+                items = own.values() if own else (one.element,)
+                for item in items:
                     self._link(item, other.item)
             elif other.kind in ("Any", "Map", "List"):
                 self._escaping |= self._within(one)
@@ -284,20 +286,47 @@ class FieldUses:
             self._escaping.update(*map(self._within, kinds))
         subject = result if name in ("map", "with") or not kinds else kinds[0]
         subject = subject.element if subject.kind == "List" else subject
-        for key in args[_KEY_ARGUMENTS.get(name, slice(1, 2))]:
-            if self.name in _text(key).split("."):
-                for span in (key.span, *self._constant_keys(key, args)):
-                    self._scan_path(span, subject)
-            elif re.search(rf"\b{self.name}\b", _text(key)):
-                reason = "it is part of a string; use a lambda there"
-                self._obstacles |= dict.fromkeys(self._own(subject), (key.span, reason))
+        subjects = [subject]
+        if name.endswith("_join"):  # its key names a field of both Lists
+            subjects += [kind.element for kind in kinds[1:2]]
+        for position, rows in product(_field_positions(name, len(args)), subjects):
+            self._scan_key(args[position], args, rows)
+
+    def _scan_key(self, key: n.Expr, args: Sequence[n.Expr], rows: Type) -> None:
+        if self.name in _text(key).split("."):
+            for span in (key.span, *self._constant_keys(key, args)):
+                self._scan_path(span, rows)
+        elif re.search(rf"\b{self.name}\b", _text(key)):
+            reason = "it is part of a string; use a lambda there"
+            self._obstacles |= dict.fromkeys(self._own(rows), (key.span, reason))
 
     def _constant_keys(self, key: n.Expr, args: Sequence[n.Expr]) -> Iterator[Span]:
         """Yield where `key` is written if it is part of a constant, whose copies have lost that."""
         constant = self._constants.get(key.span.text.rpartition(".")[2])
-        for node in walk(constant) if constant else ():
+        if constant is None:
+            return
+        for node in walk(constant):
             if isinstance(node, n.Call) and node.args[::2] == tuple(args[::2]):
                 yield from (one.span for one in node.args[::2] if one == key)
+
+
+def _field_positions(name: str, count: int) -> list[int]:
+    """Return the positions at which a call of a builtin with `count` arguments may name a field."""
+    builtin = BUILTINS.get(name)
+    positions = set()
+    if builtin is not None:
+        for signature, position in product(builtin.signatures, range(count)):
+            parameter = signature.parameter(position)
+            if parameter is not None and _takes_field(parameter, builtin.family):
+                positions.add(position)
+    if not positions and count > 1:
+        return [1]  # It may still mention fields, as the template of `render_each` does.
+    return sorted(positions)
+
+
+def _takes_field(parameter: Parameter, family: str) -> bool:
+    is_key = family in ("maps", "queries") and parameter.name in _KEY_PARAMETERS
+    return is_key or FIELD_NAME in parameter.type
 
 
 def _text(node: n.Node) -> str:

@@ -116,9 +116,11 @@ def _format_states(names: list[str]) -> str:
 
 def _verification_results(symbol: Symbol, proofs: VerifyReport | None) -> list[str]:
     """Return the `verify` results for the properties that mention a state."""
+    if proofs is None:
+        return []
     return [
         f"- {'✓' if verdict.passed else '✗'} {verdict.property}"
-        for temporal in (proofs.temporal if proofs else ())
+        for temporal in proofs.temporal
         if temporal.machine == symbol.owner
         for verdict in temporal.verdicts
         if re.search(rf"\b{re.escape(symbol.name)}\b", verdict.property)

@@ -70,8 +70,9 @@ class _SymbolIndexer:
         for module in self.program.modules:
             self._use_written_names(module)
         for cell in self.program.all_cells:
-            for node in walk(cell) if self.variants else ():
-                self._use_variant(node)
+            if self.variants:
+                for node in walk(cell):
+                    self._use_variant(node)
             self._use_signals(cell)
         for body in self.resolution.bodies():
             self._index_body(body)

@@ -9,6 +9,7 @@ from pathlib import Path
 from ..load import LoadResult, load_text, read_source
 from ..manifest import FILE_NAME, load_manifest
 from ..resolve.project_tests import with_test_files
+from .parse_cache import cached_parse
 
 SEARCHED_FILES = 500
 """How many files of a project are searched for importers."""
@@ -44,6 +45,8 @@ def _load(file: Path, unsaved: Mapping[Path, str]) -> LoadResult | None:
         main, also = with_test_files(str(file))
         if main != str(file):  # a test file is loaded with its project's entry
             return None
-        return load_text(read_source(file) if text is None else text, main, unsaved, also=also)
+        if text is None:
+            text = read_source(file)
+        return load_text(text, main, unsaved, also=also, parser=cached_parse)
     except OSError:
         return None

@@ -1,7 +1,8 @@
 """`soma lsp`: a Language Server Protocol server on stdin and stdout, built on pygls.
 
-Documents are analyzed in a worker thread shortly after the last keystroke. Meanwhile, requests are
-served from the document's last successful analysis.
+One worker thread checks a document shortly after the last keystroke. Another parses and indexes it
+for navigation, which therefore never waits for a check. Each loads its own program, because the
+analyses that a program caches are not thread-safe.
 """
 
 from __future__ import annotations
@@ -11,11 +12,12 @@ import os
 import re
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from lsprotocol import types as lsp
 from pygls.exceptions import JsonRpcInvalidParams
@@ -31,17 +33,20 @@ from ..frontend.source import Source, Span
 from ..frontend.text_edits import Edit
 from . import code_actions
 from .completion import complete_at, filter_candidates, typed_word
-from .documents import Document, DocumentAnalysis, analyze_document
+from .documents import Document, DocumentAnalysis, DocumentCheck, index_document
 from .hover import hover
 from .idle_gc import IdleGcScheduler
 from .outline import OutlineEntry, code_lenses, outline
+from .slow_diagnostics import SlowDiagnostics
 from .symbol_index import CannotRename, Occurrence
 from .verify_results import VerificationCache
+
+T = TypeVar("T")
 
 PAUSE_SECONDS = 0.15
 """The time without typing after which a document is analyzed."""
 SWITCH_SECONDS = 0.0002
-"""The longest time that the analysis thread may hold the GIL while a request waits."""
+"""The longest time that a worker thread may hold the GIL while a request waits."""
 MOST_PROPOSALS = 100
 _LINE = re.compile(r"[^\r\n]*(?:\r\n|\r|\n|\Z)")
 """A line as the protocol defines it."""
@@ -83,55 +88,98 @@ class SomaServer(LanguageServer):
         # pygls applies incremental changes to lines that also end at U+2028 and form feeds.
         super().__init__("soma", __version__, lsp.TextDocumentSyncKind.Full)
         self.documents: dict[str, Document] = {}
-        self.pending: dict[str, asyncio.Task[None]] = {}
+        self.checks: dict[str, asyncio.Task[None]] = {}
+        self.indexing: dict[str, asyncio.Task[None]] = {}
         self.proofs = VerificationCache()
         self.tidying = IdleGcScheduler()
-        before = threading.stack_size(stack_bytes())  # deep nesting needs deep recursion
-        self.executor = ThreadPoolExecutor(1, "soma-study", _start_thread)
-        self.executor.submit(int).result()  # Start the thread while the stack size applies.
-        threading.stack_size(before)
+        self.check_thread = _worker("soma-check")
+        self.navigation_thread = _worker("soma-navigation")
 
     # --- Documents --------------------------------------------------------------------------------
 
     def changed(self, uri: str) -> None:
         """Store a document's latest text and schedule its analysis."""
-        text = self.workspace.get_text_document(uri).source
-        document = self.documents.get(uri)
-        if document is None:
-            document = self.documents[uri] = Document(to_fs_path(uri) or "untitled.cell", text)
-        document.text = text
+        opened = self.workspace.get_text_document(uri)
+        if uri not in self.documents:
+            self.documents[uri] = Document(to_fs_path(uri) or "untitled.cell", opened.source)
+        self.documents[uri].text = opened.source
         self.tidying.typed()
-        if (task := self.pending.get(uri)) is not None:
-            task.cancel()
-        self.pending[uri] = asyncio.get_running_loop().create_task(self._analyze(uri, document))
+        self._outdate(uri)
+        self.checks[uri] = asyncio.create_task(self._check(uri, opened.version))
 
-    async def _analyze(self, uri: str, document: Document) -> None:
+    def _outdate(self, uri: str) -> None:
+        """Stop a document's check after its current phase, and require a new index."""
+        if (task := self.checks.pop(uri, None)) is not None:
+            task.cancel()
+        self.indexing.pop(uri, None)  # It may finish, since completion can use an older index.
+
+    async def _check(self, uri: str, version: int | None) -> None:
+        """Publish the early diagnostics, and then all of them if that makes a difference."""
         await asyncio.sleep(PAUSE_SECONDS)
-        work = partial(analyze_document, document.path, document.text, self.unsaved())
+        document = self.documents[uri]
+        source = Source(document.path, document.text)
         try:
-            found = await asyncio.get_running_loop().run_in_executor(self.executor, work)
+            load = partial(DocumentCheck, source.path, source.text, self.unsaved())
+            check = await _run(self.check_thread, load)
+            early = await _run(self.check_thread, check.early)
+            carried = document.slow_diagnostics.moved_to(source) if early.program else ()
+            shown = list(self._diagnostics(source, (*early.diagnostics, *carried)))
+            self.text_document_publish_diagnostics(
+                lsp.PublishDiagnosticsParams(uri, shown, version)
+            )
+            self._start_indexing(uri)
+            complete = await _run(self.check_thread, check.complete)
         finally:  # A cancelled analysis leaves garbage too.
             self.tidying.analyzed()
-        document.take(found)
-        self.text_document_publish_diagnostics(
-            lsp.PublishDiagnosticsParams(uri, list(self._diagnostics(document, found)))
-        )
+        document.checked = complete
+        if complete.program is None:
+            return
+        slow = tuple(d for d in complete.diagnostics if d not in early.diagnostics)
+        document.slow_diagnostics = SlowDiagnostics(source.text, slow)
+        final = list(self._diagnostics(source, complete.diagnostics))
+        if sorted(map(repr, final)) != sorted(map(repr, shown)):
+            self.text_document_publish_diagnostics(
+                lsp.PublishDiagnosticsParams(uri, final, version)
+            )
+
+    def _start_indexing(self, uri: str) -> asyncio.Task[None]:
+        if uri not in self.indexing:
+            document = self.documents[uri]
+            self.indexing[uri] = asyncio.create_task(self._index(document, document.text))
+        return self.indexing[uri]
+
+    async def _index(self, document: Document, text: str) -> None:
+        unsaved = self.unsaved()
+
+        def index() -> DocumentAnalysis | None:
+            if text != document.text and document.understood is not None:
+                return None  # A newer edit has arrived while this waited for the thread.
+            return index_document(document.path, text, unsaved)
+
+        if (analysis := await _run(self.navigation_thread, index)) is not None:
+            document.take(analysis)
+            self.tidying.analyzed()
 
     def unsaved(self) -> dict[Path, str]:
         """Return the editor's contents of all open files, by path."""
         return {Path(other.path).resolve(): other.text for other in self.documents.values()}
 
-    async def analyzed(self, uri: str) -> Document:
-        """Return the document after its latest text is analyzed, so that offsets are exact."""
-        task = self.pending.get(uri)
-        if task is not None:
-            await asyncio.wait([task])
-        return self.documents[uri]
+    async def indexed(self, uri: str) -> Document:
+        """Return the document after its latest text is indexed, so that offsets are exact."""
+        document = self.documents[uri]
+        await asyncio.wait([self._start_indexing(uri)])
+        return document
+
+    async def checked(self, uri: str) -> DocumentAnalysis | None:
+        """Return the complete check of a document, or None if an edit has outdated it."""
+        document = self.documents[uri]
+        await asyncio.wait([self.checks[uri]])
+        analysis = document.checked
+        return analysis if analysis is not None and analysis.text == document.text else None
 
     def closed(self, uri: str) -> None:
         """Discard a closed document and clear its diagnostics."""
-        if (task := self.pending.pop(uri, None)) is not None:
-            task.cancel()
+        self._outdate(uri)
         self.documents.pop(uri, None)
         self.text_document_publish_diagnostics(lsp.PublishDiagnosticsParams(uri, []))
 
@@ -166,11 +214,12 @@ class SomaServer(LanguageServer):
         """Convert source edits to LSP text edits."""
         return [lsp.TextEdit(self.range(source, e.start, e.end), e.text) for e in edits]
 
-    def _diagnostics(self, document: Document, found: DocumentAnalysis) -> Iterator[lsp.Diagnostic]:
-        here = Source(document.path, found.text)
-        for diagnostic in found.diagnostics:
+    def _diagnostics(
+        self, here: Source, diagnostics: tuple[Diagnostic, ...]
+    ) -> Iterator[lsp.Diagnostic]:
+        for diagnostic in diagnostics:
             span = diagnostic.span
-            if span is None or span.source.path != document.path:
+            if span is None or span.source.path != here.path:
                 span = Span(here, 0, 0)
             end = max(span.end, span.start + 1) if span.start < len(here.text) else span.end
             yield lsp.Diagnostic(
@@ -182,8 +231,16 @@ class SomaServer(LanguageServer):
             )
 
 
-def _start_thread() -> None:
-    sys.setswitchinterval(SWITCH_SECONDS)
+def _worker(name: str) -> ThreadPoolExecutor:
+    before = threading.stack_size(stack_bytes())  # deep nesting needs deep recursion
+    executor = ThreadPoolExecutor(1, name, partial(sys.setswitchinterval, SWITCH_SECONDS))
+    executor.submit(int).result()  # Start the thread while the stack size applies.
+    threading.stack_size(before)
+    return executor
+
+
+async def _run(thread: ThreadPoolExecutor, work: Callable[[], T]) -> T:
+    return await asyncio.get_running_loop().run_in_executor(thread, work)
 
 
 def _diagnostic_message(found: Diagnostic) -> str:
@@ -210,10 +267,9 @@ async def did_save(ls: SomaServer, params: lsp.DidSaveTextDocumentParams) -> Non
     for uri in list(ls.documents):
         if uri != params.text_document.uri:
             ls.changed(uri)
-    document = await ls.analyzed(params.text_document.uri)
-    if document.exact is not None:
-        loop = asyncio.get_running_loop()
-        await loop.run_in_executor(ls.executor, ls.proofs.renew, document.path, document.exact)
+    path = ls.documents[params.text_document.uri].path
+    if (analysis := await ls.checked(params.text_document.uri)) is not None:
+        await _run(ls.check_thread, partial(ls.proofs.renew, path, analysis))
 
 
 @server.feature(lsp.TEXT_DOCUMENT_DID_CLOSE)
@@ -225,8 +281,10 @@ def did_close(ls: SomaServer, params: lsp.DidCloseTextDocumentParams) -> None:
     lsp.TEXT_DOCUMENT_COMPLETION,
     lsp.CompletionOptions(trigger_characters=[".", '"', "[", ">", " "]),
 )
-def completion(ls: SomaServer, params: lsp.CompletionParams) -> lsp.CompletionList:
+async def completion(ls: SomaServer, params: lsp.CompletionParams) -> lsp.CompletionList:
     document = ls.documents[params.text_document.uri]
+    if document.understood is None:
+        await ls.indexed(params.text_document.uri)
     offset = ls.offset(params.text_document.uri, params.position)
     found = filter_candidates(complete_at(document, offset), typed_word(document.text, offset))
     items = [
@@ -243,21 +301,22 @@ def completion(ls: SomaServer, params: lsp.CompletionParams) -> lsp.CompletionLi
 
 
 @server.feature(lsp.TEXT_DOCUMENT_HOVER)
-def on_hover(ls: SomaServer, params: lsp.HoverParams) -> lsp.Hover | None:
-    document = ls.documents[params.text_document.uri]
+async def on_hover(ls: SomaServer, params: lsp.HoverParams) -> lsp.Hover | None:
+    document = replace(await ls.indexed(params.text_document.uri))  # edits must not change it
     offset = ls.offset(params.text_document.uri, params.position)
-    text = hover(document, offset, ls.proofs.of(document.path))
+    work = partial(hover, document, offset, ls.proofs.of(document.path))
+    text = await _run(ls.navigation_thread, work)
     return lsp.Hover(lsp.MarkupContent(lsp.MarkupKind.Markdown, text)) if text else None
 
 
 async def _occurrence_at(ls: SomaServer, params: Any) -> tuple[DocumentAnalysis, Occurrence] | None:
     uri = params.text_document.uri
-    document = await ls.analyzed(uri)
+    document = await ls.indexed(uri)
     if document.exact is None:
         return None
     offset = ls.offset(uri, params.position)
     work = partial(code_actions.occurrence_at, document.exact, document.path, offset)
-    return await asyncio.get_running_loop().run_in_executor(ls.executor, work)
+    return await _run(ls.navigation_thread, work)
 
 
 @server.feature(lsp.TEXT_DOCUMENT_DEFINITION)
@@ -292,7 +351,7 @@ async def on_rename(ls: SomaServer, params: lsp.RenameParams) -> lsp.WorkspaceEd
         )
     try:
         work = partial(code_actions.rename_everywhere, *found, params.new_name, ls.unsaved())
-        occurrences = await asyncio.get_running_loop().run_in_executor(ls.executor, work)
+        occurrences = await _run(ls.navigation_thread, work)
     except CannotRename as error:
         raise JsonRpcInvalidParams(str(error)) from error
     changes: dict[str, list[lsp.TextEdit]] = {}
@@ -308,11 +367,11 @@ async def on_rename(ls: SomaServer, params: lsp.RenameParams) -> lsp.WorkspaceEd
 )
 async def on_code_action(ls: SomaServer, params: lsp.CodeActionParams) -> list[lsp.CodeAction]:
     uri = params.text_document.uri
-    document = await ls.analyzed(uri)
-    found = document.newest
-    if found is None or found.text != document.text:
+    path = ls.documents[uri].path
+    analysis = await ls.checked(uri)
+    if analysis is None:
         return []
-    source = Source(document.path, found.text)
+    source = Source(path, analysis.text)
     first, last = params.range.start.line + 1, params.range.end.line + 1
     return [
         lsp.CodeAction(
@@ -320,7 +379,7 @@ async def on_code_action(ls: SomaServer, params: lsp.CodeActionParams) -> list[l
             kind=lsp.CodeActionKind.QuickFix,
             edit=lsp.WorkspaceEdit(changes={uri: ls.edits(source, repair.edits)}),
         )
-        for repair, line in code_actions.quick_fixes(found)
+        for repair, line in code_actions.quick_fixes(analysis)
         if first <= line <= last
     ]
 
@@ -329,7 +388,7 @@ async def on_code_action(ls: SomaServer, params: lsp.CodeActionParams) -> list[l
 async def on_document_symbol(
     ls: SomaServer, params: lsp.DocumentSymbolParams
 ) -> list[lsp.DocumentSymbol]:
-    document = await ls.analyzed(params.text_document.uri)
+    document = await ls.indexed(params.text_document.uri)
     found = document.understood
 
     def shown(entry: OutlineEntry) -> lsp.DocumentSymbol:
@@ -345,15 +404,15 @@ async def on_document_symbol(
 
 @server.feature(lsp.TEXT_DOCUMENT_CODE_LENS)
 async def on_code_lens(ls: SomaServer, params: lsp.CodeLensParams) -> list[lsp.CodeLens]:
-    document = await ls.analyzed(params.text_document.uri)
-    program = document.exact.program if document.exact else None
-    if program is None:
+    path = ls.documents[params.text_document.uri].path
+    analysis = await ls.checked(params.text_document.uri)
+    if analysis is None or analysis.program is None:
         return []
-    outcome = await asyncio.get_running_loop().run_in_executor(ls.executor, code_lenses, program)
+    outcome = await _run(ls.check_thread, partial(code_lenses, analysis.program))
     return [
         lsp.CodeLens(ls.range(span.source, span.start, span.start), lsp.Command(text, ""))
         for span, text in outcome
-        if text and span.source.path == document.path
+        if text and span.source.path == path
     ]
 
 

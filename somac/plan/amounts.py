@@ -67,7 +67,9 @@ class Bound:
     def __str__(self) -> str:
         parts = []
         for symbols, factor in sorted(self.terms.items(), key=lambda one: (-len(one[0]), one[0])):
-            factors = [str(factor.numerator)] * (factor.numerator != 1 or not symbols)
+            factors = []
+            if factor.numerator != 1 or not symbols:
+                factors.append(str(factor.numerator))
             text = " * ".join([*factors, *(one.text for one in symbols)])
             parts.append(text if factor.denominator == 1 else f"{text} / {factor.denominator}")
         return " + ".join(parts) or "0"
@@ -192,14 +194,15 @@ class Amounts:
             ref = self._code.program.settings[name].field.type
         elif var and handler and var.origin == "param" and var.writes == 1:
             ref = handler.params[self._scopes.function.variables.index(var)].type
-        for constraint in ref.constraints if ref else ():
-            match constraint.name, constraint.args:
-                case "ge" | "gt", (n.Int(value),):
-                    amount = amount._replace(least=value + (constraint.name == "gt"))
-                case "le" | "lt", (n.Int(value),):
-                    amount = amount._replace(most=_smallest([amount.most, Bound.of(value)]))
-                case "max_length", (n.Int(value),):
-                    amount = amount._replace(size=_smallest([amount.size, Bound.of(value)]))
+        if ref:
+            for constraint in ref.constraints:
+                match constraint.name, constraint.args:
+                    case "ge" | "gt", (n.Int(value),):
+                        amount = amount._replace(least=value + (constraint.name == "gt"))
+                    case "le" | "lt", (n.Int(value),):
+                        amount = amount._replace(most=_smallest([amount.most, Bound.of(value)]))
+                    case "max_length", (n.Int(value),):
+                        amount = amount._replace(size=_smallest([amount.size, Bound.of(value)]))
         return amount
 
     def _is_validated(self, field: n.Field) -> bool:

@@ -1,7 +1,7 @@
 """Reduces the lambda of a filter to comparisons of columns, and splits on row-independent tests.
 
 The result is equivalent to the lambda, except where it is None: only the lambda decides that part.
-`somart/core/std/query_conditions.py` evaluates it.
+`somart/core/queries/conditions.py` evaluates it.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from .expressions import followed, pattern_constant, value_path
 
 _MIRRORED = {"<": ">", ">": "<", "<=": ">=", ">=": "<="}
 _NEGATED = {"==": "!=", "!=": "==", "<": ">=", ">": "<=", "<=": ">", ">=": "<"}
+_FOR_ALL = {q.EQUAL: q.ALL_EQUAL, q.PREFIX: q.ALL_PREFIXES}
 _BINDERS = (n.Let, n.Assign, n.For, n.Binding, n.PrefixPattern, n.Lambda)
 _READS = Effect.READ_SLOT | Effect.READ_STATE
 
@@ -75,7 +76,8 @@ def parts_of(condition: Condition) -> Iterator[Condition]:
     """Yield a condition and all conditions in it."""
     yield condition
     if isinstance(condition, Junction | Split):
-        for part in condition.parts if isinstance(condition, Junction) else condition[1:]:
+        parts = condition.parts if isinstance(condition, Junction) else condition[1:]
+        for part in parts:
             yield from parts_of(part)
 
 
@@ -357,22 +359,41 @@ class ConditionReader:
         return self.is_invariant(term) and self._code.types.of(term.node).kind in ("List", "Any")
 
     def _any(self, items: Term, test: Term) -> Condition:
-        """Read `r.tags |> any(t => t == x)`, and `wanted |> any(x => r.tag == x)` as IN."""
+        """Read `r.tags |> any(t => t == x)` or a prefix, and `wanted |> any(x => r.tag == x)`."""
         marker = test.at(n.ListLit(()))  # stands for one of the invariant items
         is_in = self._is_list(items)
         path = None if is_in else self._columns.items(value_path(self._columns, items))
         inner = self._columns.applied(test, marker if is_in else path)
-        found = inner and self.read(inner)
-        if not isinstance(found, Comparison) or q.is_untyped(found.column):
+        comparison = inner and self.read(inner)
+        if not isinstance(comparison, Comparison) or q.is_untyped(comparison.column):
             return None
         if is_in:
-            is_each = found.op == q.EQUAL and self._constant_of(found.operand) is marker.node
-            return Comparison(found.column, q.IN, items) if is_each else None
-        is_of_item = path and found.column.startswith(self._columns.column(path).rpartition(":")[0])
-        return found if is_of_item and found.op in (q.EQUAL, q.IN) else None
+            is_each = (
+                comparison.op == q.EQUAL and self._constant_of(comparison.operand) is marker.node
+            )
+            return Comparison(comparison.column, q.IN, items) if is_each else None
+        is_of_item = path and comparison.column.startswith(
+            self._columns.column(path).rpartition(":")[0]
+        )
+        return (
+            comparison
+            if is_of_item and comparison.op in (q.EQUAL, q.IN, *self._item_bounds)
+            else None
+        )
+
+    @property
+    def _item_bounds(self) -> tuple[str, ...]:
+        """The bounds on items that select a range. The owners of a spread slot cannot merge one."""
+        is_usable = self._code.program.has.checked_writes and not is_spread(
+            self._columns.source.slot
+        )
+        return (q.PREFIX,) if is_usable else ()
 
     def _all(self, items: Term, test: Term) -> Condition:
-        """Read `wanted |> all(x => contains(r.tags, x))` as the range of the first item."""
+        """Read `wanted |> all(x => contains(r.tags, x))` as the range of the first item.
+
+        The store intersects that with the ranges of the others.
+        """
         if not self._is_list(items) or not isinstance(items.node, n.Expr):
             return None
         first = items.at(n.Method(items.node, n.INDEX, (n.Int(0),)))
@@ -381,7 +402,16 @@ class ConditionReader:
         if not any(isinstance(one, Comparison) for one in parts_of(condition)):
             return None
         is_empty = items.at(n.Binary("==", items.node, n.ListLit(())))
-        return Split(is_empty, True, junction("&&", [condition, None]))
+        parts = [condition, self._of_each_item(condition, first, items), None]
+        return Split(is_empty, True, junction("&&", parts))
+
+    def _of_each_item(self, condition: Condition, first: Term, items: Term) -> Condition:
+        """Return the condition for all `items`, given that for the `first`, or else None."""
+        if not isinstance(condition, Comparison) or condition.op not in _FOR_ALL:
+            return None
+        if q.has_items(condition.column) and self._constant_of(condition.operand) is first.node:
+            return Comparison(condition.column, _FOR_ALL[condition.op], items)
+        return None
 
     # --- operands ---------------------------------------------------------------------------------
 

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property, reduce
+from itertools import groupby
 
 from somart.core.base import limits
 from somart.core.model import query as q
 from somart.core.model.query_joins import JOIN_ROWS_PER_KEY
-from somart.core.model.query_plan import Access, Plan, Route
+from somart.core.model.query_plan import Access, Layout, Plan, Route, equality_ranges, shape_of
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children
@@ -35,6 +36,7 @@ from .descriptions import Extent, column_text, extent_of, full_extent, selection
 from .pipelines import Instance, Pipeline, Run
 from .policy_filters import PolicyFilter
 from .program_plans import Case, ProgramPlans
+from .scan_advice import scan_advice
 from .stages import Demand
 from .termination import FOR, WHILE, open_repetitions
 from .verdicts import Cause, Cost, Growth
@@ -62,8 +64,10 @@ def _either(costs: Iterable[Cost]) -> Cost:
     return reduce(Cost.__or__, costs, _FREE)
 
 
-def _unbounded(growth: Growth, text: str, node: n.Node, warns: bool = False) -> Cost:
-    return Cost(causes=(Cause(growth, text, node.span, warns),))
+def _unbounded(
+    growth: Growth, text: str, node: n.Node, warns: bool = False, advice: str = ""
+) -> Cost:
+    return Cost(causes=(Cause(growth, text, node.span, warns, advice=advice),))
 
 
 def _hidden_work(growth: Growth, text: str, node: n.Node, warns: bool = False) -> Cost:
@@ -76,6 +80,9 @@ class ProgramCosts:
 
     If it `is_lenient`, it trusts counts and constraints that nothing has validated. Releases did,
     so that decides whether a false `[bounded]` still compiles, but never a verdict.
+
+    With `warnings_only`, it skips the combinations of optional conditions that cannot add a cause
+    that warns. The bounds and the other causes are then incomplete.
     """
 
     def __init__(
@@ -83,8 +90,10 @@ class ProgramCosts:
         plans: ProgramPlans,
         properties: Callable[[n.Slot], Collection[str]],
         is_lenient: bool = False,
+        warnings_only: bool = False,
     ) -> None:
         self.is_lenient = is_lenient
+        self.warnings_only = warnings_only
         self.plans, self.code, self.properties = plans, plans.code, properties
         self.calls: dict[Instance, _CallCost] = {}
         """The latest call of each instance, in which the stages that it has deferred are costed."""
@@ -101,7 +110,7 @@ class ProgramCosts:
         instance, rights = self.plans.pipelines.of(body), rights_of(self.plans.program)
         cost = self.of_call(instance, ())[0] if rights.is_restricted(body) else _FREE
         if rights.is_restricted(body) and rights.kept_slots(body):
-            of_job = ProgramCosts(self.plans, self.properties, self.is_lenient)
+            of_job = ProgramCosts(self.plans, self.properties, self.is_lenient, self.warnings_only)
             of_job.kept = rights.kept_slots(body)
             cost |= of_job.of_call(instance, ())[0]
         if rights.may_be_system(body):
@@ -119,7 +128,9 @@ class ProgramCosts:
 
     def _repetitions(self, body: Body) -> Iterator[Cause]:
         by_root = open_repetitions(self.plans.program)
-        for callee in self.code.graph.reachable([body]) if any(by_root.values()) else ():
+        if not any(by_root.values()):
+            return
+        for callee in self.code.graph.reachable([body]):
             for reason, node in by_root.get(id(callee.root), ()):
                 if reason != FOR:
                     subject = "the loop" if reason == WHILE else f"the recursion of {callee.name}"
@@ -169,7 +180,7 @@ class ProgramCosts:
         """The costs of code that runs as the system, as policies and rules do."""
         if not self.is_restricted:
             return self
-        costs = ProgramCosts(self.plans, self.properties, self.is_lenient)
+        costs = ProgramCosts(self.plans, self.properties, self.is_lenient, self.warnings_only)
         costs.is_restricted = False
         return costs
 
@@ -180,7 +191,9 @@ class ProgramCosts:
             if not policies or case.is_restricted == self.is_restricted:
                 yield case
             elif any(slot is case.source.slot[1] for slot in self.kept):
-                yield case._replace(is_restricted=True, unplanned=policies[0].policy)
+                yield case._replace(
+                    is_restricted=True, unplanned=policies[0].policy, needs_rows=True
+                )
 
     def reads(self, slot: FoundSlot, rows: Bound, round_trips: Bound) -> Cost:
         is_remote = is_shared_slot(self.code.program, slot[0], self.properties(slot[1]))
@@ -196,11 +209,10 @@ class ProgramCosts:
         text = f"grows with the slot {slot.name}, because {reason}"
         return _hidden_work(Growth.SLOT, text, node, "persistent" in properties)
 
-    def scan(self, slot: n.Slot, node: n.Node, reason: str = "") -> Cost:
+    def scan(self, slot: n.Slot, node: n.Node, reason: str = "", advice: str = "") -> Cost:
         is_persistent = "persistent" in self.properties(slot)
-        return _unbounded(
-            Growth.SLOT, f"grows with the slot {slot.name}{reason}", node, is_persistent
-        )
+        text = f"grows with the slot {slot.name}{reason}"
+        return _unbounded(Growth.SLOT, text, node, is_persistent, advice)
 
 
 class _CallCost:
@@ -271,15 +283,20 @@ class _CallCost:
             return _FREE
         is_single = run and run.last and run.last.method == "matching"
         times = ONE if is_single else self.amounts.rounds(loop, items)
-        batches = (ahead * times).pages(limits.READ_BATCH_ITEMS) + Bound.of(2 * may_stop(loop))
+        batches = (ahead * times).pages(limits.READ_BATCH_ITEMS)
+        if may_stop(loop):
+            batches += Bound.of(2)  # it starts with small ones
         return self.repeated(once, times, loop) + Cost(ZERO, batches if ahead else ZERO)
 
     def repeated(self, once: Cost, times: Bound, node: n.Node) -> Cost:
         found = Cost(once.rows * times, once.round_trips * times, once.causes)
-        for symbol in (*times.open, *found.rows.open) if once else ():
-            slot = self._code.resolution.find_slot(self._body.cell, symbol.slot)
-            text = f"grows with {symbol.text}"
-            found += self._costs.scan(slot[1], node) if slot else _unbounded(Growth.KEY, text, node)
+        if once:
+            for symbol in (*times.open, *found.rows.open):
+                slot = self._code.resolution.find_slot(self._body.cell, symbol.slot)
+                text = f"grows with {symbol.text}"
+                found += (
+                    self._costs.scan(slot[1], node) if slot else _unbounded(Growth.KEY, text, node)
+                )
         return found
 
     def applied(self, argument: n.Expr, times: Bound, name: str) -> Cost:
@@ -292,7 +309,8 @@ class _CallCost:
         if not self._batching.is_batched(self._body, function):
             return found
         batches = (times * once.rows).pages(limits.READ_BATCH_ITEMS)
-        batches += Bound.of(2 * (name in ("any", "all", "find")))  # these start with small ones
+        if name in ("any", "all", "find"):
+            batches += Bound.of(2)  # these start with small ones
         return replace(found, round_trips=once.round_trips * batches)
 
     def _operands(self, node: n.Node) -> Cost:
@@ -300,11 +318,14 @@ class _CallCost:
         code, body = self._code, self._body
         name, args = code.builtin(body, node)
         if name in (*HIGHER_ORDER, *KEYED) and args and not isinstance(args[0], n.Str):
-            functions = {id(arg): one for arg in args if (one := code.function(body, arg))}
+            functions = {
+                id(arg): callback for arg in args if (callback := code.function(body, arg))
+            }
             cost = self._all(arg for arg in args if id(arg) not in functions)
-            for one in () if id(node) in self._instance.stages else functions.values():
-                if self.of(one.body):
-                    cost += self.applied(one, self.amounts.of(args[0]).size, name)
+            if id(node) not in self._instance.stages:
+                for callback in functions.values():
+                    if self.of(callback.body):
+                        cost += self.applied(callback, self.amounts.of(args[0]).size, name)
             return cost
         target = code.call(body, node)[0]
         called = code.definition(body, target.var) if isinstance(target, LocalCall) else None
@@ -339,7 +360,10 @@ class _CallCost:
             cost = _unbounded(Growth.KEY, "grows with the pending jobs", node)
         else:
             rows = Bound.of(sum(x for effect, x in _BOOKKEEPING.items() if effect & found.effects))
-            if lookups := 3 * is_unique(node) + (found.name == "job_status"):
+            lookups = 3 if is_unique(node) else 0
+            if found.name == "job_status":
+                lookups += 1
+            if lookups:
                 calls = (call for call in job_calls(self._code.program) if is_unique(call.node))
                 # A lookup reads a status and its job in each cell that has unique jobs.
                 batched = {id(cell) for cell, _ in batched_jobs(self._code.program)}
@@ -371,12 +395,15 @@ class _CallCost:
         rows = {"get": 1, "has": 1, "delete": 1, "len": 2}.get(name, 0)
         if operation.effects & Effect.WRITE_SLOT:
             blocks = sections(slot[0], n.Memory)
-            has_invariants = any(one.invariants and slot[1] in one.slots for one in blocks)
-            rows += 3 * has_invariants
+            if any(block.invariants and slot[1] in block.slots for block in blocks):
+                rows += 3
         if name in ("set", "append"):
             rows += any(one in _READS_OLD_ROW or one.startswith("max_") for one in properties)
             rows += 2 * len(unique_fields(self._code.program, slot[1]))
-            rows += 2 * ("capacity" in properties) + 2 * ("evict" in properties)
+            if "capacity" in properties:
+                rows += 2
+            if "evict" in properties:
+                rows += 2
         cost = self._costs.reads(slot, Bound.of(rows), Bound.of(rows))
         if name in ("set", "append") and (uniques := unique_fields(self._code.program, slot[1])):
             scan = self._costs.missing_index(slot[1], operation.node, is_log=name == "append")
@@ -419,7 +446,8 @@ class _CallCost:
 
 def _query_cost(costs: ProgramCosts, run: Run) -> Cost:
     lambdas: dict[object, Cost] = {}
-    total = _either(_QueryCost(costs, case, lambdas).cost() for case in costs.cases(run))
+    cases = _cases_that_may_warn(costs, run, lambdas) if costs.warnings_only else costs.cases(run)
+    total = _either(_QueryCost(costs, case, lambdas).cost() for case in cases)
     for pipeline in run.pipelines:
         if pipeline.source and pipeline.policies and costs.is_restricted:
             total = _with_policy_filters(costs, pipeline.source.slot, pipeline.policies, total)
@@ -427,6 +455,41 @@ def _query_cost(costs: ProgramCosts, run: Run) -> Cost:
             size = costs.calls[pipeline.instance].amounts.of(pipeline.read).size
             total |= _lambdas(costs, pipeline, size, skipped=0)
     return total
+
+
+def _cases_that_may_warn(
+    costs: ProgramCosts, run: Run, lambdas: dict[object, Cost]
+) -> Iterator[Case]:
+    """Yield the first case of each pipeline, and the others unless they cannot add a warning.
+
+    For `t.project == id && (tag == () || t.tag == tag)`, with an index of `project`, that is
+    one case: whatever else a request filters by, it reads within one project.
+    """
+    selective: dict[tuple[int, ...], bool] = {}  # by slot and clause, which the orders share
+
+    def is_selective(slot: FoundSlot, clause: tuple[q.Comparison, ...]) -> bool:
+        key = id(slot[1]), *map(id, clause)
+        if key not in selective:
+            selective[key] = _is_selective(costs.plans.layout(slot), clause)
+        return selective[key]
+
+    for _, group in groupby(costs.cases(run), key=lambda case: id(case.pipeline)):
+        first, *others = group
+        yield first
+        if others and _QueryCost(costs, first, lambdas).may_warn_in_any_range(others):
+            yield from others
+            continue
+        for case in others:
+            if case.unplanned or not all(is_selective(case.source.slot, x) for x in case.clauses):
+                yield case
+
+
+def _is_selective(layout: Layout, clause: tuple[q.Comparison, ...]) -> bool:
+    """Return whether each narrowest range of a clause has an equality that is no yes-or-no test."""
+    ranges = list(equality_ranges(layout, *shape_of([clause])))
+    most = max(map(len, ranges), default=0)
+    narrowest = [[clause[at] for at in equal] for equal in ranges if len(equal) == most]
+    return bool(narrowest) and not any(all(map(_is_flag, equal)) for equal in narrowest)
 
 
 def _with_policy_filters(
@@ -459,7 +522,9 @@ def _lambdas(costs: ProgramCosts, pipeline: Pipeline, rows: Bound, skipped: int)
         times = operands if is_replaced and not stage.keys else rows + operands
         if stage.method == "flatten":
             rows = Bound.of(Symbol("the items of the rows", open=True))
-        for arg in stage.evaluates if times else ():
+        if not times:
+            continue
+        for arg in stage.evaluates:
             if isinstance(stage.node, n.For):
                 found += call.repeated(call.of(arg), times, arg)
             else:
@@ -488,14 +553,16 @@ class _QueryCost:
         if is_streamed and total.growth and (route.sorts or self._plan.order == ()):
             text = f"grows with the rows of {self._slot[1].name} that it streams"
             total = _unbounded(Growth.KEY, text, self._read)
-        for symbol in () if total.growth else total.rows.open:
-            total += _unbounded(Growth.KEY, f"grows with {symbol.text}", self._read)
+        if not total.growth:
+            for symbol in total.rows.open:
+                total += _unbounded(Growth.KEY, f"grows with {symbol.text}", self._read)
         rows = ONE if total.growth else total.rows
         filters = [step.name for step in pipeline.steps[: self._plan.head]].count("filter")
         is_trusted = route.exact and all(one.index for one in route.accesses or ())
-        key = id(pipeline), repr(rows), filters * is_trusted
+        trusted_filters = filters if is_trusted else 0
+        key = id(pipeline), repr(rows), trusted_filters
         if key not in self._lambdas:
-            self._lambdas[key] = _lambdas(self._costs, pipeline, rows, filters * is_trusted)
+            self._lambdas[key] = _lambdas(self._costs, pipeline, rows, trusted_filters)
         total += self._lambdas[key]
         if self._case.is_restricted:
             total += self._costs.of_policies((one.policy for one in pipeline.policies), rows)
@@ -506,14 +573,32 @@ class _QueryCost:
         is_log = self._case.source.part == "list"
         return total + self._costs.reads(self._slot, ONE, ONE) if is_log else total
 
+    def may_warn_in_any_range(self, others: Sequence[Case]) -> bool:
+        """Return whether `others` of this pipeline may add a warning even with narrow ranges."""
+        limit, assumed = self._limit()
+        lists = {
+            id(x): x for case in others for clause in case.clauses for x in clause if x[1] == q.IN
+        }
+        sizes = [limit, *map(self._length, lists.values())]
+        # A loop around the query warns if the query reads anything, or as many rows as a slot has.
+        if not self._reads() or any(symbol.slot for size in sizes for symbol in size.open):
+            return True
+        work = assumed + self._costs.missing_index(self._slot[1], self._read)
+        work += _lambdas(self._costs, self._case.pipeline, ONE, skipped=0)
+        return any(cause.warns for cause in work.causes)
+
     def _counted_entries(self) -> Cost:
         """Return the work of a count. The store knows only the size of a whole slot."""
-        is_count = extent_of(self._case, self._plan) is Extent.COUNT and self._route.indexes
+        # Under a policy, a count reads rows after all if a claim has an unexpected type.
+        visits_entries = self._route.indexes or self._case.is_restricted
+        is_count = extent_of(self._case, self._plan) is Extent.COUNT and visits_entries
         if not is_count or self._is_unique() or capacity_of(self._slot) is not None:
             return _FREE
         selection = selection_text(self._case, self._route.accesses)
         text = f"grows with {ENTRIES} of {self._slot[1].name}{selection}"
-        return _hidden_work(Growth.KEY, text, self._read)
+        # Releases accepted `[bounded]` for a count, but not under a policy.
+        cost = _unbounded if self._case.is_restricted else _hidden_work
+        return cost(Growth.KEY, text, self._read)
 
     def _may_read_all(self) -> bool:
         """Return whether no route confines a persistent slot to some key or closed range."""
@@ -529,6 +614,8 @@ class _QueryCost:
 
     def _reads(self) -> Cost:
         extent, ranges, name = extent_of(self._case, self._plan), self._ranges(), self._slot[1].name
+        if self._case.is_restricted and capacity_of(self._slot) is not None:
+            extent = full_extent(self._plan) if extent is Extent.COUNT else extent
         if extent is Extent.COUNT or self._is_unique():
             return self._costs.reads(self._slot, ranges, ONE if extent is Extent.COUNT else ranges)
         if extent is Extent.FIRST:
@@ -552,13 +639,14 @@ class _QueryCost:
             # A caller who may read none of the rows never fills a page.
             extent = full_extent(self._plan)
             reason = f', because policy "{policy.node.name}" {NO_RANGE}'
+        advice = "" if reason else scan_advice(self._costs.code, self._case, self._plan)
         if extent is Extent.ALL or (extent is Extent.RANGES and self._has_only_flags()):
-            return self._costs.scan(self._slot[1], self._read, reason)
+            return self._costs.scan(self._slot[1], self._read, reason, advice)
         if extent is Extent.UNTIL_FULL:
             # A race between exact routes ends with the rows that match.
             is_exact = self._route.races and self._plan.routes[1].exact
             warns = not is_exact and self._may_read_all()
-            return _unbounded(Growth.PAGE, f"reads {name} {UNTIL_FULL}", self._read, warns)
+            return _unbounded(Growth.PAGE, f"reads {name} {UNTIL_FULL}", self._read, warns, advice)
         last = self._case.pipeline.stages[-1][1].method if self._case.pipeline.stages else ""
         is_report = extent is Extent.RANGES and last in _REPORTS
         text = f"the rows of {name}{selection_text(self._case, self._route.accesses)}"
@@ -566,9 +654,9 @@ class _QueryCost:
             text = f"the distinct values of {column_text(self._plan.grouped)} in {name}"
             if self._plan.tail[-1].name == "tally":
                 text = f"{ENTRIES} of {name}{selection_text(self._case, self._route.accesses)}"
-        return _unbounded(
-            Growth.KEY, f"grows with {text}{reason}", self._read, is_report and self._may_read_all()
-        )
+        warns = is_report and self._may_read_all()
+        advice = advice if warns else ""
+        return _unbounded(Growth.KEY, f"grows with {text}{reason}", self._read, warns, advice)
 
     def _folded(self, access: Access) -> Cost:
         """Return the cost of a fold, which sends few rows but visits an entry for each."""

@@ -27,9 +27,10 @@ class DataFlow:
         pending = [body.root]
         while pending:
             self.nodes.append(node := pending.pop())
-            for child in children(node) if self.scopes.runs(node) else ():
-                self._parents[id(child)] = node
-                pending.append(child)
+            if self.scopes.runs(node):
+                for child in children(node):
+                    self._parents[id(child)] = node
+                    pending.append(child)
         self.nodes.reverse()
         self._position = {id(node): at for at, node in enumerate(self.nodes)}
         self.uses: defaultdict[Var, list[n.Node]] = defaultdict(list)
@@ -115,7 +116,9 @@ class DataFlow:
         """Return the writes whose value a use may see. None is the argument of a parameter."""
         found: list[Write | None] = []
         for block in self.ancestors(use):
-            for statement in reversed(block.statements) if isinstance(block, n.Block) else ():
+            if not isinstance(block, n.Block):
+                continue
+            for statement in reversed(block.statements):
                 is_earlier = self._position[id(statement)] < self._position[id(use)]
                 if is_earlier and self._assigns(var, statement, found):
                     return found

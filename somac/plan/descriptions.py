@@ -39,7 +39,7 @@ class Extent(Enum):
 def extent_of(case: Case, plan: Plan) -> Extent:
     # The owners of a spread slot may differ about a row, so the caller gets the rows to count them.
     route, can_count = plan.routes[0], not is_spread(case.source.slot)
-    can_count &= not case.is_restricted  # policies test the rows themselves
+    can_count &= not case.needs_rows
     if can_count and plan.groups is not None:
         return Extent.GROUPS
     if plan.fold is not None:
@@ -70,13 +70,16 @@ def column_text(column: str) -> str:
             text = f"{text}.{args[0]}" if text else args[0]
         elif name == EXPRESSION:
             text = _tree_text(tree_of((name, *args)))
+            if q.is_searched(column):
+                return f"the words of {text.removeprefix(q.SEARCH_WORDS)}"
         elif name == "key":
             text = f"key{args or ''}"
         elif name == ITEMS:
             text = f"{text or 'value'}[]"
         elif name in ("lowercase", "uppercase", "split", STATE):
             text = f"{'get_status' if name == STATE else name}({text or 'value'})"
-    return (text or "value") + q.DESCENDING * found.descending
+    direction = q.DESCENDING if found.descending else ""
+    return (text or "value") + direction
 
 
 def _tree_text(tree: Tree) -> str:
@@ -120,6 +123,8 @@ def _argument(operand: Term) -> Term:
 
 def _comparison_text(column: str, op: str, operand: Term) -> str:
     name, value = column_text(column), text_of(_argument(operand).node)
+    if q.is_searched(column):
+        return f"{name} matching {value}"
     if op == q.PREFIX:
         return f"{op}({name}, {value})"
     op = {q.PRESENT: q.UNEQUAL, q.ABSENT: q.EQUAL}.get(op, op)

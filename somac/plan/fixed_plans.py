@@ -24,7 +24,7 @@ _METHODS = ("filter", "any", "count", "len", "sort_by", "take", *_SINGLE)
 
 
 class FixedPlan(NamedTuple):
-    """The arguments of `somart.core.std.planned_reads.planned`."""
+    """The arguments of `somart.core.queries.planned_reads.planned`."""
 
     slot: FoundSlot
     part: str

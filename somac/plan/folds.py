@@ -23,7 +23,7 @@ EXACT_SUMS = ("Int", "Decimal")
 
 
 class StoredFold(NamedTuple):
-    """The arguments of `somart.core.std.aggregates.StoredFold`."""
+    """The arguments of `somart.core.queries.aggregates.StoredFold`."""
 
     name: str
     packed: str

@@ -1,7 +1,7 @@
 """Finds the conditions that a filter puts on the rows which it looks up in other slots.
 
 `o => customers[o.customer]?.country == c` holds only if `o.customer` is among the keys of the
-customers with `country == c`. `somart/core/std/query_joins.py` reads those keys.
+customers with `country == c`. `somart/core/queries/joins.py` reads those keys.
 """
 
 from __future__ import annotations
@@ -20,8 +20,17 @@ from ..resolve.effects import Operation
 from ..resolve.scale_settings import shards_of
 from ..typecheck import model as t
 from .code import Code, Source
-from .columns import ColumnFinder, Path, Term
-from .conditions import Comparison, Condition, ConditionReader, Junction, Split, junction, parts_of
+from .columns import ColumnFinder, Path, Term, inlined_terms
+from .conditions import (
+    Comparison,
+    Condition,
+    ConditionReader,
+    Junction,
+    Split,
+    conjuncts,
+    junction,
+    parts_of,
+)
 
 _JOIN, _HAS = "join", "has"
 """The steps to the row of a numbered lookup, and from there to whether it exists."""
@@ -30,7 +39,8 @@ _JOIN, _HAS = "join", "has"
 class Join(NamedTuple):
     """A filter passes only rows whose `column` is the key of a row of `source` with a `condition`.
 
-    Of a tuple key, it is the component at `position`.
+    Of a tuple key, it is the component at `position`. If it `is_exact`, the join is all that the
+    filter's own condition leaves to its lambda. If it `intersects`, it needs several such rows.
     """
 
     lookup: Term
@@ -38,6 +48,8 @@ class Join(NamedTuple):
     source: Source
     position: int | None
     condition: Condition
+    is_exact: bool
+    intersects: bool
 
 
 class _Lookup(NamedTuple):
@@ -48,17 +60,36 @@ class _Lookup(NamedTuple):
     components: tuple[tuple[Path, Term], ...]
 
 
-def joins_of(columns: ColumnFinder, scope: Term, row: Path, holds: bool) -> Iterator[Join]:
-    """Yield the joins of the lambda at `scope`, for the rows of which it `holds` or does not."""
+def joins_of(
+    columns: ColumnFinder, scope: Term, row: Path, holds: bool, own: Condition
+) -> Iterator[Join]:
+    """Yield the joins of the lambda at `scope`, for the rows of which it `holds` or does not.
+
+    `own` is what it requires of the row itself.
+    """
     finder = _LookupFinder(columns.code, columns.source)
     reader, test = _LookupReader(finder, scope), finder.applied(scope, row)
     whole = test and reader.read(test, holds)
-    for number, (term, column, source, position, components) in enumerate(finder.lookups.values()):
+    for number, lookup in enumerate(finder.lookups.values()):
+        term, column, source, position, components = lookup
         condition = _of_lookup(whole, number)
         if any(isinstance(x, Comparison) and needs_row(x) for x in parts_of(condition)):
             known = ((path, value) for path, value in components if reader.is_invariant(value))
             parts = [*(reader.compare(path, q.EQUAL, value) for path, value in known), condition]
-            yield Join(term, column, source, position, junction("&&", parts))
+            others = reader.other_links(number, lookup)
+            is_exact = position is None and _is_covered(whole, number, own)
+            condition = junction("&&", [*parts, *others])
+            yield Join(term, column, source, position, condition, is_exact, bool(others))
+
+
+def _is_covered(whole: Condition, number: int, own: Condition) -> bool:
+    """Return whether each part of a test is about one lookup, or a comparison in `own`."""
+    of_row = [part[:2] for part in conjuncts(own) if isinstance(part, Comparison)]
+    return not may_fail(whole) and all(
+        None not in parts_of(_of_lookup(part, number))
+        or (isinstance(part, Comparison) and part[:2] in of_row)
+        for part in conjuncts(whole)
+    )
 
 
 def may_fail(condition: Condition) -> bool:
@@ -107,6 +138,36 @@ def _of_lookup(condition: Condition, number: int) -> Condition:
 
 
 class _LookupReader(ConditionReader):
+    def __init__(self, columns: ColumnFinder, scope: Term) -> None:
+        super().__init__(columns, scope)
+        self._repeated: list[tuple[Comparison, Term, Term]] = []
+        """Each `all` that makes one test: that of its first item, that item, and the List."""
+
+    def _of_each_item(self, condition: Condition, first: Term, items: Term) -> Condition:
+        if isinstance(condition, Comparison):
+            self._repeated.append((condition, first, items))
+        return None
+
+    def other_links(self, number: int, lookup: _Lookup) -> list[Condition]:
+        """Return what `wanted |> all(x => links.has((r.id, x)))` adds to the test of the first `x`.
+
+        The keys that it selects are ordered by the joined component, so that they can be compared.
+        """
+        for test, first, items in self._repeated:
+            existence = _of_lookup(test, number)
+            if not (isinstance(existence, Comparison) and existence[:2] == EXISTS):
+                continue
+            varying = [x for x in lookup.components if self._uses(x[1], first)]
+            others = [x for x in lookup.components if not self.is_invariant(x[1])]
+            if len(varying) == len(others) == 1 and self._constant_of(varying[0][1]) is first.node:
+                item, joined = (self._columns.column(x[0][0]) for x in (varying, others))
+                unit = items.at(n.Unit())
+                return [Comparison(item, q.ALL_EQUAL, items), Comparison(joined, q.PRESENT, unit)]
+        return []
+
+    def _uses(self, term: Term, item: Term) -> bool:
+        return any(inner.node is item.node for inner in inlined_terms(self._code, term))
+
     def _as_flag(self, term: Term, holds: bool) -> Condition:
         return None  # no index has a column for an expression over two slots
 

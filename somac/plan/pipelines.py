@@ -14,7 +14,7 @@ from somart.core.model.query import EQUAL, Step, head_length, late_selection, wi
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import Effect
+from ..frontend.builtins import TEXT_SEARCH, Effect
 from ..frontend.limits import QUERY_ALTERNATIVES, QUERY_HELPER_COPIES
 from ..frontend.program import Program, per_program
 from ..resolve.bodies import Body
@@ -45,6 +45,8 @@ class Pipeline(NamedTuple):
     policies: tuple[PolicyFilter, ...] = ()
 
     def then(self, instance: Instance, stage: Stage) -> Iterator[Pipeline]:
+        if stage.method == TEXT_SEARCH:  # a query without words changes nothing
+            yield self
         for added in stage.steps:
             steps = self.steps
             for step in added:
@@ -242,9 +244,16 @@ class _Demands:
             return Demand.EACH
         if call.name in ("sum_by", "avg_by") and is_exact:
             stage = self._stage(source, parent, call)
-            if stage and stage.stored and not self._code.is_filtered(self._body, source.slot[1]):
+            if stage and stage.stored and self._may_fold(source):
                 return Demand.SOME
         return self.of(use)
+
+    def _may_fold(self, source: Source) -> bool:
+        """Return whether the store may add up rows of a source, since no policy must test them."""
+        if not self._code.is_filtered(self._body, source.slot[1]):
+            return True
+        policies = self._program.policy_filters(source)
+        return all(any(reading.is_exact for reading in policy.readings) for policy in policies)
 
     def _is_alternative(self, var: Var, use: n.Node) -> bool:
         """Return whether a use and the other ones are not all evaluated by every call."""
@@ -299,6 +308,11 @@ class _Demands:
         return any(isinstance(one, Comparison) and one.op == EQUAL for one in parts)
 
 
+def _may_fail(test: Stage) -> bool:
+    """Return whether a filter may fail for a row, which a later one must then not skip."""
+    return test.substrings is None and may_fail(test.condition)
+
+
 def _maps(pipeline: Pipeline) -> list[tuple[Instance, Stage]]:
     return [one for one in pipeline.stages if one[1].method in ("map", "pluck")]
 
@@ -342,8 +356,8 @@ class _Tracer:
         ):
             stage = Stage(node, "presorted", (), ((Step("map"),),), ends=False)
         earlier = (x for rows in given for _, x in rows.stages if x.steps[0][0].name == "filter")
-        if stage.joins and any(may_fail(test.condition) for test in earlier):
-            stage = stage._replace(joins=())
+        if (stage.joins or stage.substrings) and any(map(_may_fail, earlier)):
+            stage = stage._replace(joins=(), substrings=None)
         instance.stages[id(node)] = call.input, stage
         return self._extended(given, stage)
 

@@ -2,20 +2,22 @@
 
 `staff.has((t.org, user)) || t.author == user` selects no range by itself. In a query with
 `t.org == org`, its first half is the same for all rows, so it has a further reading for such
-queries. `somart/core/std/query_policies.py` evaluates the filters.
+queries. `somart/core/queries/policies.py` evaluates the filters.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from itertools import combinations
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from somart.core.model import query as q
+from somart.core.model.index_spec import FIELD, ITEMS, OPTIONAL_FIELD
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
 from ..frontend.limits import POLICY_FIXED_COLUMNS
+from ..resolve.call_syntax import literal_string
 from ..resolve.policies import RowPolicy, restricting
 from ..typecheck import model as t
 from .code import Code, Source
@@ -28,17 +30,24 @@ from .conditions import (
     Split,
     junction,
     operands_of,
+    parts_of,
 )
 
+_TOTAL_STEPS = (FIELD, OPTIONAL_FIELD, ITEMS, "key", "int", "default", "lowercase", "uppercase")
+"""The steps of a column that fail for no row of the declared type."""
 _OTHER_USE = ""
 """Stands for a use of the row or key that no equality can replace."""
 
 
 class Reading(NamedTuple):
-    """A condition for the rows that agree in some `columns`, which its operands may read."""
+    """A condition for the rows that agree in some `columns`, which its operands may read.
+
+    If it `is_exact`, the policy admits each row for which it holds, unless an operand fails.
+    """
 
     columns: q.Columns
     condition: Condition
+    is_exact: bool = False
 
 
 class PolicyFilter(NamedTuple):
@@ -50,9 +59,9 @@ class PolicyFilter(NamedTuple):
     policy: RowPolicy
     readings: tuple[Reading, ...]
 
-    def condition(self, fixed: Collection[str]) -> Condition:
-        """Return the condition for a query whose equalities fix some columns."""
-        return next(x.condition for x in self.readings if all(c in fixed for c in x.columns))
+    def reading(self, fixed: Collection[str]) -> Reading:
+        """Return the reading for a query whose equalities fix some columns."""
+        return next(x for x in self.readings if all(column in fixed for column in x.columns))
 
 
 def policy_filters(code: Code, source: Source) -> tuple[PolicyFilter, ...]:
@@ -68,14 +77,15 @@ def _readings(code: Code, source: Source, policy: RowPolicy) -> Iterator[Reading
         yield Reading((), None)
         return
     general = _PolicyReader(code, source, policy, ())
-    yield Reading((), general.condition())
+    yield general.reading()
     wanted = list(general.wanted)[:POLICY_FIXED_COLUMNS] if code.program.has.checked_writes else []
     for size in range(len(wanted)):
         for columns in combinations(wanted, size + 1):
             reader = _PolicyReader(code, source, policy, columns)
-            condition = reader.condition()
-            if {x for term in operands_of(condition) for x in reader.uses(term)} == {*columns}:
-                yield Reading(columns, condition)
+            reading = reader.reading()
+            operands = operands_of(reading.condition)
+            if {x for term in operands for x in reader.uses(term)} == {*columns}:
+                yield reading
 
 
 class _PolicyReader(ConditionReader):
@@ -95,15 +105,80 @@ class _PolicyReader(ConditionReader):
         self._fixed = fixed
         self.wanted: dict[str, None] = {}
         """The columns in the parts that select no range."""
+        self._is_exact = code.program.has.checked_writes and not is_log
+        self._operands: dict[int, Term] = {}
+        """The operands of all parts that were read, by the ids of their nodes."""
+        self._eager: dict[int, Term] = {}
+        """The values of variables and parameters, which a policy computes even if it uses none."""
 
-    def condition(self) -> Condition:
-        return _plannable(self._code, self.read(self._scope))
+    def reading(self) -> Reading:
+        """Return the policy's condition.
+
+        An error makes a policy false. So a condition is exact only if nothing can fail for some of
+        the rows, and if it evaluates all that can fail for all of them.
+        """
+        condition = _plannable(self._code, self.read(self._scope))
+        evaluated = {id(operand.node) for operand in operands_of(condition)}
+        if not (self._is_exact and evaluated >= self._operands.keys()):
+            return Reading(self._fixed, condition)
+        eager = [term for term in self._eager.values() if not self._is_total(term)]
+        if None in parts_of(condition) or not all(map(self._can_evaluate, eager)):
+            return Reading(self._fixed, condition)
+        tests = (term.at(n.Binary("==", cast("n.Expr", term.node), n.Unit())) for term in eager)
+        checks = [Split(test, True, True) for test in tests]
+        return Reading(
+            self._fixed, Junction("&&", (condition, *checks)) if checks else condition, True
+        )
+
+    def _is_total(self, term: Term) -> bool:
+        """Return whether a value is only a constant or a part of the row or of the caller."""
+        node = term.node
+        if self._code.types.conversion(node) is not None:
+            return False
+        if isinstance(node, n.Field):
+            owner = self._code.types.of(node.target)
+            return not (owner.dynamic or owner.absence) and self._is_total(term.at(node.target))
+        is_literal = isinstance(node, n.Int | n.Bool | n.Unit) or literal_string(node) is not None
+        return is_literal or self._member(term) is not None or isinstance(node, n.Name)
+
+    def _can_evaluate(self, term: Term) -> bool:
+        return self.is_invariant(term) and not _may_cycle(self._code, term)
 
     def read(self, term: Term, holds: bool = True) -> Condition:
         condition = super().read(term, holds)
         if condition is None:
             self.wanted |= dict.fromkeys(filter(None, self.uses(term)))
+        # A `match` fails for a row that has no arm.
+        is_partial = isinstance(term.node, n.Match) and not (holds or self.is_invariant(term))
+        self._is_exact &= condition is not None and not is_partial
+        self._operands |= {id(operand.node): operand for operand in operands_of(condition)}
+        self._eager |= {id(x.node): x for x in term.bound.values() if isinstance(x, Term)}
         return condition
+
+    def compare(self, path: Path, op: str, operand: Term) -> Condition:
+        is_field = all(step[0] in _TOTAL_STEPS for step in path.steps)
+        self._is_exact &= is_field and not q.is_untyped(self._columns.column(path))
+        self._is_exact &= op != q.PREFIX or not path.type.absence
+        return super().compare(path, op, operand)
+
+    def _comparison(self, left: Term, op: str, right: Term, holds: bool) -> Condition:
+        # The variables of a helper that gives a field are not seen here.
+        sides = (side for side in (left, right) if not self.is_invariant(side))
+        self._is_exact &= not any(self._calls_helper(side) for side in sides)
+        return super()._comparison(left, op, right, holds)
+
+    def _call(self, term: Term) -> Condition:
+        _, args = self._code.builtin(term.body, term.node)
+        sides = (side for side in map(term.at, args) if not self.is_invariant(side))
+        self._is_exact &= not any(self._calls_helper(side) for side in sides)
+        return super()._call(term)
+
+    def _calls_helper(self, term: Term) -> bool:
+        nodes = walk(term.node)
+        calls = (
+            x for x in nodes if isinstance(x, n.Call) and not self._code.builtin(term.body, x)[0]
+        )
+        return any(calls) or any(isinstance(x, n.Block) for x in walk(term.node))
 
     def is_invariant(self, term: Term) -> bool:
         if not all(column in self._fixed for column in self.uses(term)):
@@ -162,7 +237,7 @@ def _plannable(code: Code, condition: Condition) -> Condition:
             branches = _plannable(code, then), _plannable(code, otherwise)
             return None if _may_cycle(code, test) else Split(test, *branches)
         case Comparison(column, op, operand):
-            is_range = op not in (q.UNEQUAL, q.RESIDUAL) and not q.is_state(column)
+            is_range = op in (q.EQUAL, q.IN, *q.BOUNDS) and not q.is_state(column)
             return condition if is_range and not _may_cycle(code, operand) else None
     return condition
 

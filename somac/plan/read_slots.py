@@ -84,7 +84,8 @@ class SlotReads:
         are_fixed = build.all_of(*(build.negated(build.is_unit(x)) for x in fixed.values()))
         cases: dict[tuple[int, ...], Symbol] = {(are_fixed,): Record(fixed, (row,))}
         cases[(build.negated(are_fixed),)] = row
-        for tests, tested in cases.items() if fixed else [((), row)]:
+        rows_by_tests = cases if fixed else {(): row}
+        for tests, tested in rows_by_tests.items():
             for policy in restricting(self._program, slot[1]):
                 build.under(
                     tests, partial(self._as_system, policy.body, [self.caller, key, tested])
@@ -137,7 +138,8 @@ class SlotReads:
         if _is_encrypted(slot) and query.steps:
             raise Unplannable(f"it queries the encrypted slot '{slot[1].name}'")
         hides, (skipped, needed) = self._hides_rows(slot), self._window(query)
-        detail = *self._name(slot), part, None if is_scan else query.steps
+        marks = [r.NARROWED] if _is_narrowed(query) else []
+        detail = *self._name(slot), part, None if is_scan else query.steps, *marks
         readable = query.readable(query.condition)
         keys = build.read(r.QUERY, detail, query.condition, readable, hides, needed)
         key = build.add(r.ITEM, None, keys)
@@ -195,6 +197,15 @@ class SlotReads:
 
 def is_in_database(program: Program, slot: FoundSlot) -> bool:
     return is_shared_slot(program, slot[0], [prop.name for prop in slot[1].properties])
+
+
+def _is_narrowed(query: Query) -> bool:
+    """Return whether a query would read far fewer rows without a statement."""
+    stages = [stage for stage, _ in query.stages]
+    is_count = bool(query.steps) and query.steps[-1].name == "count"
+    joins = (join for stage in stages for join in stage.joins)
+    has_cheap_join = any(join.intersects or (is_count and join.is_exact) for join in joins)
+    return has_cheap_join or any(stage.substrings for stage in stages)
 
 
 def _is_slice(steps: Steps) -> bool:

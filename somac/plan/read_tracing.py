@@ -12,7 +12,7 @@ from somart.core.model.index_spec import partial_row
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
-from ..frontend.builtins import BUILTINS, SETTING, Effect
+from ..frontend.builtins import BUILTINS, SETTING, TEXT_SEARCH, Effect
 from ..frontend.slot_operations import HIDDEN_FIELDS
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import literal_string
@@ -369,7 +369,9 @@ class _Frame:
 
     def _reading(self, policy: Body, readings: Sequence[Reading], own: int) -> Symbol:
         """Return the first reading of a policy whose columns a query's `own` condition fixes."""
-        build, ((columns, condition), *rest) = self._build, readings
+        build, ((columns, condition, is_exact), *rest) = self._build, readings
+        if not is_exact:  # the statement then fetches the rows of a count, for the policy to test
+            condition = Junction("&&", (condition, None))
         values = {column: build.fixed_value(own, column) for column in columns}
         otherwise = partial(self._reading, policy, rest, own)
         if build.unit in values.values():
@@ -382,6 +384,8 @@ class _Frame:
 
     def _staged(self, rows: Symbol, stage: Stage, args: tuple[Symbol, ...]) -> Symbol:
         build = self._build
+        if stage.method == TEXT_SEARCH:
+            return self._searched(rows, stage, args)
         if stage.method == "join" and isinstance(stage.condition, Comparison):
             field = partial(build.field, name=literal_string(stage.args[1]) or "")
             values = build.operand(self._trace.collections.mapped(args[0], field))
@@ -399,17 +403,42 @@ class _Frame:
             value = choice(test, extended(steps), value)
         return value
 
+    def _searched(self, rows: Symbol, stage: Stage, args: tuple[Symbol, ...]) -> Symbol:
+        """Return a query with the stage of a `text_search`, unless its query has no words."""
+        build = self._build
+        if not build.is_given(args[0]):
+            raise Unplannable(f"the search in line {stage.node.span.line} is for a stored text")
+        positions = map(build.constant, range(len(q.SEARCH_OPERATORS)))
+        operands = [build.add(r.CALL, r.SEARCH_OPERAND, args[0], at) for at in positions]
+        parts = [build.add(r.UNKNOWN, "a search")]
+        if column := stage.options.get("column"):
+            pairs = zip(q.SEARCH_OPERATORS, operands, strict=True)
+            parts[:0] = [build.add(r.COMPARE, (column, op), operand) for op, operand in pairs]
+        condition = build.add(r.AND, None, *parts)
+        searched = self._trace.slots.extended(rows, stage, args, condition, stage.steps[0])
+        return choice(build.is_unit(operands[0]), rows, searched)
+
     def _order_tests(self, stage: Stage) -> Iterator[list[int]]:
         """Yield the alternatives of each field and direction that is chosen at run time."""
         build = self._build
         if stage.choices:
-            field = self.value(stage.keys[0][0].by)
-            yield [self._equal(field, build.constant(name)) for name in stage.choices]
+            yield [self._names_field(stage.keys[0][0].by, field) for field in stage.choices]
         for word in [key.direction for key, _ in stage.keys] or stage.args:
             if word is not None and literal_string(word) is None:
                 lowered = build.add(r.CALL, "lowercase", self.value(word))
                 descends = build.add(r.CALL, "starts_with", lowered, build.constant("desc"))
                 yield [build.negated(descends), descends]
+
+    def _names_field(self, key: n.Expr, field: str) -> int:
+        """Return the test that a computed key is the name or the wire name of a field."""
+        build, value = self._build, self.value(key)
+        is_name = self._equal(value, build.constant(field))
+        computed = self._code.types.facts.computed_names.get(id(key))
+        wire = computed.accepted.get(field, field) if computed else field
+        if computed is None or wire in computed.accepted:  # a declared name wins
+            return is_name
+        is_wire_name = self._equal(value, build.constant(wire))
+        return build.negated(build.all_of(build.negated(is_name), build.negated(is_wire_name)))
 
     def condition(self, condition: Condition) -> int:
         """Return the term of a filter's condition."""

@@ -11,11 +11,14 @@ from itertools import product
 from typing import NamedTuple
 
 from somart.core.model import query as q
+from somart.core.model.index_spec import ITEMS, STATE
 from somart.core.model.query import Step
+from somart.core.model.row_expression import path_tree, step_of
+from somart.core.values.field_names import declared_field
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.builtins import ROW_STREAMS, Effect
+from ..frontend.builtins import ROW_STREAMS, TEXT_SEARCH, Effect
 from ..resolve.batched_reads import may_stop
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import literal_string
@@ -23,11 +26,12 @@ from ..typecheck import model as t
 from ..typecheck.orders import DIRECTIONS, SortKey, key_count, sort_keys, typed_fields
 from .choices import string_choices
 from .code import Args, Code
-from .columns import ColumnFinder, Path, Term
-from .conditions import Comparison, Condition, ConditionReader, parts_of
+from .columns import ColumnFinder, Path, Term, is_spread
+from .conditions import Comparison, Condition, ConditionReader, junction, parts_of
 from .expressions import sort_columns, value_path
 from .folds import EXACT_SUMS, FoldReader, StoredFold
 from .joins import Join, joins_of
+from .substring_tests import required_substrings
 
 Steps = tuple[Step, ...]
 
@@ -55,6 +59,7 @@ _BUILTINS = {
     "len": ((0,), "count"),
     "sort": ((0, 1), "sort"),
     "sort_by": (range(1, 13), "sort"),
+    TEXT_SEARCH: (range(2, 100), "filter sort"),
     "reverse": ((0,), "reverse"),
     "select": (range(1, 100), "map"),
     "flatten": ((0,), "flatten"),
@@ -96,7 +101,8 @@ class Stage(NamedTuple):
     `steps` has an alternative for each direction that is known only at run time. Nothing can
     follow a stage that `ends` its query. `choices` has the columns of each field that a sort key
     may name. A stage may run `before_maps` that precede it, or be `stored` as a fold.
-    A filter may have `joins`. The operand in the condition of a "join" is its other List.
+    A filter may have `joins`, and a second condition with the `substrings` that it requires.
+    The operand in the condition of a "join" is its other List, and in that of a search its query.
     """
 
     node: n.Node
@@ -112,6 +118,7 @@ class Stage(NamedTuple):
     before_maps: bool = False
     stored: StoredFold | None = None
     joins: tuple[Join, ...] = ()
+    substrings: Condition = None
 
     @property
     def evaluates(self) -> Args:
@@ -204,7 +211,7 @@ class StageBuilder:
         name, args = call.name, call.args
         if name in _JOINS:
             return self._join(call)
-        ends = name not in (*PASSING, "filter", "filter_by")
+        ends = name not in (*PASSING, "filter", "filter_by", TEXT_SEARCH)
         stage = Stage(self._term.node, name, args, _steps(_BUILTINS[name][1]), ends)
         if name in ROW_STREAMS:
             fields = self._types.declarations.fields(self._types.of(call.input).element) or ()
@@ -213,6 +220,8 @@ class StageBuilder:
             )
         if name in TESTS:
             return self._test(stage, call)
+        if name == TEXT_SEARCH:
+            return self._search(stage)
         if name in ("filter_by", "count_by"):
             op, path = literal_string(args[1]) if args[2:] else q.EQUAL, self._field(args[0])
             reader, value = ConditionReader(self._columns, self._term), self._term.at(args[-1])
@@ -233,6 +242,9 @@ class StageBuilder:
         """Return the stage of a call on mapped rows, if an index can serve it."""
         if call.proposes or call.name in ("sort", "map", "pluck", "distinct"):
             return None
+        if call.name == TEXT_SEARCH:
+            stage = self.of_call(call, following)
+            return stage._replace(before_maps=True) if stage and stage.condition else None
         if call.name in ("agg", "sum", "sum_by", "avg_by"):
             stage = StageBuilder(self._columns, None, self._term).of_call(call, following)
             return stage and self._in_store(stage, call, following)
@@ -268,10 +280,28 @@ class StageBuilder:
         may_fail = self._columns.exact_errors and None in parts_of(condition)
         late = tuple(reader.late) if condition is None else ()
         stage = stage._replace(condition=condition, ends=stage.ends or may_fail, late=late)
-        if None in parts_of(condition) and isinstance(self._row, Path) and self._may_join(scope):
-            joins = joins_of(self._columns, scope, self._row, holds=call.name != "all")
+        if not (test and None in parts_of(condition) and isinstance(self._row, Path)):
+            return stage
+        holds = call.name != "all"
+        if self._may_join(scope):
+            joins = joins_of(self._columns, scope, self._row, holds, condition)
             return stage._replace(joins=tuple(joins))
+        if self._code.program.has.checked_writes:
+            return stage._replace(substrings=required_substrings(self._columns, scope, test, holds))
         return stage
+
+    def _search(self, stage: Stage) -> Stage:
+        """Give a search the column of its words, if an index can have them."""
+        query, *fields = stage.args
+        paths = [self._field(x) or value_path(self._columns, self._applied(x)) for x in fields]
+        trees = [path_tree(x.steps, x.type.kind) for x in paths if x and _has_stored_text(x)]
+        is_indexable = self._code.program.has.checked_writes and len(trees) == len(fields)
+        if not is_indexable or is_spread(self._columns.source.slot):
+            return stage
+        words = step_of(["call", q.SEARCH_WORDS, *trees])
+        column = self._columns.column(Path((words, (ITEMS,)), t.STRING))
+        parts = [Comparison(column, op, self._term.at(query)) for op in q.SEARCH_OPERATORS]
+        return stage._replace(condition=junction("&&", [*parts, None]), options={"column": column})
 
     def _may_join(self, scope: Term) -> bool:
         """Only an edition validates the keys in rows, and lists all keys that a lookup finds."""
@@ -372,18 +402,32 @@ class StageBuilder:
     def _with_choices(self, stage: Stage, fields: Mapping[str, t.Type]) -> Stage:
         """Plan a sort for each field that its first key may name."""
         (key, columns), *rest = stage.keys
-        names = () if columns else string_choices(self._code, self._term.body, key.by)
+        names = [] if columns else self._chosen_fields(key.by)
         if not names or not fields.keys() >= set(names) or stage.steps[0][0].untyped:
             return stage
         choices = {name: self._sort_columns(n.Str(name, (name,)), fields) for name in names}
         orders = (_sort_steps([(key, one), *rest], untyped=False) for one in choices.values())
         return stage._replace(steps=sum(orders, ()), choices=choices)
 
+    def _chosen_fields(self, key: n.Expr) -> list[str]:
+        """Return all fields that a computed key may name, or none if they are unknown."""
+        choices = string_choices(self._code, self._term.body, key)
+        if not choices.is_complete:
+            return []
+        name = self._types.facts.computed_names.get(id(key))
+        if name is None or not name.is_enforced:
+            return list(choices.values)
+        fields = [declared_field(name.builtin, value, name.accepted) for value in choices.values]
+        # Any other name fails before a row is read.
+        return list(dict.fromkeys(field for field in fields if field is not None))
+
     def _extreme(self, stage: Stage) -> Stage:
         ((key, columns),) = stage.keys
         path = self._field(key.by) or value_path(self._columns, self._applied(key.by))
         optional = path is None or path.type.dynamic or bool(path.type.absence)
-        steps = (*[Step("filter")] * optional, *stage.steps[0], Step("take"))
+        steps = (*stage.steps[0], Step("take"))
+        if optional:
+            steps = (Step("filter"), *steps)
         if optional and len(columns) == 1:
             present = Comparison(q.undirected(columns[0]), q.PRESENT, self._term.at(n.Unit()))
             stage = stage._replace(condition=present)
@@ -457,6 +501,12 @@ class StageBuilder:
             if call.args:
                 stage, options["name"] = stage._replace(method="aggregate"), call.name
         return stage._replace(steps=(steps,), options={**options, "any_order": any_order})
+
+
+def _has_stored_text(path: Path) -> bool:
+    """Return whether an index can read a path as a String, an Int or a List of them."""
+    value = path.type.element if path.type.kind == "List" else path.type
+    return value.kind in ("String", "Int") and (STATE,) not in path.steps
 
 
 def _only_counts(args: Args, fields: Mapping[str, t.Type]) -> bool:

@@ -26,6 +26,7 @@ class Cause(NamedTuple):
 
     It `warns` if it scans a persistent slot, and no handler on the way to it has `[scan]`.
     One that `compiles` refutes `[bounded]` without stopping a build, since releases accepted it.
+    `advice` is the change that would remove it, if the query suggests one.
     """
 
     growth: Growth
@@ -33,6 +34,7 @@ class Cause(NamedTuple):
     span: Span
     warns: bool = False
     compiles: bool = False
+    advice: str = ""
 
     def __str__(self) -> str:
         return f"{self.text} ({self.span.source.path.rsplit('/', 1)[-1]}:{self.span.line})"
@@ -83,11 +85,11 @@ class Cost:
         )
         text += f" in {_counted(self.round_trips, 'round trip')}" if self.round_trips else ""
         text += "".join(f", {cause}" for cause in self.causes + self.repetitions[:1])
-        return text + _STATEMENT * self.has_statement
+        return text + _STATEMENT if self.has_statement else text
 
 
 def _counted(bound: Bound, noun: str) -> str:
-    return f"{bound} {noun}{'s' * (bound.constant != 1)}"
+    return f"{bound} {noun}" if bound.constant == 1 else f"{bound} {noun}s"
 
 
 class Verdict(NamedTuple):
@@ -99,7 +101,8 @@ class Verdict(NamedTuple):
     cost: Cost
 
     def __str__(self) -> str:
-        return f"{self.cell}.{self.name} {'is ' * (not self.cost.growth)}{self.cost}"
+        verb = "" if self.cost.growth else "is "
+        return f"{self.cell}.{self.name} {verb}{self.cost}"
 
     def as_json(self) -> dict[str, object]:
         cost, cause = self.cost, self.cost.cause

@@ -13,7 +13,7 @@ from .distinct import length_axioms, surplus_axioms
 from .functions import ROUNDINGS, fails, has_places, is_time, rank
 from .input_checks import FORMATS, format_axioms
 from .keys import components, is_valid
-from .limits import RELATED_ROUNDINGS
+from .limits import PRODUCT_TERMS, RELATED_ROUNDINGS
 from .operators import is_json
 from .state import HAS
 from .tables import Table
@@ -106,6 +106,7 @@ def _is_reformatted_uuid(term: Term) -> bool:
 
 def _product(term: Term, a: Term, b: Term) -> Iterator[Term]:
     yield t.eq(term, t.mul(b, a))
+    yield from _distributed(term, a, b)
     for x, y in ((a, b), (b, a)):
         yield t.implies(t.eq(x, ZERO), t.eq(term, ZERO))
         yield t.implies(t.eq(x, ONE), t.eq(term, y))
@@ -119,6 +120,47 @@ def _product(term: Term, a: Term, b: Term) -> Iterator[Term]:
             yield t.implies(t.and_(t.le(x, bound), t.le(ZERO, y)), t.le(term, t.mul(bound, y)))
 
 
+def _distributed(term: Term, a: Term, b: Term) -> Iterator[Term]:
+    """State that `price * (count + n)` is `price * count + price * n`, also inside choices."""
+    products: dict[tuple[Term, Term], Term] = {}
+    simple: list[Term] = []
+
+    def expand(x: Term, y: Term) -> Term:
+        if (x, y) not in products:
+            products[x, y] = multiply(_with_real_operands(x), _with_real_operands(y))
+        return products[x, y]
+
+    def multiply(x: Term, y: Term) -> Term:
+        if len(products) > PRODUCT_TERMS:
+            return t.mul(x, y)
+        if x.op == y.op == "ite" and x.args[0] is y.args[0]:  # Both are fields of a written row.
+            return t.ite(x.args[0], *map(expand, x.args[1:], y.args[1:]))
+        for factor, other in ((x, y), (y, x)):
+            if factor.op == "ite":
+                return t.ite(factor.args[0], *(expand(arg, other) for arg in factor.args[1:]))
+            if factor.op == "+":
+                return t.add(*(expand(arg, other) for arg in factor.args))
+            if factor.op == "*":
+                return t.mul(factor.args[0], expand(factor.args[1], other))
+        simple.append(t.mul(x, y))
+        return simple[-1]
+
+    yield t.eq(term, expand(a, b))
+    for product in simple:  # The solver decides which factors are equal, so either may be first.
+        if product is not term and t.is_call(product, "product"):
+            yield t.eq(product, t.mul(*product.args[::-1]))
+
+
+def _with_real_operands(term: Term) -> Term:
+    """Turn the conversion of an Int sum or choice into a sum or choice of conversions."""
+    if term.op != "to_real":
+        return term
+    inner = term.args[0]
+    if inner.op == "ite":
+        return t.ite(inner.args[0], *map(t.real, inner.args[1:]))
+    return t.rebuild(inner, tuple(map(t.real, inner.args))) if inner.op in ("+", "*") else term
+
+
 def _quotient(term: Term, a: Term, b: Term) -> Iterator[Term]:
     yield t.implies(t.and_(t.le(ZERO, a), t.lt(ZERO, b)), t.and_(t.le(ZERO, term), t.le(term, a)))
     yield t.implies(t.eq(b, ONE), t.eq(term, a))
@@ -128,9 +170,10 @@ def _quotient(term: Term, a: Term, b: Term) -> Iterator[Term]:
 def _share(term: Term, a: Term, b: Term) -> Iterator[Term]:
     """State that `x * y / b` is at most `x` if `y` is at most `b`."""
     a = a.args[0] if a.op == "to_real" else a
-    for x, y in (a.args, a.args[::-1]) if t.is_call(a, "product") else ():
-        is_part = t.and_(t.le(ZERO, x), t.le(ZERO, y), t.le(y, b), t.lt(ZERO, b))
-        yield t.implies(is_part, t.le(term, x))
+    if t.is_call(a, "product"):
+        for x, y in (a.args, a.args[::-1]):
+            is_part = t.and_(t.le(ZERO, x), t.le(ZERO, y), t.le(y, b), t.lt(ZERO, b))
+            yield t.implies(is_part, t.le(term, x))
 
 
 def _divided(term: Term, a: Term, b: Term) -> Iterator[Term]:

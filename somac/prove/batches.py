@@ -51,7 +51,7 @@ class _Batch:
         self._table: Table | None = None
         self._is_stale = code.run.fresh("Bool") if node.size > 1 else t.FALSE
         self._earlier_writes = 0
-        self.head = LoopHead(code.run, (), None)
+        self.head = LoopHead(code.run, (), None, node.span)
 
     def begin_item(self, items: Value) -> Value:
         """Skip to the state before an item, and return that item."""
@@ -64,9 +64,10 @@ class _Batch:
         item = v.item_of(items, head.position)
         with run.when(head.again):
             run.assume(items.member(head.position))
-            for stage in source.filters if source else ():
-                if stage.name == "filter" and (test := self._code.value(stage.args[-1]).call):
-                    run.assume(self._code.ops.truthy(test(item)))
+            if source:
+                for stage in source.filters:
+                    if stage.name == "filter" and (test := self._code.value(stage.args[-1]).call):
+                        run.assume(self._code.ops.truthy(test(item)))
         self._skip_transactions()
         run.now.assumed += (self._checkpoint(self._is_stale),)
         self._earlier_writes = len(run.now.writes)

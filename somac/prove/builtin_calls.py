@@ -272,6 +272,10 @@ class Builtins:
             case "reverse" | "sort" | "sort_by", _:
                 self._run.may_fail(t.boolean(name != "reverse"))
                 return replace(items, elements=None, identified=t.FALSE)
+            case "text_search", _:
+                self._run.may_fail(TRUE)
+                matches = self._between(v.of_int(t.ZERO), v.of_int(t.add(size, t.ONE)))
+                return self._part_of(items, matches.number)
             case "take" | "top" | "bottom" | "drop", [wanted]:
                 count = wanted.only(INT).number
                 taken = t.ite(t.lt(size, count), size, count)

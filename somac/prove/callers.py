@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from ..frontend import nodes as n
 from ..frontend.program import Program
 from ..resolve.access_control import access_of
@@ -22,8 +24,7 @@ _ROLES = n.TypeRef("List", (n.TypeRef("String"),))
 def request_to(run: Execution, program: Program, handler: n.Handler) -> v.Value:
     """Return the request of a step. Each call for one execution gives the same value."""
     name = f"{run.name} {next(iter(program.requests(handler)), 'the caller')}"
-    access = access_of(handler)
-    is_known = access is not None and bool(access.user or access.roles)
+    is_known = _needs_user(handler)
     run.assumptions |= {assumptions.CALLERS: None} if is_known else {}
     user = argument(program, f"{name} user", n.TypeRef("String", optional=not is_known))
     roles = argument(program, f"{name} roles", _ROLES)
@@ -32,14 +33,33 @@ def request_to(run: Execution, program: Program, handler: n.Handler) -> v.Value:
     declared = record if program.requests(handler) else None
     claims = argument(program, f"{name} claims", n.TypeRef(declared or "Map"))
     run.arguments |= {f"{name} claims": n.TypeRef(record)} if record else {}
-    for guard in (access, *access.also) if access and policies_of(program) else ():
-        if guard.roles:
-            at = run.fresh("String")
-            named = (t.eq(roles.item(at).atom, t.string(role)) for role in guard.roles)
-            run.assume(t.and_(roles.member(at), t.or_(*named)))
+    if policies_of(program):
+        for has_role in _role_conditions(run, handler, roles):
+            run.assume(has_role)
     claims = v.choice(user.is_(v.UNIT), v.of_map({}, t.ZERO), claims)
     request = argument(program, name, n.TypeRef("Map"))
     return v.of_map({"user": user, "roles": roles, "claims": claims}, request.size, request)
+
+
+def passes_guards(run: Execution, handler: n.Handler, request: v.Value) -> t.Term:
+    """Return what the guards of a handler guarantee about a request."""
+    has_user = request.field("user").is_(v.STRING) if _needs_user(handler) else t.TRUE
+    return t.and_(has_user, *_role_conditions(run, handler, request.field("roles")))
+
+
+def _needs_user(handler: n.Handler) -> bool:
+    access = access_of(handler)
+    return access is not None and bool(access.user or access.roles)
+
+
+def _role_conditions(run: Execution, handler: n.Handler, roles: v.Value) -> Iterator[t.Term]:
+    if (access := access_of(handler)) is None:
+        return
+    for guard in (access, *access.also):
+        if guard.roles:
+            at = run.fresh("String")
+            named = (t.eq(roles.item(at).atom, t.string(role)) for role in guard.roles)
+            yield t.and_(roles.member(at), t.or_(*named))
 
 
 def caller_of(run: Execution, program: Program, body: Body) -> Caller | None:

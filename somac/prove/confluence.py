@@ -56,9 +56,10 @@ class Merges:
         """Yield the obligations of each step, on its own replica and on another one."""
         for step in self._steps:
             yield from ((step, obligation) for obligation in step.obligations)
-            for obligation in step.obligations if step.is_transaction else ():
-                if obligation.goal.tables is None:
-                    yield step, self._merged(step, obligation)
+            if step.is_transaction:
+                for obligation in step.obligations:
+                    if obligation.goal.tables is None:
+                        yield step, self._merged(step, obligation)
 
     def _merged(self, step: Step, obligation: Obligation) -> Obligation:
         replica = BEFORE.arbitrary(self.tables, _REPLICA)

@@ -61,6 +61,9 @@ def _applied(
         case Action.CONDITION:
             run.fail(t.not_(value.is_(v.BOOL)))
             return value.only(v.BOOL)
+        case Action.FIELD_NAME | Action.MEASURE:
+            run.may_fail(t.TRUE)
+            return choice(value.is_(STRING), run.unknown((STRING,)), run.unknown())
         case Action.WIDEN:
             return _widened(conversion.wanted.kind, value, run.unknown())
         case Action.UNMARK:
@@ -148,7 +151,11 @@ class _Codec:
 
     def __init__(self, program: Program, is_static: bool) -> None:
         self._program, self._is_enforced = program, program.has.enforced_types
-        self._numbers = (DECIMAL,) * has_decimals(program) + (FLOAT,) * self._is_enforced
+        self._numbers: tuple[str, ...] = ()
+        if has_decimals(program):
+            self._numbers += (DECIMAL,)
+        if self._is_enforced:
+            self._numbers += (FLOAT,)
         # Only a dynamic String can be a UUID or a time in another spelling.
         self._respelled = frozenset() if is_static else formatted_types(program)
 
@@ -170,7 +177,8 @@ class _Codec:
             return value
         changed = self._changed(declared, value, other)
         is_formatted = self._is_enforced and declared.name in formatted_types(self._program)
-        return replace(changed, declared=declared.name * is_formatted, identified=t.FALSE)
+        type_name = declared.name if is_formatted else ""
+        return replace(changed, declared=type_name, identified=t.FALSE)
 
     def _changed(self, declared: n.TypeRef, value: Value, other: Value) -> Value:
         name = declared.name

@@ -60,7 +60,7 @@ def with_static_type(value: Value, static: Type) -> Value:
     """Return a value with what its static type adds, in a program whose types are enforced."""
     kinds = (STRING,) if static.format else _OF_STATIC_KINDS.get(static.kind)
     if kinds and value.may_be(OTHER) and value.may_be(*kinds):
-        value = value.only(*kinds, *[UNIT] * bool(static.absence))
+        value = value.only(*kinds, UNIT) if static.absence else value.only(*kinds)
     is_news = static.format and static.format != value.declared
     return replace(value, declared=static.format) if is_news else value
 
@@ -86,12 +86,14 @@ def guarantees(
         names = (t.eq(value.atom, t.string(name)) for name in variants_of(program, declared))
         yield t.implies(value.is_(v.VARIANT), t.or_(*names))
     record = program.records.get(declared.name)
-    for field in record.fields if record and depth and value.may_be(MAP) else ():
-        is_nested = field.type.name in (*program.records, *program.sums, LIST, "UUID")
-        is_nested &= program.has.enforced_types or not field.default
-        if field.type.constraints or is_nested:  # `check` validates only the defaults of the former
-            inner = guarantees(program, field.type, value.field(field.name), depth - 1, checks)
-            yield from (t.implies(value.is_(MAP), one) for one in inner)
+    if record and depth and value.may_be(MAP):
+        for field in record.fields:
+            is_nested = field.type.name in (*program.records, *program.sums, LIST, "UUID")
+            is_nested &= program.has.enforced_types or not field.default
+            # `check` validates the default only of a field with constraints.
+            if field.type.constraints or is_nested:
+                inner = guarantees(program, field.type, value.field(field.name), depth - 1, checks)
+                yield from (t.implies(value.is_(MAP), field_fact) for field_fact in inner)
     if declared.name == LIST and declared.args and depth and value.may_be(LIST):
         at = t.variable(f"checked {depth}")
         fits = t.and_(*guarantees(program, declared.args[0], value.item(at), depth - 1, checks))

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from fractions import Fraction
 
 from . import terms as t
+from .finite_sums import is_example_key
 from .limits import HINT_FACTS, LONGEST_INPUT
 from .properties import KEY
 from .queries import GOAL
@@ -70,10 +71,11 @@ class LemmaPrinter:
     def _without_guards(self, term: Term) -> list[Term]:
         """Drop the tests that an entity has a row, which `get_status` includes."""
         states = {
-            (one.data.name, one.args[0])
+            (operand.data.name, operand.args[0])
             for arg in term.args
-            for one in (arg.args if arg.op == "=" else ())
-            if self._is_status(one)
+            if arg.op == "="
+            for operand in arg.args
+            if self._is_status(operand)
         }
         tests = ((arg, arg.args[0] if arg.op == "not" else arg) for arg in term.args)
         return [
@@ -271,8 +273,11 @@ def describe_failure(
             )
             if table.kind in ("slot", "machine") and model.knows(has) and len(facts) < HINT_FACTS:
                 facts.update(dict.fromkeys(_row_fact(term, table, has, model, printer)))
+    # A field of a row already shows that it exists.
+    fields = [fact.replace(".get(", ".has(", 1) for fact in facts if " = " in fact]
+    shown = (x for x in facts if " = " in x or not any(field.startswith(x) for field in fields))
     is_call = step.body is not None and step.body.kind == "handler"
-    return f"{step.name}({', '.join(args)})" if is_call else step.name, tuple(facts)
+    return f"{step.name}({', '.join(args)})" if is_call else step.name, tuple(shown)
 
 
 def _is_meaningful(column: Term, model: Model) -> bool:
@@ -289,6 +294,8 @@ def _row_fact(
 ) -> list[str]:
     key = model.key(term.args[0])
     if not model.value(has):
+        if is_example_key(term.args[0]):  # It only pads a sum.
+            return []
         missing = literal(table.states[0]) if table.states else "()"
         row = f"get_status({key})" if table.states else f"{table.name}.get({key})"
         return [f"{row} = {missing}"]
@@ -297,4 +304,5 @@ def _row_fact(
     if not _is_meaningful(term, model):
         return []
     location = printer.location(term, [key]) + (".len" if term.data.part == "size" else "")
-    return [f"{location} = {literal(model.value(term))}"]
+    content = literal(model.value(term))
+    return [] if term.data.path == (".id",) and content == key else [f"{location} = {content}"]

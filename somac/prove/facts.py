@@ -86,8 +86,9 @@ class FactFinder:
                 compared.setdefault(test.args[0], []).append(test.args[1])
         for key, names in users.items():
             self._siblings.update(product(names, names))
-            for name in names if key.op == "constant" else ():
-                self._constant_keys.setdefault(name, {})[key] = None
+            if key.op == "constant":
+                for name in names:
+                    self._constant_keys.setdefault(name, {})[key] = None
             for leaf in leaves(key):
                 if t.has_role(leaf, "column"):
                     self._targets.setdefault((leaf.data.name, leaf.data.path), {}).update(names)
@@ -131,7 +132,7 @@ class FactFinder:
             for term in (step.result.condition, *(write.guard for write in step.run.now.writes))
         ]
         pairable = [
-            *(fact for table, key in rows for fact in _of_row(table, key, self._types)),
+            *(fact for table, key in rows for fact in row_tests(table, key, self._types)),
             *_of_conditions(rules),
             *(fact for location in locations for fact in self._of_content(location)),
             *(fact for location in locations for fact in self._of_reference(location, names)),
@@ -200,7 +201,7 @@ class FactFinder:
             if name == location.table.name:
                 yield t.and_(guard, t.not_(t.eq(key, location.key)))
             elif name in names and self._types.at(target, ()):
-                yield from (t.and_(guard, fact) for fact in _of_row(target, key, self._types))
+                yield from (t.and_(guard, fact) for fact in row_tests(target, key, self._types))
                 for other in self._locations(target, key, guard):
                     if location.table.name in self._targets.get((name, other.path), ()) or (
                         other.value.may_be(STRING) and not other.path
@@ -208,9 +209,9 @@ class FactFinder:
                         points_back = t.and_(other.has_key, t.eq(other.as_key, location.key))
                         yield from _both_polarities(guard, points_back)
                         yield t.and_(other.exists, t.not_(points_back))
-                    for own in (
-                        self._locations(location.table, location.key) if other.is_number else ()
-                    ):
+                    if not other.is_number:
+                        continue
+                    for own in self._locations(location.table, location.key):
                         if own.is_number:
                             yield from _orders(
                                 t.and_(guard, own.has_number), own.amount, other.amount
@@ -281,7 +282,8 @@ def _orders(guard: Term, a: Term, b: Term) -> Iterator[Term]:
     yield from _both_polarities(guard, t.lt(b, a))
 
 
-def _of_row(table: Table, key: Term, types: RowTypes) -> Iterator[Term]:
+def row_tests(table: Table, key: Term, types: RowTypes) -> Iterator[Term]:
+    """Yield the tests for each state of an entity, or else for a row and for its absence."""
     has = BEFORE.has(table.name, key)
     if table.kind == "machine":
         state = t.ite(has, stored_row(types, BEFORE, table, key).atom, t.string(table.states[0]))

@@ -48,12 +48,13 @@ def explain(
         return Obstacle("induction", f"{step.name} may break it{advice}", rule.span)
     if step.body is None:
         return Obstacle("induction", f"{step.name} may break it", rule.span, call, state)
-    span = _culprit(rule, step, involved, model) or (step.body.handler or step.body.root).span
-    message = f"it may not hold after `{step.name}` from a state that may be unreachable"
-    return Obstacle("induction", message, span, call, state, handler)
+    message = f"the prover cannot show that `{step.name}` preserves it"
+    return Obstacle(
+        "induction", message, culprit(rule, step, involved, model), call, state, handler
+    )
 
 
-def _culprit(rule: Property, step: Step, involved: list[Term], model: Model) -> Span | None:
+def culprit(rule: Property, step: Step, involved: list[Term], model: Model) -> Span | None:
     """Return the last write that runs in the counterexample, if possible to a row of the rule."""
     tables = t.tables_of(rule.violation)
     keys = [x.args[0] for x in involved if t.has_role(x, "column")]
@@ -68,8 +69,10 @@ def _culprit(rule: Property, step: Step, involved: list[Term], model: Model) -> 
         if write.node and write.table.name in tables
         if not model.knows(write.guard) or model.value(write.guard)
     ]
-    found = max(writes, key=relevance).node if writes else None
-    return None if found is None else found.span
+    node = max(writes, key=relevance).node if writes else None
+    if node is None and step.body is not None:
+        node = step.body.handler or step.body.root
+    return None if node is None else node.span
 
 
 def suggestions(

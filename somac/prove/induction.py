@@ -135,7 +135,8 @@ class Induction:
                 assumed[query] = lemmas
                 yield query
                 lemmas = self.candidates.lemmas()
-                quiet *= lemmas == assumed[query]
+                if lemmas != assumed[query]:
+                    quiet = 0
             if quiet == len(self._steps):
                 return
 

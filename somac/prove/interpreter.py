@@ -418,7 +418,8 @@ class Interpreter:
             return found
         if access == "entry":
             return choice(target.is_(MAP), v.field_of(target, node.name), found)
-        return choice(target.is_(MAP, STRING), self.run.unknown(), found)
+        unknown = self.run.unknown(v.ANY, Gap(f"`.{node.name}` of this value", node.site))
+        return choice(target.is_(MAP, STRING), unknown, found)
 
     # --- Statements -------------------------------------------------------------------------------
 

@@ -33,12 +33,28 @@ RELATED_ROUNDINGS = 16
 
 Each pair gets an axiom, and z3 counts little of the time that it spends on thousands of those.
 """
+PRODUCT_TERMS = 32
+"""The partial products into which one product of sums is multiplied out."""
 FEW_FACTS = 24
 """Up to this number, all facts are assumed at each key, even about tables that are not read."""
 CONSTANT_KEYS = 4
 """The literal keys of one table about which facts are guessed."""
 SINGLE_FACTS = 240
 """The facts that are tried as lemmas of their own."""
+RELATED_FIELDS = 7
+"""The numeric fields of one slot among which relations are guessed."""
+RELATIONS = 32
+"""The relations about one slot that are tried together."""
+EXAMPLE_KEYS = 3
+"""The rows of each table, and the items of each List, in the state that a hint shows."""
+EXAMPLE_BOUNDS = ((0, 3), (-9, 9), (-200, 200))
+"""The ever wider ranges in which the numbers of that state are looked for."""
+EXAMPLE_TERMS = 20_000
+"""The terms with sums that are written out for that state."""
+EXAMPLE_RESOURCES = 1_500_000
+"""The resources after which that state is made no smaller."""
+EXAMPLE_NUMBERS = 16
+"""The numbers that are made small one by one, if not all of them can be."""
 HINT_FACTS = 8
 """The facts about the state before a failed step that a hint shows."""
 SEARCH_DEPTH = 8

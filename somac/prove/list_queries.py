@@ -127,7 +127,7 @@ class ListQueries:
             return run.unknown()
         if one.is_exact or run.bound or one.finals[None].is_(*EXACT) is not TRUE:
             return one.finals[None]
-        head = LoopHead(run, (), items)  # Only a loop invariant can bound the result.
+        head = LoopHead(run, (), items, node.span)  # Only a loop invariant can bound the result.
         gap = Gap("the exact result of `reduce`", node.site)
         total = head.add_variable(start, v.union(one.finals[None].cases), gap)
         head.enter()

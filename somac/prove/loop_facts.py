@@ -81,14 +81,15 @@ def across_loops(fact: Fact, steps: Sequence[Step]) -> Iterator[Fact]:
     writers = [step for step in steps if fact.home in step.run.now.state.layers]
     heads = {head.name: head for step in writers for head in step.run.now.loops}
     is_nested = fact.scope == "states" and (fact.term.height or len(fact.tables) > 1)
-    for guess in exit_facts(fact, writers) if is_nested else ():
-        head = heads[guess.loop]
-        if fact.term.height:
-            yield guess
-        elif any(write.table.name == fact.home for write in head.writes):
-            waived.add(head.name)
-            at_head = _facts(head, [head.state.resolve(fact.term)])
-            yield from (replace(x, home=fact.home) for x in (guess, *at_head))
+    if is_nested:
+        for guess in exit_facts(fact, writers):
+            head = heads[guess.loop]
+            if fact.term.height:
+                yield guess
+            elif any(write.table.name == fact.home for write in head.writes):
+                waived.add(head.name)
+                at_head = _facts(head, [head.state.resolve(fact.term)])
+                yield from (replace(x, home=fact.home) for x in (guess, *at_head))
     yield replace(fact, waived=frozenset(waived))
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
+from ..frontend.source import Span
 from . import terms as t
 from . import values as v
 from .execution import Checkpoint, Execution, Gap, Write
@@ -24,8 +25,11 @@ class LoopHead:
     `finals` are the variables on entry, at the head and after that iteration, by symbol name.
     """
 
-    def __init__(self, run: Execution, tables: Sequence[Table], items: Value | None) -> None:
+    def __init__(
+        self, run: Execution, tables: Sequence[Table], items: Value | None, span: Span
+    ) -> None:
         self._run, self.tables, self.items = run, tables, items
+        self.span = span
         self.name = self._end = run.new_name()
         self.again, self.position = run.fresh("Bool"), run.fresh("String")
         self.entry = self.state = self.exit = run.now.state

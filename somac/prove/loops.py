@@ -17,7 +17,8 @@ from . import terms as t
 from . import values as v
 from .batches import run_each
 from .evaluator import Evaluator
-from .execution import Execution, Gap, Progress
+from .execution import Execution, Gap, Progress, Write
+from .finite_sums import positions_in
 from .limits import UNROLLED_ITEMS
 from .loop_heads import LoopHead
 from .operators import described, first_of
@@ -133,7 +134,11 @@ class Loops:
         if isinstance(node, n.Each):
             return run_each(code, self._memory, node, items)
         if items.elements is not None and len(items.elements) <= UNROLLED_ITEMS:
-            self._unroll(node, items.elements)
+            self._unroll(node, [(TRUE, element) for element in items.elements])
+        elif self._run.unrolls:
+            position = t.variable("unrolled item")
+            keys = positions_in(items.member(position), position)
+            self._unroll(node, [(items.member(key), v.item_of(items, key)) for key in keys])
         else:
             self._for(node, items)
         return self._run.unknown(gap=Gap("the value of a loop", node.span))
@@ -166,9 +171,15 @@ class Loops:
         self._run.now.path = t.and_(path, holds)
         return t.or_(self._iteration(node, None), t.and_(path, t.not_(holds)))
 
-    def _unroll(self, node: n.For, elements: tuple[Value, ...]) -> None:
+    def _unroll(self, node: n.For, items: list[tuple[Term, Value]]) -> None:
+        """Run the body for each item, under the condition that the List has it."""
         entry, returns = self._run.now.path, len(self._code.frame.returns)
-        breaks = [self._iteration(node, element) for element in elements]
+        breaks = []
+        for is_member, item in items:
+            skips = t.and_(self._run.now.path, t.not_(is_member))
+            self._run.now.path = t.and_(self._run.now.path, is_member)
+            breaks.append(self._iteration(node, item))
+            self._run.now.path = t.or_(self._run.now.path, skips)
         has_returned = len(self._code.frame.returns) > returns
         self._run.now.path = t.or_(self._run.now.path, *breaks) if has_returned else entry
 
@@ -222,7 +233,9 @@ class Loops:
 
     def _assume_sums(self, one: Iteration[Var, _Jumps]) -> None:
         """Add what the summary knows to the variables that induction has left."""
-        for var, final in one.finals.items() if one.result.leaves is FALSE else ():
+        if one.result.leaves is not FALSE:
+            return
+        for var, final in one.finals.items():
             value = self._code.frame.variables[var]
             if final.number.height and value.is_(*EXACT) is TRUE:
                 self._run.assume(t.eq(value.number, final.number))
@@ -269,7 +282,7 @@ class Loops:
         tables: dict[Table, None] = {}
         while True:  # Find the tables that the loop writes, and the types of its variables.
             run.now, frame.variables, frame.returns = replace(before), dict(variables), [*returns]
-            head = LoopHead(run, tuple(tables), items)
+            head = LoopHead(run, tuple(tables), items, node.span)
             for var, some in types.items():
                 gap = Gap(f"the exact value of `{var.name}` in this loop", node.span)
                 value = head.add_variable(initial[var], some, gap)
@@ -322,28 +335,33 @@ def _has_only_sums(one: Iteration[Var, _Jumps]) -> bool:
     return not one.finals or (one.is_exact and one.result.leaves is FALSE)
 
 
-def _is_independent(one: Iteration[Var, _Jumps]) -> Term:
+def _is_independent(iteration: Iteration[Var, _Jumps]) -> Term:
     """Return the condition that each iteration uses only its own row of the written tables.
 
-    In `for row in slot.values { slot.delete(row.id) }`, that depends on the ids in the rows.
+    In `for row in slot.values { slot.delete(row.id) }`, that depends on the ids in the rows. A
+    field that only leads to another table, such as `line.sku`, is shared by many rows. A summary
+    would never apply there, but would make every formula about the step many times larger.
     """
-    writes = one.progress.writes
-    if writes and (one.feeds_back or one.result.leaves is not FALSE):
+    writes = iteration.progress.writes
+    if writes and (iteration.feeds_back or iteration.result.leaves is not FALSE):
         return FALSE
     written = {write.table for write in writes}
-    read = (key for table, key in one.progress.reads if table in written)
+    own_keys = {write.key for write in writes if _is_from_own_row(write, iteration.position)}
+    read = (key for table, key in iteration.progress.reads if table in written)
     differs = []
     for key in dict.fromkeys((*(write.key for write in writes), *read)):
-        if key is None or not (key is one.position or _is_from_own_row(key, one, written)):
+        if key is None or not (key is iteration.position or key in own_keys):
             return FALSE
-        differs.append(t.not_(t.eq(key, one.position)))
-    return t.not_(one.somewhere(t.or_(*differs)))
+        differs.append(t.not_(t.eq(key, iteration.position)))
+    return t.not_(iteration.somewhere(t.or_(*differs)))
 
 
-def _is_from_own_row(key: Term, one: Iteration[Var, _Jumps], written: set[Table]) -> bool:
-    names = {table.name for table in written}
-    columns = (term for term in t.subterms([key]) if t.has_role(term, "column"))
-    return any(term.data.name in names and term.args[0] is one.position for term in columns)
+def _is_from_own_row(write: Write, position: Term) -> bool:
+    """Return whether the key of a write comes from the row at `position` of the same table."""
+    if write.key is None:
+        return False
+    columns = (term for term in t.subterms([write.key]) if t.has_role(term, "column"))
+    return any(x.data.name == write.table.name and x.args[0] is position for x in columns)
 
 
 def _for_all(position: Term, applies: Term, after: Layer, before: Layer) -> Layer:

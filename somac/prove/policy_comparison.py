@@ -5,12 +5,16 @@
 
 The read of `posts` is reached if `!(has_ban && (may_see_it || reveals_bans))`. The call gains from
 the policy if that holds with `reveals_bans` false, but not with `reveals_bans` true.
+
+A job or a later step runs in another transaction, where the comparison starts anew. A value that is
+passed to it must therefore be the same on both sides.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from somart.core.values.response_marker import STATUS
 
@@ -24,17 +28,28 @@ from ..resolve.policies import policies_of
 from . import terms as t
 from . import values as v
 from .context import Context
-from .execution import Execution, Unmodelled
+from .execution import Execution, Gap, Unmodelled
 from .interpreter import Interpreter
 from .steps import Step
 from .terms import FALSE, TRUE, Term
+from .value_leaves import Leaf, leaves_of
 from .values import Value
 
 _REVEALS_ANY = t.pure("reveals a slot", "Bool")
+_Side = Callable[[Term], Term]
+"""Gives the flags in a term their values on one side of the comparison."""
+_LOOPS = (n.For, n.While, n.Each)
 
 
-def gains_of(context: Context, step: Step, slots: Sequence[n.Slot]) -> Iterator[Term]:
-    """Yield for each slot the condition that a call does more because rows of it are hidden."""
+class Differences(NamedTuple):
+    """The conditions that hidden rows make a call do more, and that they change a passed value."""
+
+    gain: Term
+    passed: list[tuple[n.Node, Term]]
+
+
+def differences_of(context: Context, step: Step, slots: Sequence[n.Slot]) -> Iterator[Differences]:
+    """Yield for each slot what its hidden rows may change in a call."""
     code = _Recorder(context, _Execution("compared", context.types))
     flags = code.memory.revealed = {
         id(slot): t.pure(f"reveals slot {at}", "Bool") for at, slot in enumerate(slots)
@@ -42,11 +57,21 @@ def gains_of(context: Context, step: Step, slots: Sequence[n.Slot]) -> Iterator[
     try:
         step.action(code)
     except (Unmodelled, RecursionError):
-        yield from (TRUE for _ in slots)
+        yield from (Differences(TRUE, []) for _ in slots)
         return
     hidden = dict.fromkeys((_REVEALS_ANY, *flags.values()), FALSE)
+    actual = _setting(hidden)
+    passed = [(handover, code.leaves_behind(handover.values)) for handover in code.handovers]
     for flag in flags.values():
-        yield code.gain(hidden, hidden | {_REVEALS_ANY: TRUE, flag: TRUE})
+        other = _setting(hidden | {_REVEALS_ANY: TRUE, flag: TRUE})
+        changes = [
+            (x.node, code.change(x.condition, leaves, actual, other)) for x, leaves in passed
+        ]
+        yield Differences(code.gain(actual, other), changes)
+
+
+def _setting(flags: dict[Term, Term]) -> _Side:
+    return t.rewriter(lambda term, _: flags.get(term))
 
 
 def _has_content(response: Value) -> Term:
@@ -60,14 +85,39 @@ def _has_content(response: Value) -> Term:
 
 
 @dataclass
+class _Evaluation:
+    """A `node` that is reached under `condition`, within as many iterations as `depth` says."""
+
+    node: n.Node
+    condition: Term
+    depth: int
+    operands: list[Value] = field(default_factory=list)
+
+
+class _Handover(NamedTuple):
+    """The `values` that a `node` passes to another transaction if `condition` holds."""
+
+    node: n.Node
+    condition: Term
+    values: list[Value]
+
+
+@dataclass
 class _Execution(Execution):
     """With revealed rows, only checks reject a call. A denied write of such a row is no check."""
 
-    nodes: list[n.Node] = field(default_factory=list)  # those that are being evaluated
+    evaluations: list[_Evaluation] = field(default_factory=list)  # those that have not ended
+    origins: dict[str, _Evaluation] = field(default_factory=dict)  # of the unknowns, by name
     is_in_policy: bool = False
 
+    def new_name(self, gap: Gap | None = None) -> str:
+        name = super().new_name(gap)
+        if self.evaluations:
+            self.origins[name] = self.evaluations[-1]
+        return name
+
     def fail(self, condition: Term = TRUE) -> None:
-        kinds = [type(node) for node in self.nodes]
+        kinds = [type(evaluation.node) for evaluation in self.evaluations]
         # A loop passes on the failures of its body.
         is_check = bool(kinds) and kinds[-1] in (n.Require, n.Ensure, n.For)
         is_in_query = len(self.bound) > kinds.count(n.For)
@@ -88,6 +138,8 @@ class _Recorder(Interpreter):
         self._actions: list[Term] = []
         self._contents: list[Term] = []
         self._list_fields: dict[str, None] = {}  # of the Maps that the call builds
+        self._field_names: dict[str, None] = {}  # likewise
+        self.handovers: list[_Handover] = []
 
     def call(self, body: Body, args: Sequence[Value], node: n.Node) -> Value:
         outer = self.run.is_in_policy
@@ -98,6 +150,10 @@ class _Recorder(Interpreter):
             lists = (v.field_of(result, name) for name in self._list_fields)
             self._contents = [_has_content(result)]
             self._contents += (t.and_(x.is_(v.LIST), t.lt(t.ZERO, x.size)) for x in lists)
+        elif not self._stack and any(
+            x.done and x.callee and x.callee.root is body.root for x in self.context.jobs
+        ):
+            self.handovers.append(_Handover(body.root, self.run.alive, [result]))
         return result
 
     def value(self, node: n.Node) -> Value:
@@ -107,12 +163,16 @@ class _Recorder(Interpreter):
             nodes = list(walk(node)) if isinstance(node, n.For | n.Lambda) else [node]
             effects = combined(self._effects.within(body, nodes))
             if effects & ACTIONS:
-                self._actions.append(run.now.path)
+                self._actions.append(t.and_(run.now.path, self._enclosing_conditions()))
             elif effects & Effect.READ_SLOT and not run.bound:
                 self._reads.append(run.alive)
-        run.nodes.append(node)
+        run.evaluations.append(_Evaluation(node, self._entry_condition(node), len(run.bound)))
         result = super().value(node)
-        run.nodes.pop()
+        if self._hands_over(node):
+            condition = t.and_(run.alive, self._enclosing_conditions())
+            self.handovers.append(_Handover(node, condition, run.evaluations[-1].operands))
+        run.evaluations.pop()
+        self._note_operand(result)
         match node:
             case n.Call("response", (n.Int(status), *_)):
                 return v.of_map({STATUS: v.of_int(status), "error": v.NULL}, result.size, result)
@@ -121,14 +181,95 @@ class _Recorder(Interpreter):
                 self._list_fields |= dict.fromkeys(names)
         return result
 
-    def gain(self, hidden: dict[Term, Term], revealed: dict[Term, Term]) -> Term:
+    def _converted(self, node: n.Node, value: Value) -> Value:
+        result = super()._converted(node, value)
+        if result is not value and self.run.evaluations:
+            self.run.evaluations[-1].operands.append(value)
+        return result
+
+    def _enclosing_conditions(self) -> Term:
+        """Return what the path leaves out in a loop, where it starts anew in each iteration."""
+        if not self.run.bound:
+            return TRUE
+        return t.and_(*(outer.condition for outer in self.run.evaluations))
+
+    def _entry_condition(self, node: n.Node) -> Term:
+        """Return the path to a node. The body of a summarized `for` also needs an item."""
+        run = self.run
+        outer = run.evaluations[-1] if run.evaluations else None
+        if not (outer and isinstance(outer.node, n.For) and len(run.bound) > outer.depth):
+            return run.now.path
+        items = outer.operands[0]
+        return t.and_(run.now.path, t.implies(items.is_(v.LIST), items.member(run.bound[-1])))
+
+    def _note_operand(self, value: Value) -> None:
+        """Record a value for its parent. A loop also depends on the values of its statements."""
+        if value.names is not None:
+            self._field_names |= dict.fromkeys(value.names)
+        if not self.run.evaluations:
+            return
+        *enclosing, parent = self.run.evaluations
+        parent.operands.append(value)
+        if isinstance(parent.node, n.Stmt | n.Match) and not self.run.is_in_policy:
+            for outer in enclosing:
+                if isinstance(outer.node, _LOOPS):
+                    outer.operands.append(value)
+
+    def _hands_over(self, node: n.Node) -> bool:
+        """Return whether a node enqueues a job, or stores the variables of a workflow's run."""
+        match node:
+            case n.Later():
+                return not isinstance(node, n.Cancel)
+            case n.Method(n.Name(slot), "set"):
+                return self.context.program.is_generated(slot)
+            case n.Call("run assign" | "run add_item" | "run report"):
+                return True
+        return False
+
+    def leaves_behind(self, values: Sequence[Value]) -> list[Leaf]:
+        """Return the leaves of some values, and of the operands of what is not modelled in them.
+
+        Both sides share the result of such code, so only its operands can show a difference.
+        """
+        leaves: list[Leaf] = []
+        pending = list(values)
+        seen_terms: set[Term] = set()
+        followed: set[int] = set()
+        while pending:
+            own = leaves_of(pending.pop(), self._field_names)
+            leaves += own
+            for term in t.subterms((leaf.term for leaf in own), seen_terms):
+                origin = self._origin_of(term)
+                if origin is not None and id(origin) not in followed:
+                    followed.add(id(origin))
+                    pending += origin.operands
+        return list(dict.fromkeys(leaves))
+
+    def _origin_of(self, term: Term) -> _Evaluation | None:
+        """Return what has computed an unknown value. The choice of a visible row is not one."""
+        if t.has_role(term, "unknown") and (term.data.part or term.data.name in self.run.gaps):
+            return self.run.origins.get(term.data.name)
+        return None
+
+    def change(self, condition: Term, leaves: Sequence[Leaf], actual: _Side, other: _Side) -> Term:
+        """Return the condition that both sides commit a handover, but with other leaves."""
+        differences = (
+            t.and_(actual(guard), t.not_(t.eq(actual(term), other(term))))
+            for guard, term in leaves
+            if actual(term) is not other(term)
+        )
+        commits = t.and_(condition, self.run.alive)
+        return self._closed(t.and_(t.or_(*differences), actual(commits), other(commits)))
+
+    def gain(self, actual: _Side, other: _Side) -> Term:
         """Return the condition that the call commits and does what it would not do otherwise."""
-        actual = t.rewriter(lambda term, _: hidden.get(term))
-        other = t.rewriter(lambda term, _: revealed.get(term))
         commits = self.run.alive
         events = (*self._reads, *(t.and_(x, commits) for x in (*self._actions, *self._contents)))
         extra = (t.and_(actual(x), t.not_(other(x))) for x in events if actual(x) is not other(x))
-        gain = t.and_(actual(commits), t.or_(*extra))
-        for position in sorted(gain.free, key=lambda variable: variable.data):
-            gain = t.substitute(gain, position, self.run.fresh("String"))
-        return gain
+        return self._closed(t.and_(actual(commits), t.or_(*extra)))
+
+    def _closed(self, condition: Term) -> Term:
+        """Return a condition with an arbitrary position for each free variable."""
+        for position in sorted(condition.free, key=lambda variable: variable.data):
+            condition = t.substitute(condition, position, self.run.fresh("String"))
+        return condition

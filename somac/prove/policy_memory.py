@@ -81,7 +81,10 @@ class PolicyMemory(Memory):
             result = self._code.call(policy.body, [caller.request, shown, *rows], policy.node)
         failed, before.reads, run.now = run.now.failed, run.now.reads, before
         is_admitted = TRUE if policy.is_public else caller.request.field("user").is_(v.STRING)
-        is_kept = run.fresh("Bool") if any(x is policy.slot for x in caller.kept) else FALSE
+        is_kept = FALSE
+        if any(slot is policy.slot for slot in caller.kept):
+            # With the name of the execution in front, `choices_in` would let a client choose it.
+            is_kept = t.apply(t.Symbol("unknown", f"kept in {run.new_name()}"), "Bool", *run.bound)
         run.assumptions[assumptions.POLICIES] = None
         holds = t.and_(is_admitted, t.not_(failed), result.is_(v.BOOL), result.truth)
         return t.or_(caller.is_system, is_kept, holds)

@@ -4,11 +4,17 @@ from __future__ import annotations
 
 from ..frontend.program import Program
 from ..manifest import Manifest
+from ..resolve.scale_settings import consistency_of
 from ..verify.per_manifest import per_manifest
 from .context import Context
+from .lemmas import Lemmas
 from .properties import properties_of
 from .row_facts import declared_facts
 from .steps import translate_steps
+from .tables import Table
+
+LOCAL = "local"
+"""The level of the tables that each node of a cluster has for itself."""
 
 
 class ProgramModel:
@@ -19,6 +25,23 @@ class ProgramModel:
         self.properties = properties_of(self.context, manifest)
         self.validates = manifest.serve.types != "loose"
         self.steps = translate_steps(self.context, self.validates, self._read)
+        self._lemmas: dict[str | None, Lemmas] = {}
+
+    def level_of(self, table: Table) -> str | None:
+        """Return the group of tables that all transactions see in one order, or else `LOCAL`."""
+        is_scaled = self.context.tables.is_clustered and consistency_of(table.cell) is not None
+        return LOCAL if table.consistency is None and is_scaled else table.consistency
+
+    def lemmas(self, level: str | None) -> Lemmas:
+        """Return what is known so far about the tables of a level."""
+        if level not in self._lemmas:
+            tables = [table for table in self.context.tables if self.level_of(table) == level]
+            # Otherwise a job may end on another node than the one that enqueued it, or on two.
+            if set(map(consistency_of, self.context.program.live)) not in ({None}, {"strong"}):
+                tables = [table for table in tables if table.kind not in ("jobs", "pending")]
+            duties = [(step, duty) for step in self.steps for duty in step.obligations]
+            self._lemmas[level] = Lemmas(self.context, duties, {table.name for table in tables})
+        return self._lemmas[level]
 
     def _read(self) -> None:
         for table in self.context.tables:
@@ -33,9 +56,9 @@ def _translation(program: Program, manifest: Manifest) -> ProgramModel:
 
 
 def model_of(program: Program, manifest: Manifest) -> ProgramModel:
-    """Return the program's translation for its next user, who must not change it.
+    """Return the program's translation for its next user, who may only add lemmas.
 
-    That user guesses the same lemmas whether the earlier ones ran or had their results cached.
+    That user guesses lemmas about the fields that it reads itself, not those of earlier users.
     """
     model = _translation(program, manifest)
     model.context.types.forget_later_reads()

@@ -51,6 +51,7 @@ class Property:
     covers_all_ids: bool = False
     is_reference: bool = False
     change: Table | None = None
+    bodies: tuple[Body, ...] = ()  # of a rule
     number: int = 0
     violation: Term = t.FALSE
     uses_id: bool = False
@@ -94,15 +95,16 @@ def properties_of(context: Context, manifest: Manifest) -> list[Property]:
 
 
 def _of_rule(context: Context, body: Body, rule: n.DataRule) -> Property:
-    found = Property("rule", rule.name, partial(_rule, body), rule.span, rule.enforced)
-    found.is_reference = REFERENCES in rule.annotations
+    prop = Property("rule", rule.name, partial(_rule, body), rule.span, rule.enforced)
+    prop.is_reference = REFERENCES in rule.annotations
+    prop.bodies = (body,)
     if not rule.of_changes:
-        found.covers_all_ids = _is_checked(context, body, rule)
-        return found
+        prop.covers_all_ids = _is_checked(context, body, rule)
+        return prop
     change = change_of(rule.value)
     slot = context.resolution.slot(body, change.old.target)
     assert slot is not None
-    table = found.change = context.tables.of("slot", slot[1])
+    table = prop.change = context.tables.of("slot", slot[1])
 
     def formula(code: Interpreter) -> Term:
         if "ttl" in table.properties:
@@ -110,8 +112,8 @@ def _of_rule(context: Context, body: Body, rule: n.DataRule) -> Property:
         code.memory.see_change(change, KEY)
         return _rule(body, code)
 
-    found.formula = formula
-    return found
+    prop.formula = formula
+    return prop
 
 
 def _with_shared_unknowns(term: Term) -> Term:
@@ -182,11 +184,12 @@ class _MachineProperties:
 
     def all(self) -> Iterator[Property]:
         together = self._wanted.get("together")
-        for state, others in together.items() if isinstance(together, Mapping) else ():
-            also = _strings([others] if isinstance(others, str) else others)
-            if also and all(map(self._with, (state, *also))):
-                title = f"{state} together with {' or '.join(also)}"
-                yield Property("together", title, partial(self._together, state, also))
+        if isinstance(together, Mapping):
+            for state, others in together.items():
+                also = _strings([others] if isinstance(others, str) else others)
+                if also and all(map(self._with, (state, *also))):
+                    title = f"{state} together with {' or '.join(also)}"
+                    yield Property("together", title, partial(self._together, state, also))
         for state in _strings(self._wanted.get("at_most_one")):
             if self._with(state):
                 yield Property("at_most_one", f"at most one {state}", partial(self._unique, state))

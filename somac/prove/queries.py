@@ -175,9 +175,10 @@ class Query:
         self._rejected = mask_of(at for at, one in enumerate(facts) if commits and one.is_rejected)
         self.concerned = concerned & ~self._rejected
         certain = [p for p in self._points if p.condition is TRUE and p.tables is None]
+        facts_after = {} if self._goal.condition is t.FALSE else self.after
         self.changed = mask_of(
             at
-            for at, after in (self.after.items() if self._goal.condition is not t.FALSE else ())
+            for at, after in facts_after.items()
             if not certain or after is not facts[at].at(certain[-1])
             if after is not t.FALSE or facts[at].pairable
         )

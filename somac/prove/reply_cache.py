@@ -33,15 +33,18 @@ class ReplyCache:
         self._cache, self._key = cache or ModelCache(), f"the replies of the solver about {topic}"
         self.earlier: Replies = self._cache.results.get(self._key, {})
         self.used: Replies = {}
+        self._saved = 0
 
     def save(self) -> None:
         """Store the replies that were used, and as many of the most recent others as fit."""
-        if self.used.keys() <= self.earlier.keys():
+        if self.used.keys() <= self.earlier.keys() or len(self.used) == self._saved:
             return
+        self._saved = len(self.used)
         replies = self.used | self.earlier
         sizes = accumulate(len(key) + len(text) for key, (text, _) in replies.items())
         count = sum(size <= CACHED_REPLY_BYTES for size in sizes)
         self._cache.store(self._key, dict(islice(replies.items(), count)))
+        self._cache.flush()
 
     def __call__(self) -> Solver:
         return _CachingSolver(self)

@@ -43,7 +43,8 @@ def can_be_sent(program: Program, handler: n.Handler, param: n.Param, value: Val
     if source not in OUTSIDE_BODY and route.method != "GET":
         return t.TRUE
     record = program.records.get(param.type.name)
-    parts = [(x.type, x.default, value.field(x.name)) for x in (record.fields if record else ())]
+    fields = record.fields if record else ()
+    parts = [(field.type, field.default, value.field(field.name)) for field in fields]
     conditions = []
     for declared, default, part in [*parts, (param.type, param.default, value)]:
         if default is not None and not isinstance(default, n.Unit):

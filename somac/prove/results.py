@@ -2,10 +2,58 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from collections.abc import Collection, Mapping, Sequence
+from typing import Literal, NamedTuple, Protocol
 
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.source import Span
+
+ANY_VALUE = ...
+"""Stands for a part of an example that does not matter."""
+SeenState = Mapping[tuple[str, str], Mapping[str, object]]
+"""A state that the program has reached: the rows by key, by cell and slot or state machine."""
+
+
+class ConcurrentSearch(Protocol):
+    """The search for counterexamples, which runs beside the proofs."""
+
+    def violated(self) -> Collection[str]:
+        """Wait for its first rounds, and return the properties that they have violated."""
+
+    def rejecting(self) -> Collection[str]:
+        """Wait for its first rounds, and return the enforced rules that have rejected a call."""
+
+    def states(self) -> Sequence[SeenState]:
+        """Wait for its first rounds, and return some of the states that they have reached."""
+
+    def continue_for_unproved(self) -> None:
+        """Start further rounds, because only a costly search for lemmas can give more proofs."""
+
+
+class ExampleVariant(NamedTuple):
+    type_name: str
+    name: str
+    fields: Mapping[str, object]
+
+
+class ExampleRow(NamedTuple):
+    """A row of a slot, or the state of an entity. A tuple key is a list."""
+
+    cell: str
+    table: str
+    key: object
+    value: object
+
+
+class Example(NamedTuple):
+    """A state and a call. `caller` has a user and roles, or is None for the system."""
+
+    rows: tuple[ExampleRow, ...]
+    cell: str
+    handler: str
+    args: tuple[object, ...]
+    caller: object
+    is_job: bool
 
 
 class Obstacle(Frozen):
@@ -17,6 +65,9 @@ class Obstacle(Frozen):
     is a complete clause. For "induction", `step` is the step, such as `ship("a")`, and `state`
     has one fact about the state before it per item, such as `stock["a"] = 0`. `span` is then the
     write in `handler`, and `suggestion` the source of a rule from which the property would follow.
+
+    The step and the state may be shown only once a node has confirmed their `example`. If it does
+    not, the obstacle is the one in `otherwise`.
     """
 
     kind: Literal["unmodelled", "limit", "consistency", "induction"]
@@ -27,6 +78,8 @@ class Obstacle(Frozen):
     handler: str = ""
     suggestion: str = ""
     is_cut_short: bool = False  # whether a larger budget would allow further attempts
+    example: Example | None = None
+    otherwise: Obstacle | None = None
 
     def __reduce__(self) -> tuple[object, ...]:  # for the results of worker processes
         return Obstacle, tuple(getattr(self, name) for name in Obstacle.positional)

@@ -7,6 +7,7 @@ guess until the induction confirms it, and is then validated against stored data
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import cached_property
 from itertools import islice, product
 from typing import NamedTuple
 
@@ -18,7 +19,7 @@ from .axioms import id_in
 from .context import Context
 from .declared_types import guarantees
 from .execution import Execution, Write, stored_row
-from .facts import Location, item_signs, leaves, locations_of
+from .facts import Location, item_signs, leaves, locations_of, row_tests
 from .functions import has_places, is_time
 from .interpreter import Interpreter
 from .keys import components
@@ -59,7 +60,7 @@ def row_facts(context: Context, steps: Sequence[Step], names: Collection[str]) -
         for kind in ("jobs", "pending")
     }
     tables = [table for table in tables if table not in unread]
-    flows = _Flows(context, steps, tables)
+    flows = Flows(context, steps, tables)
     looped = {x for step in steps for point in step.run.now.assumed for x in point.tables or ()}
     found: list[Fact] = []
     for table in (table for table in tables if table.kind not in ("ids", "taken")):
@@ -70,8 +71,9 @@ def row_facts(context: Context, steps: Sequence[Step], names: Collection[str]) -
             *item_signs(context.types, table),
         )
         found += (Fact(t.and_(has, one), home=table.name) for one in guesses)
-        for change in flows.changes(table) if table.name in looped else ():
-            found.append(Fact(change, home=table.name, scope="loops"))
+        if table.name in looped:
+            for change in flows.changes(table):
+                found.append(Fact(change, home=table.name, scope="loops"))
     return list({one.term: one for one in found if one.term is not t.FALSE}.values())
 
 
@@ -91,11 +93,12 @@ def declared_facts(context: Context, table: Table) -> Iterator[Term]:
         yield from map(t.not_, guarantees(context.program, declared, row))
 
 
-class _Flows:
+class Flows:
     """What the steps store in each column, and which rows they reach by the same values."""
 
     def __init__(self, context: Context, steps: Sequence[Step], tables: list[Table]) -> None:
-        types = context.types
+        self._steps = steps
+        types = self._types = context.types
         self._locations = {x: list(locations_of(types, x, types.paths(x), KEY)) for x in tables}
         self._columns = {
             column: location
@@ -150,12 +153,15 @@ class _Flows:
         for column, location in self._columns.items():
             if location.table is write.table and write.value:
                 stored = content_of(v.descend(write.value, location.path, ()), location)
-                for leaf in leaves(stored, through=("ite",)) if stored else ():
-                    self._written[column][at_key(leaf)] = None
-                    if leaf.op != "constant":
-                        meanings.setdefault(leaf, []).append(column)
-                        compared = (x for test in tests if leaf in test.args for x in test.args)
-                        self._bounds[column] |= {x: None for x in compared if x.op == "constant"}
+                if stored:
+                    for leaf in leaves(stored, through=("ite",)):
+                        self._written[column][at_key(leaf)] = None
+                        if leaf.op != "constant":
+                            meanings.setdefault(leaf, []).append(column)
+                            compared = (x for test in tests if leaf in test.args for x in test.args)
+                            self._bounds[column] |= {
+                                x: None for x in compared if x.op == "constant"
+                            }
         parts = [(write.key, KEY)] if write.key else []
         if write.key and t.is_call(write.key, "tuple"):
             parts += zip(write.key.args, components(write.table.components, KEY), strict=True)
@@ -177,66 +183,132 @@ class _Flows:
     def guesses(self, table: Table) -> Iterator[Term]:
         """Yield what may be true of no row of a table."""
         own = list(self._own_keys[table])
-        yield from (t.and_(self._defined(same), t.not_(same)) for same in own)
-        keys = [KEY, *(same.args[0] for same in own)]
-        for one in (one for one in self._references if one.source is table):
-            if one.key not in keys or (one.key is KEY and one.target is not table):
-                own.append(one.key)
-                yield from self._of_reference(one)
-                yield from self._of_back_references(one)
+        yield from (t.and_(self.defined(same), t.not_(same)) for same in own)
+        for reference in self._references_from(table):
+            yield from self._of_reference(reference)
+            yield from self._of_back_references(reference)
         for location in self._locations[table]:
             if 1 < len(cases := location.value.cases) < len(v.PRESENT):
                 yield from (t.and_(location.exists, case) for case in cases.values())
-        identifiers = set(t.subterms(own))
-        for column, location in self._columns.items():
-            if location.table is table and column not in identifiers:
-                yield from (t.and_(self._defined(column), x) for x in self._of_content(column))
+        for column in self._contents(table):
+            yield from (t.and_(self.defined(column), x) for x in self._of_content(column))
 
-    def _defined(self, term: Term) -> Term:
+    def _references_from(self, table: Table) -> list[_Reference]:
+        """Return the references of a table's rows, except those by a copy of their own key."""
+        keys = [KEY, *(same.args[0] for same in self._own_keys[table])]
+        return [
+            reference
+            for reference in self._references
+            if reference.source is table
+            if reference.key not in keys or (reference.key is KEY and reference.target is not table)
+        ]
+
+    def _contents(self, table: Table) -> list[Term]:
+        """Return the columns of a table that identify no row."""
+        keys = (reference.key for reference in self._references_from(table))
+        identifiers = set(t.subterms([*self._own_keys[table], *keys]))
+        own = (column for column, location in self._columns.items() if location.table is table)
+        return [column for column in own if column not in identifiers]
+
+    def numbers(self, table: Table) -> list[Term]:
+        """Return the amounts in the row at `KEY`."""
+        return [column for column in self._contents(table) if column.sort != "String"]
+
+    def targets(self, table: Table) -> Iterator[tuple[Term, Term]]:
+        """Yield the conditions that the row at `KEY` refers to another, and that this exists."""
+        for reference in self._references_from(table):
+            if reference.target.kind == "slot" and _is_plausible(reference):
+                yield self.defined(reference.key), BEFORE.has(reference.target.name, reference.key)
+
+    def statuses_of_targets(self, table: Table) -> Iterator[list[Term]]:
+        """Yield the tests for each status of the rows to which the row at `KEY` refers."""
+        for _, target, key in filter(_is_plausible, self._references_from(table)):
+            if target is not table and target.kind in ("slot", "machine"):
+                for tests in self.own_statuses(target):
+                    yield [t.and_(self.defined(key), t.substitute(x, KEY, key)) for x in tests]
+
+    @cached_property
+    def _compared(self) -> dict[Term, dict[Term, None]]:
+        """The literals on whose comparison with a column some write depends."""
+        writers = [step for step in self._steps if step.run.now.writes]
+        conditions = [step.result.condition for step in writers]
+        conditions += (write.guard for step in writers for write in step.run.now.writes)
+        compared: dict[Term, dict[Term, None]] = {}
+        for test in t.subterms(conditions):
+            if test.op == "=" and test.args[1].op == "constant" and test.args[1] is not t.EMPTY:
+                compared.setdefault(at_key(test.args[0]), {})[test.args[1]] = None
+        return compared
+
+    def own_statuses(self, table: Table) -> Iterator[list[Term]]:
+        """Yield the tests for each value of a state, a Bool, a variant or a set of literals."""
+        if table.kind == "machine":
+            yield list(row_tests(table, KEY, self._types))
+        for location in self._locations[table]:
+            if location.value.may_be(v.BOOL):
+                is_bool, truth = location.value.is_(v.BOOL), location.value.truth
+                yield [t.and_(location.exists, is_bool, test) for test in (truth, t.not_(truth))]
+        for column in (column for column in self._contents(table) if column.sort == "String"):
+            written = [term for term in self._written[column] if term is not column]
+            is_closed = bool(written) and all(term.op == "constant" for term in written)
+            values = written if is_closed else list(self._compared.get(column, ()))
+            tests = [t.eq(column, value) for value in values]
+            if not is_closed:  # A client chooses it.
+                tests.append(t.not_(t.or_(*tests)))
+            if tests[1:]:
+                yield [t.and_(self.defined(column), test) for test in tests]
+
+    def defined(self, term: Term) -> Term:
         """Return the condition that the columns in a term have the type of their content."""
         found = ((x, self._columns[x]) for x in t.subterms([term]) if x in self._columns)
         return t.and_(*(t.and_(at.exists, at.value.is_(*_types_of(x))) for x, at in found))
 
-    def _of_reference(self, one: _Reference) -> Iterator[Term]:
-        guard, inside = self._defined(one.key), set(t.subterms([one.key]))
-        yield t.and_(guard, t.not_(BEFORE.has(one.target.name, one.key)))
+    def _of_reference(self, reference: _Reference) -> Iterator[Term]:
+        guard, inside = self.defined(reference.key), set(t.subterms([reference.key]))
+        yield t.and_(guard, t.not_(BEFORE.has(reference.target.name, reference.key)))
         own, others = (
             [(column, at.path) for column, at in self._columns.items() if at.table is table]
-            for table in (one.source, one.target)
+            for table in (reference.source, reference.target)
         )
-        for status, _ in others if one.target is not one.source else ():
-            written = [term for term in self._written[status] if term is not status]
-            if written[1:] and all(x.op == "constant" and x.sort == "String" for x in written):
-                for literal in written:  # No row may refer to one in this status.
-                    has_status = t.and_(self._defined(status), t.eq(status, literal))
-                    yield t.and_(guard, t.substitute(has_status, KEY, one.key))
+        if reference.target is not reference.source:
+            for status, _ in others:
+                written = [term for term in self._written[status] if term is not status]
+                if written[1:] and all(x.op == "constant" and x.sort == "String" for x in written):
+                    for literal in written:  # No row may refer to one in this status.
+                        has_status = t.and_(self.defined(status), t.eq(status, literal))
+                        yield t.and_(guard, t.substitute(has_status, KEY, reference.key))
         for (a, path), (b, other_path) in product(
-            own, others if one.target is not one.source else ()
+            own, others if reference.target is not reference.source else ()
         ):
             is_copy = b in self._written[a]
-            theirs = t.substitute(b, KEY, one.key)
+            theirs = t.substitute(b, KEY, reference.key)
             if a not in inside and a.sort == b.sort and (is_copy or path == other_path != (".id",)):
-                both = t.and_(guard, self._defined(a), t.substitute(self._defined(b), KEY, one.key))
+                both = t.and_(
+                    guard, self.defined(a), t.substitute(self.defined(b), KEY, reference.key)
+                )
                 yield t.and_(both, t.not_(t.eq(a, theirs)))
                 if is_copy and a.sort == "Int":  # It may have been drawn from a counter.
                     yield t.and_(both, t.le(theirs, a))
 
-    def _of_back_references(self, one: _Reference) -> Iterator[Term]:
+    def _of_back_references(self, reference: _Reference) -> Iterator[Term]:
         """Guess that a row, perhaps only in some status, is the one that its target refers to."""
         statuses = [t.TRUE]
-        for location in self._locations[one.source]:
+        for location in self._locations[reference.source]:
             value = location.value
             statuses += (value.truth, t.not_(value.truth)) if value.may_be(v.BOOL) else ()
             literals = (x for x in self._written.get(value.atom, ()) if x.op == "constant")
             statuses += (t.eq(value.atom, literal) for literal in literals)
-        for back in self._references if one.source is not one.target else ():
-            is_reverse = (back.source, back.target) == (one.target, one.source)
-            if is_reverse and t.tables_of(back.key) and one.key is not KEY:
+        if reference.source is reference.target:
+            return
+        for back in self._references:
+            is_reverse = (back.source, back.target) == (reference.target, reference.source)
+            if is_reverse and t.tables_of(back.key) and reference.key is not KEY:
                 exists, key = (
-                    t.substitute(x, KEY, one.key) for x in (self._defined(back.key), back.key)
+                    t.substitute(x, KEY, reference.key) for x in (self.defined(back.key), back.key)
                 )
                 differs = t.not_(t.and_(exists, t.eq(key, KEY)))
-                yield from (t.and_(self._defined(one.key), status, differs) for status in statuses)
+                yield from (
+                    t.and_(self.defined(reference.key), status, differs) for status in statuses
+                )
 
     def _of_content(self, column: Term) -> Iterator[Term]:
         written = [term for term in self._written[column] if term is not column]
@@ -266,6 +338,13 @@ class _Flows:
         others = (part for value in fields for part in (value.truth, value.identity))
         for column in (*(x for x, at in self._columns.items() if at.table is table), *others):
             yield t.and_(old(has), has, t.not_(t.eq(column, old(column))))
+
+
+def _is_plausible(reference: _Reference) -> bool:
+    """Return whether no part of a tuple key is a constant, which stands for a failed call."""
+    return not any(
+        arg.op == "constant" for arg in reference.key.args if t.is_call(reference.key, "tuple")
+    )
 
 
 def content_of(value: v.Value, location: Location) -> Term | None:

@@ -22,16 +22,16 @@ def stored_facts(
 ) -> str:
     """Return JSON with the lemmas and rules that a proof uses, and the types of its `cone`."""
     tables = [context.tables.by_name[name] for name in sorted(cone)]
-    typed = (one for one in tables if one.kind in ("slot", "log", "jobs"))
+    typed = (lemma for lemma in tables if lemma.kind in ("slot", "log", "jobs"))
     return json.dumps(
         {
-            "tables": {one.name: [one.kind, *_stored(context, one)] for one in tables},
+            "tables": {lemma.name: [lemma.kind, *_stored(context, lemma)] for lemma in tables},
             "types": {
-                one.name: own
-                for one in typed
-                if (own := context.types.restricted(one)) or _key_types(one)
+                lemma.name: own
+                for lemma in typed
+                if (own := context.types.restricted(lemma)) or _key_types(lemma)
             },
-            "lemmas": [(text, _formula(context, one)) for text, one in lemmas],
+            "lemmas": [(text, formula_of(context, lemma)) for text, lemma in lemmas],
             "rules": list(rules),
             "unique": uses_unique,
         }
@@ -55,8 +55,9 @@ def _key_types(table: Table) -> object:
     return "Int" if table.has_int_keys else table.components
 
 
-def _formula(context: Context, term: Term) -> object:
-    data, args = term.data, [_formula(context, one) for one in term.args]
+def formula_of(context: Context, term: Term) -> object:
+    """Return a term in the form that `somart/core/rules/formulas.py` evaluates."""
+    data, args = term.data, [formula_of(context, arg) for arg in term.args]
     match term.op:
         case "constant" if isinstance(data, Fraction):
             return ["to_real", data.numerator, data.denominator]

@@ -48,10 +48,10 @@ class Sums:
         sums += [self._cases(count) for term in sums for count in _occurrences(term)]
         for term in t.subterms(sums):
             if term.op == "sum":
-                self._keys.setdefault(_domain(term), {}).update(dict.fromkeys(_compared(term)))
+                self._keys.setdefault(domain_of(term), {}).update(dict.fromkeys(_compared(term)))
         for term in t.subterms(touched if self._keys else ()):
             for at, key in enumerate(term.args if term.op == "apply" else ()):
-                known = self._keys.get(_domain_at(term, at))
+                known = self._keys.get(domain_at(term, at))
                 if known is not None and key.sort == "String" and not (key.free or key.height):
                     known[key] = None
         for domain, keys in self._keys.items():
@@ -85,7 +85,7 @@ class Sums:
         return self._by_list[term]
 
     def _split(self, term: Term) -> Term:
-        domain = _domain(term)
+        domain = domain_of(term)
         keys, parts = list(self._keys.get(domain, ())), []
         for at, key in enumerate(keys):
             parts.append(t.ite(_is_outside(key, keys[:at]), t.summand(term, key), ZERO))
@@ -94,7 +94,7 @@ class Sums:
 
     def _is_empty(self, count: Term) -> Term:
         """Test a count for zero without adding up its summands, at which the solver is slow."""
-        domain = _domain(count)
+        domain = domain_of(count)
         rest = self._rest(count, domain)
         summands = (t.summand(count, key) for key in self._keys.get(domain, ()))
         return t.and_(t.le(rest, ZERO), *(self.ground(t.eq(x, ZERO)) for x in summands))
@@ -240,7 +240,7 @@ def _is_count(body: Term) -> bool:
     return _is_surplus(body) or (body.op == "constant" and body.data >= 0)
 
 
-def _domain(term: Term) -> str:
+def domain_of(term: Term) -> str:
     """Return the table or List that a sum ranges over. A wrong guess only loses precision."""
     if _is_surplus(term.args[1]):
         return _VALUES
@@ -250,11 +250,11 @@ def _domain(term: Term) -> str:
             and inner.data.part in ("has", "member")
             and term.args[0] in inner.args
         ):
-            return _domain_at(inner, inner.args.index(term.args[0]))
+            return domain_at(inner, inner.args.index(term.args[0]))
     return ""
 
 
-def _domain_at(term: Term, at: int) -> str:
+def domain_at(term: Term, at: int) -> str:
     return f"{term.data.name} {at}"
 
 

@@ -303,7 +303,10 @@ def text(a: Term) -> Term:
 
 def concat(*terms: Term) -> Term:
     parts: list[Term] = []
-    for part in (p for term in terms for p in (term.args if is_concat(term) else (term,))):
+    flattened: list[Term] = []
+    for term in terms:
+        flattened += term.args if is_concat(term) else (term,)
+    for part in flattened:
         if parts and part.op == parts[-1].op == "constant":
             parts[-1] = string(parts[-1].data + part.data)
         elif part is not EMPTY:

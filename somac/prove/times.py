@@ -127,7 +127,8 @@ def time_call(run: Execution, name: str, args: Sequence[Value]) -> Value | None:
 
 
 def _extreme(run: Execution, name: str, scale: Scale, a: Value, b: Value) -> Value:
-    low, high = (scale.number(time.atom) for time in ((a, b) if name == "max" else (b, a)))
+    times = (a, b) if name == "max" else (b, a)
+    low, high = (scale.number(time.atom) for time in times)
     is_second = t.or_(a.is_(UNIT), t.and_(b.is_(STRING), t.lt(low, high)))
     run.may_fail(t.or_(a.is_(UNIT), b.is_(UNIT)))  # A single argument is read as a number.
     result = v.choice(is_second, b, a)

@@ -37,8 +37,10 @@ def validated_types(program: Program, declared: n.TypeRef | None, path: Path) ->
         types = (validated_types(program, one, path[1:]) for one in payloads if one)
         return v.union(*types) or ANY  # Only a pattern of the right variant can read a payload.
     record = program.records.get(declared.name)
-    field = next((f for f in (record.fields if record else ()) if f.name == path[0][1:]), None)
-    if record is None or field is None:
+    if record is None:
+        return (UNIT,)
+    field = next((f for f in record.fields if f.name == path[0][1:]), None)
+    if field is None:
         return (UNIT,)
     if record.partial:
         return validated_types(program, replace(field.type, optional=True), path[1:])
@@ -74,7 +76,8 @@ def reachable_types(program: Program, declared: n.TypeRef) -> list[str]:
     pending, found = [declared], list[str]()
     for one in pending:  # The list grows during iteration.
         pending += one.args if one.name in found else _parts(program, one)
-        found += [one.name] * (one.name not in found)
+        if one.name not in found:
+            found.append(one.name)
     return found
 
 
@@ -100,7 +103,8 @@ def _parts(program: Program, declared: n.TypeRef) -> list[n.TypeRef]:
     """Return the types of the items, fields and payloads of a type."""
     record, variants = program.records.get(declared.name), variants_of(program, declared)
     payloads = (part for info in variants.values() for part in payload_types(info).values())
-    return [*declared.args, *(field.type for field in (record.fields if record else ())), *payloads]
+    fields = record.fields if record else ()
+    return [*declared.args, *(field.type for field in fields), *payloads]
 
 
 def _equals_itself(program: Program, declared: n.TypeRef, seen: set[str]) -> bool:

@@ -7,8 +7,10 @@ import os
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
+from functools import partial
 from multiprocessing.connection import Connection, wait
-from typing import Generic, TypeVar
+from pickle import PicklingError
+from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
 from somart.core.base.system import IS_LINUX
 
@@ -18,7 +20,9 @@ CRASHED = "the solver crashed"
 
 T = TypeVar("T")
 R = TypeVar("R")
+P = ParamSpec("P")
 
+_Call = tuple[Callable[..., Any], tuple[object, ...]]
 _LOST = (EOFError, OSError)
 """What the connection to a worker raises once that process has died."""
 
@@ -29,7 +33,9 @@ def in_parallel(work: Callable[[T], R], tasks: Sequence[T], lost: R) -> Iterator
     if width < 2:
         yield from ((task, work(task)) for task in tasks)
         return
-    waiting, idle, busy = list(range(len(tasks))), list[_Worker[R]](), dict[_Worker[R], int]()
+    waiting = list(range(len(tasks)))
+    idle: list[_Worker[int, R]] = []
+    busy: dict[_Worker[int, R], int] = {}
     with ExitStack() as workers:
         while waiting or busy:
             while waiting and len(busy) < width:
@@ -47,23 +53,55 @@ def in_parallel(work: Callable[[T], R], tasks: Sequence[T], lost: R) -> Iterator
 
 
 @contextmanager
-def in_background(work: Callable[[], R]) -> Iterator[Callable[[], R]]:
-    """Begin the work on another core, and yield a function that returns its result.
-
-    Without another core, or if that process dies, the function does the work itself.
-    """
-    if _usable_cores() < 2:
-        yield work
+def in_background(subject: T, may_fork: bool = True) -> Iterator[Background[T]]:
+    """Give a copy of an object to a process on another core, for as long as the block runs."""
+    if not may_fork or _usable_cores() < 2:
+        yield Background(subject, None)
         return
 
-    def result() -> R:
-        with suppress(*_LOST):
-            return worker.result()
-        return work()
+    def apply(call: _Call) -> object:
+        function, args = call
+        return function(subject, *args)
 
-    with closing(_Worker(lambda _: work())) as worker:
-        worker.begin(0)
-        yield result
+    with closing(_Worker(apply)) as worker:
+        yield Background(subject, worker)
+
+
+class Background(Generic[T]):
+    """Applies functions to an object in the order of their submission, if possible elsewhere.
+
+    Without a worker, or if that dies, they run in this process when a result is needed.
+    """
+
+    def __init__(self, subject: T, worker: _Worker[Any, Any] | None) -> None:
+        self._subject, self._worker = subject, worker
+        self._calls: list[_Call] = []
+        self._results: list[Any] = []
+
+    @property
+    def is_forked(self) -> bool:
+        return self._worker is not None
+
+    def submit(
+        self, function: Callable[Concatenate[T, P], R], *args: P.args, **_: P.kwargs
+    ) -> Callable[[], R]:
+        """Begin a call with positional arguments, and return a function that waits for it."""
+        self._calls.append((function, args))
+        if self._worker is not None:
+            self._worker.begin(self._calls[-1])
+        return partial(self._result, len(self._calls) - 1)
+
+    def _result(self, index: int) -> Any:
+        while len(self._results) <= index:
+            if self._worker is None:
+                function, args = self._calls[len(self._results)]
+                self._results.append(function(self._subject, *args))
+                continue
+            try:
+                self._results.append(self._worker.result())
+            except _LOST:  # The object here has yet to see the earlier calls.
+                self._worker, self._results = None, []
+        return self._results[index]
 
 
 def _usable_cores() -> int:
@@ -76,10 +114,10 @@ def _usable_cores() -> int:
     return min(WORKERS, len(os.sched_getaffinity(0)))
 
 
-class _Worker(Generic[R]):
-    """A process that does one numbered task after another. A fork for each would cost more."""
+class _Worker(Generic[T, R]):
+    """A process that does one task after another. A fork for each would cost more."""
 
-    def __init__(self, work: Callable[[int], R]) -> None:
+    def __init__(self, work: Callable[[T], R]) -> None:
         self._work = work
         forks = multiprocessing.get_context("fork")
         self.connection, other_end = forks.Pipe()
@@ -89,13 +127,14 @@ class _Worker(Generic[R]):
 
     def _serve(self, parent: Connection) -> None:
         self.connection.close()  # so that this process ends if the parent is killed
-        with suppress(KeyboardInterrupt, *_LOST):
+        # The parent learns of each of these from the closed connection, and gets no result.
+        with suppress(KeyboardInterrupt, PicklingError, *_LOST):
             while True:
                 parent.send(self._work(parent.recv()))
 
-    def begin(self, number: int) -> None:
+    def begin(self, task: T) -> None:
         with suppress(*_LOST):  # `result` reports that
-            self.connection.send(number)
+            self.connection.send(task)
 
     def result(self) -> R:
         result: R = self.connection.recv()

@@ -9,13 +9,18 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from functools import cached_property, partial
 
-from somart.core.model.workflow_spec import ALL, NEW, UNTIL, StepSpec
+from somart.core.model.workflow_spec import ALL, NEW, UNTIL, StepSpec, generated_name
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.builtins import Effect
 from ..frontend.program import LoweredWorkflow, slots_of
 from ..resolve.bodies import Body
+from ..resolve.effects import effects_of
 from ..resolve.jobs import JobCall, is_outside
+from ..resolve.policies import restricting
+from ..resolve.rights import rights_of
+from . import assumptions
 from . import terms as t
 from .declared_types import argument
 from .failures import FallibleInterpreter
@@ -23,9 +28,10 @@ from .input_checks import passes_checks
 from .liveness import ENTITY, Attempt, Exits, Job, LivenessModel, MachineLiveness, Reason
 from .properties import KEY
 from .queries import Fact
+from .run_users import RunUsers
 from .state import BEFORE
 from .steps import Step
-from .terms import Term
+from .terms import TRUE, Term
 from .values import Value, of_string
 from .workflow_facts import runs_table, workflow_facts
 
@@ -43,6 +49,18 @@ class WorkflowLiveness(MachineLiveness):
         for call in self._context.jobs:
             if call.callee and call.callee.cell is self._table.cell:
                 self._named.setdefault(call.callee.name, Job(call.callee, [])).calls.append(call)
+
+    @property
+    def revocable_slot(self) -> str:
+        """The slot of the runs' rows if a run parks once its user may not read its row, or ""."""
+        program, kept = self._context.program, self._workflow.kept
+        start = (x for x in self._context.graph.bodies if x.cell is self._table.cell)
+        has_users = any(
+            body.name == self._spec.name and rights_of(program).is_restricted(body)
+            for body in start
+        )
+        slot = slots_of(self._table.cell).get(kept)
+        return kept if has_users and slot and restricting(program, slot) else ""
 
     def outliving_jobs(self, state: str) -> Iterator[tuple[JobCall, Body]]:
         return iter(())
@@ -139,7 +157,9 @@ class WorkflowLiveness(MachineLiveness):
             return Exits(True)
         wake = self._named.get(self._spec.handlers.get("wake", ""))
         text = "the step has no `timeout`, and no route is known to satisfy its condition"
-        unsatisfied = Exits(reasons=[Reason(text, self._spans[step.name])])
+        unsatisfied = Exits(
+            reasons=[self._with_policies(Reason(text, self._spans[step.name]), step.name)]
+        )
         if wake is None:
             return unsatisfied
         action = partial(self._end, wake, wake.callee)
@@ -148,6 +168,43 @@ class WorkflowLiveness(MachineLiveness):
         calls = (x for x in self._steps.values() if x.is_call and self._may_wake(x, wake, step))
         routes = [call.body for call in calls if call.body]
         return Exits(routes=routes) if routes else unsatisfied
+
+    def blocked_routes(self, state: str, routes: Sequence[Body]) -> Reason | None:
+        reason = super().blocked_routes(state, routes)
+        return self._with_policies(reason, state) if reason and not reason.unsendable else reason
+
+    def _with_policies(self, reason: Reason, state: str) -> Reason:
+        """Add to a reason the slots that the waits read, and whose rows a user may not see."""
+        program, graph = self._context.program, self._context.graph
+        wake = self._named.get(self._spec.handlers.get("wake", ""))
+        if wake is None or self._user_of(wake.callee) is None:
+            return reason
+        span, effects = self._spans[state], effects_of(program)
+        name = generated_name(self._spec.name, "holds")
+        holds = (x for x in graph.bodies if x.cell is self._table.cell and x.name == name)
+        reads = effects.in_bodies(graph.reachable(holds), Effect.READ_SLOT)
+        slots = {x.slot[1].name: None for x in reads if x.slot and restricting(program, x.slot[1])}
+        if not slots:
+            return reason
+        names = " or ".join(f"`{slot}`" for slot in slots)
+        text = f"{reason.text}; a run acts as its user, who may not see the rows of {names}"
+        return Reason(text, span)
+
+    @cached_property
+    def _user_facts(self) -> Term:
+        """What is known about the user of a waiting run, if a policy may ask."""
+        wake = self._named[self._spec.handlers["wake"]].callee
+        user = self._user_of(wake)
+        has_policies = assumptions.POLICIES in self._steps[id(wake.root)].run.assumptions
+        if user is None or not has_policies or self._spec.adopts:
+            return TRUE
+        enqueuers = effects_of(self._context.program).in_bodies(
+            (body for body in self._context.graph.bodies if not body.is_test), Effect.ENQUEUE
+        )
+        if any(use.name == "hand_over" for use in enqueuers):  # its user may not be its starter
+            return TRUE
+        runs = self._context.tables.by_name[self._runs]
+        return RunUsers(self._model, self._workflow, runs, self._run_lemmas).facts_about(user)
 
     def _may_wake(self, call: Step, wake: Job, step: StepSpec) -> bool:
         """Return whether a call may satisfy a condition that did not hold before it."""
@@ -158,12 +215,16 @@ class WorkflowLiveness(MachineLiveness):
         return self._is_reachable(waits, *run.premises, run.alive, goal)
 
     def _attempts(self, state: str, calls: Sequence[Step]) -> tuple[Term, list[Attempt]]:
-        """A run waits if a wake-up leaves it at its step. Another wake-up follows each call."""
+        """A run waits if a wake-up leaves it at its step. Another wake-up follows each call.
+
+        Both act as the run's user, whom the client cannot choose.
+        """
         job = self._named[self._spec.handlers["wake"]]
         wake = partial(self._end, job, job.callee)
 
         def action(call: Step, code: FallibleInterpreter) -> None:
             wake(code)
+            code.kept, code.run.is_job = None, False
             call.action(code)
             wake(code)
 
@@ -173,4 +234,4 @@ class WorkflowLiveness(MachineLiveness):
         attempts = [Attempt(run, self._has_moved(run.now.state)) for run in runs]
         id_type = self._source.params[0].type
         has_format = passes_checks(self._context.program, id_type, of_string(ENTITY))
-        return t.and_(self._waits_in(state), has_format, stays), attempts
+        return t.and_(self._waits_in(state), has_format, stays, self._user_facts), attempts

@@ -7,7 +7,7 @@ from functools import cache
 from importlib.resources import files
 from typing import NamedTuple
 
-from ..frontend.builtins import BUILTINS, NATIVE, Builtin
+from ..frontend.builtins import BUILTINS, NATIVE, ROUND_PLACES, Builtin
 
 _EXAMPLE = "> "
 
@@ -16,13 +16,24 @@ class BuiltinDoc(NamedTuple):
     """The documentation of one builtin."""
 
     name: str
-    signature: str
-    """In handler syntax: `split(text: String, separator: String) -> List`."""
     text: str
     example: str
     """A handler body that uses the builtin."""
     result: str
     """The example's output, if any, followed by its value as JSON unless that is `()`."""
+
+    @property
+    def signatures(self) -> list[str]:
+        """The documented ways to call it, such as `trim(text: String) -> String`."""
+        declared = (BUILTINS.get(self.name) or NATIVE[self.name]).signatures
+        if self.name == ROUND_PLACES.name:
+            declared += ROUND_PLACES.signatures
+        return [str(signature) for signature in declared if not signature.label]
+
+    @property
+    def signature(self) -> str:
+        """The signatures, each on a line."""
+        return "\n".join(self.signatures)
 
     @property
     def is_deprecated(self) -> bool:
@@ -33,17 +44,16 @@ class BuiltinDoc(NamedTuple):
 def entries() -> dict[str, BuiltinDoc]:
     """Return all entries, keyed by builtin name."""
     text = files(__package__).joinpath("builtins.txt").read_text("utf-8")
-    found = [_entry(block) for block in text.split("\n\n") if not block.startswith("#")]
-    return {entry.name: entry for entry in found}
+    parsed = [_entry(block) for block in text.split("\n\n") if not block.startswith("#")]
+    return {entry.name: entry for entry in parsed}
 
 
 def _entry(block: str) -> BuiltinDoc:
-    signature, *lines = block.strip("\n").split("\n")
+    name, *lines = block.strip("\n").split("\n")
     at = next(i for i, line in enumerate(lines) if line.strip().startswith(_EXAMPLE))
     words, results = lines[:at], lines[at + 1 :]
     return BuiltinDoc(
-        signature.partition("(")[0],
-        signature,
+        name,
         " ".join(line.strip() for line in words),
         lines[at].strip().removeprefix(_EXAMPLE),
         "\n".join(line.removeprefix("  ") for line in results),

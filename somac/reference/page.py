@@ -27,6 +27,9 @@ This page lists the builtin functions, each with a tested example and its result
 `soma explain split` prints one entry, also for a [deprecated one](editions.md).
 `python -m somac.reference` generates the page.
 
+A parameter with `?` or a default may be omitted, and `…` repeats what precedes it. `Number` is an
+Int, a Float or a Decimal, and a record is also a `Map`.
+
 `xs |> f(a)` is `f(xs, a)`. A builtin takes precedence over a handler of the same name, except
 for these, which a handler or variable may shadow: {late}.
 A handler may also have one of these names: {rare}.
@@ -73,7 +76,7 @@ def _row(entry: BuiltinDoc) -> str:
     """Render a builtin's table row: signature, description and example."""
     result = " ".join(entry.result.split("\n")) or "null"
     shown = f"{entry.text}<br>{_code(entry.example)} → {_code(result)}"
-    return f"| {_code(entry.signature)} | {shown} |"
+    return f"| {'<br>'.join(map(_code, entry.signatures))} | {shown} |"
 
 
 def _code(text: str) -> str:

@@ -6,7 +6,7 @@ design/liveness.md.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import cache
 from typing import TYPE_CHECKING
@@ -15,16 +15,17 @@ from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program
 from ..manifest import Manifest
 from ..resolve.bodies import Body
+from ..resolve.policies import policies_of
 from ..verify.data_rules import with_rules
-from ..verify.finding_messages import entity_noun, with_article
+from ..verify.finding_messages import describe_property, entity_noun, with_article
 from ..verify.handler_graph import EffectiveMachine
 from ..verify.model_cache import ModelCache
 from ..verify.properties import TemporalProperty
-from ..verify.report import PropertyVerdict, TemporalResults, VerifyReport
+from ..verify.report import PropertyVerdict, TemporalResults, VerifyReport, verdict_of
 from ..verify.waiting_states import LIVENESS, clients_remark, route_names, waiting_states
 
 if TYPE_CHECKING:
-    from ..explore.liveness_search import Counterexample
+    from ..explore.liveness_search import LivenessCounterexample
     from ..prove.liveness import LivenessModel, Reason
 
 ASSUMPTIONS = (
@@ -51,7 +52,11 @@ _NO_DEADLOCK = TemporalProperty("deadlock_free")
 
 
 def with_liveness(
-    report: VerifyReport, program: Program, manifest: Manifest, cache: ModelCache | None = None
+    report: VerifyReport,
+    program: Program,
+    manifest: Manifest,
+    cache: ModelCache | None = None,
+    on_verdict: Callable[[str, str], None] | None = None,
 ) -> VerifyReport:
     """Return the report with the liveness of a program that compiles decided for its runs."""
     temporal, diagnostics = list(report.temporal), list(report.diagnostics)
@@ -73,7 +78,11 @@ def with_liveness(
         verdicts = tuple(map(judge.decide, temporal[at].verdicts))
         temporal[at] = replace(temporal[at], verdicts=verdicts)
         diagnostics += (*judge.notes, *judge.outliving_jobs())
-    replies.save()
+        replies.save()
+        for verdict in verdicts:
+            if on_verdict and verdict.prop:
+                name = describe_property(verdict.prop, entity_noun(temporal[at].machine))
+                on_verdict(name, verdict_of(verdict))
     return replace(report, temporal=tuple(temporal), diagnostics=tuple(diagnostics))
 
 
@@ -122,6 +131,9 @@ class _Judge:
             if self._workflow
             else MachineLiveness(model, declared)
         )
+        self._revocable_slot = ""
+        if isinstance(self._prover, WorkflowLiveness):
+            self._revocable_slot = self._prover.revocable_slot
         self._exits = cache(self._prover.exits)
         self._blocked = cache(self._why_blocked)
         self._entity, self._is_fair = with_article(entity_noun(results.machine)), results.is_fair
@@ -198,7 +210,11 @@ class _Judge:
         }
         jobs = dict.fromkeys(name for own in exits.values() for name in own.retried)
         needs = [f"an attempt of `{name}` succeeds in the end" for name in jobs]
-        needs += ["the transitions in `fair` are taken"] * self._is_fair
+        if self._is_fair:
+            needs.append("the transitions in `fair` are taken")
+        assumptions = [*ASSUMPTIONS]
+        if slot := self._revocable_slot:
+            needs.append(f"no run parks because its user has lost access to its row in `{slot}`")
         fixes = []
         for kind, (assumption, fix) in _UNSENDABLE.items():
             blocked = (x for x in states if (why := self._blocked(x)) and why.unsendable == kind)
@@ -206,14 +222,17 @@ class _Judge:
                 needs.append(assumption.format(routes=route_names(bodies)))
                 fixes.append(fix)
         remarks = clients_remark(self._machine, routes)
-        assumptions = (*ASSUMPTIONS, _SHORT_REQUESTS) if remarks else ASSUMPTIONS
+        if remarks:
+            assumptions.append(_SHORT_REQUESTS)
+        if remarks and self._workflow and policies_of(self._program):
+            assumptions.append("no operator hands a waiting run over to another user")
         remarks += (("assumes", "; ".join(needs)),) if needs else ()
         remarks += (("fix", "; ".join(fixes)),) if fixes else ()
         remarks += (("assumptions", "; ".join(assumptions)),)
         return replace(verdict, is_about_graph=False, remarks=remarks)
 
     def _violated(
-        self, verdict: PropertyVerdict, example: Counterexample, reason: Reason | None
+        self, verdict: PropertyVerdict, example: LivenessCounterexample, reason: Reason | None
     ) -> PropertyVerdict:
         from somart.core.model.program_spec import SourceMap
 
@@ -229,7 +248,8 @@ class _Judge:
             message, reason = f"{self._entity} can loop forever through '{example.state}'", None
         draws = (draw for step in example.trace for draw in step.draws)
         is_assumed = bool(reason and reason.reads_result and any(x.kind == HTTP for x in draws))
-        message += ", if the service responds as shown" * is_assumed
+        if is_assumed:
+            message += ", if the service responds as shown"
         return replace(
             verdict,
             passed=is_assumed,
@@ -258,14 +278,14 @@ class _Judge:
 
     def _search(
         self, prop: TemporalProperty, suspects: Sequence[str], loops: bool
-    ) -> Counterexample | None:
-        from ..explore.liveness_search import Target, liveness_search
+    ) -> LivenessCounterexample | None:
+        from ..explore.liveness_search import LivenessTarget, liveness_search
 
         if not (suspects or loops):
             return None
         names = self._machine.owner.cell.name, self._machine.declared.name
         with liveness_search(self._program, self._manifest, *names) as search:
-            return search.find(Target(prop.names, prop.start, suspects, loops))
+            return search.find(LivenessTarget(prop.names, prop.start, suspects, loops))
 
     def outliving_jobs(self) -> Iterator[Diagnostic]:
         """Yield a warning for each job that may still run after its state was left."""

@@ -7,7 +7,7 @@ from typing import Any
 
 from somart.core.model import query as q
 from somart.core.model.query_joins import PARTNER_STEPS
-from somart.core.model.query_plan import Index, Plan
+from somart.core.model.query_plan import Index, Plan, intersected_column
 
 from ..check.storage.query_costs import cost_verdicts, costs_of
 from ..check.storage.shard_routing import routings
@@ -93,8 +93,9 @@ def _alternatives(program: Program, cases: list[Case]) -> Iterator[str]:
     for case in cases:
         texts.setdefault(tuple(_lines(program, case, plans_of(program).plan(case))), case)
     for at, ((first, *rest), case) in enumerate(texts.items()):
-        is_system = bool(case.pipeline.policies) and not case.is_restricted
-        yield "or " * bool(at) + "as the system, " * is_system + first
+        if case.pipeline.policies and not case.is_restricted:
+            first = f"as the system, {first}"
+        yield f"or {first}" if at else first
         yield from rest
         if case.unplanned:
             yield f'and skips those that policy "{case.unplanned.node.name}" hides'
@@ -104,14 +105,30 @@ def _lines(program: Program, case: Case, plan: Plan) -> Iterator[str]:
     yield _selection(case, plan)
     if plan.routes[0].races:
         yield f"unless there are fewer rows{selection_text(case, plan.routes[1].accesses)}"
+    yield from _narrowing(case, plan)
     for index in plan.indexes:
         is_reversed = plan.routes[0].backwards and index in plan.routes[0].indexes
-        yield f"using the index of {_index_text(index)}{', backwards' * is_reversed}"
+        direction = ", backwards" if is_reversed else ""
+        yield f"using the index of {_index_text(index)}{direction}"
     if is_spread(case.source.slot):
         yield _MERGED
     properties = costs_of(program).properties(case.source.slot[1])
     if plan.indexes and "encrypted" in properties and "ephemeral" not in properties:
         yield _ENCRYPTED
+
+
+def _narrowing(case: Case, plan: Plan) -> Iterator[str]:
+    """Describe how the store skips rows of the ranges."""
+    route = plan.routes[plan.routes[0].races]
+    for access, clause in zip(route.accesses or (), plan.clauses, strict=False):
+        if access.searches:
+            yield "intersecting the ranges of the words, and ranks all rows that match"
+            break
+        if intersected_column(access, clause) is not None:
+            yield "intersecting the ranges of all values, from the shortest"
+            break
+    if not route.exact and any(stage.substrings for _, stage in case.pipeline.stages):
+        yield "on PostgreSQL, the server skips the rows that lack the text"
 
 
 def _selection(case: Case, plan: Plan) -> str:
@@ -202,7 +219,9 @@ def _entries_per_row(program: Program, slot: FoundSlot) -> Iterator[str]:
     known = {frozenset(map(column_text, map(q.undirected, one.columns))) for one in indexes}
     uniques = {frozenset(one) for one in unique_fields(program, slot[1])} - known
     lists = [column_text(x) for one in indexes for x in one.columns if q.has_items(x)]
-    count = len(indexes) - len(lists) + len(uniques) * (slot[1].type.name == "Map")
+    count = len(indexes) - len(lists)
+    if slot[1].type.name == "Map":
+        count += len(uniques)
     if count or lists:
         items = "".join(f", and {lists.count(x)} for each of {x}" for x in dict.fromkeys(lists))
         yield f"writes {count} index {'entry' if count == 1 else 'entries'} per row{items}"

@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 from ..check import check
-from ..explore import PriorResults, explore
+from ..explore import PriorResults, SearchBudget, explore
 from ..frontend import nodes as n
 from ..frontend.diagnostics import Severity
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
 from ..prove.program_proofs import ProgramProofs
+from ..prove.results import Proof
 from ..verify.data_rules import with_rules
 
 _NAME = "the suggested rule"
 
 
-def is_helpful(program: Program, manifest: Manifest, source: str, goal: str) -> bool:
+def is_helpful(
+    program: Program, manifest: Manifest, source: str, goal: str, is_short: bool = False
+) -> bool:
     """Return whether an enforced rule compiles, rejects no explored call, and proves `goal`."""
     only_new = replace(manifest, verify={"rules": {_NAME: source.partition("[enforced]")[2]}})
     extended, errors = with_rules(program, only_new)
@@ -27,10 +32,26 @@ def is_helpful(program: Program, manifest: Manifest, source: str, goal: str) -> 
     prior = PriorResults(
         others, solve=lambda names, _: ProgramProofs(extended, manifest, None).candidates(names)
     )
-    findings = explore(extended, replace(manifest, verify={}), None, prior).findings
+    budget = SearchBudget(is_short=is_short)
+    findings = explore(extended, replace(manifest, verify={}), budget, prior).findings
     if not any(finding.prop == _NAME and finding.status == "pass" for finding in findings):
         return False
-    return ProgramProofs(enforced, manifest, None).prove(required=())[goal].proved
+    results: list[Proof] = []
+    with suppress(_Decided):  # The other properties would take as long again.
+        ProgramProofs(enforced, manifest, None).prove(
+            partial(_note, results, goal), (), None, False
+        )
+    return results[-1].proved
+
+
+class _Decided(Exception):
+    """Ends the proofs once the goal has its result."""
+
+
+def _note(results: list[Proof], goal: str, proof: Proof) -> None:
+    results.append(proof)
+    if proof.name == goal:
+        raise _Decided
 
 
 def _with_enforcement(cell: n.Cell) -> n.Cell:

@@ -26,9 +26,10 @@ from ..verify.findings import ENFORCED, INCONCLUSIVE, PROVED, TESTED, TIMED_OUT,
 from ..verify.model_cache import ModelCache
 from ..verify.report import PropertyVerdict, VerifyReport
 from ..verify.waiting_states import LIVENESS
+from .liveness_verdicts import with_liveness
 
 if TYPE_CHECKING:
-    from ..explore import SearchBudget
+    from ..explore import ExplorationResult, SearchBudget
     from ..explore.counterexample_report import TracedFinding
     from ..prove.results import Obstacle, Proof
     from .policy_verdicts import PolicyVerdicts
@@ -51,67 +52,97 @@ def with_verdicts(
     cache: ModelCache | None = None,
     on_verdict: Listener | None = None,
     required_only: bool = False,
+    is_short: bool = False,
+    lists_lemmas: bool = True,
+    decides_liveness: bool = False,
 ) -> VerifyReport:
     """Return the model checker's report with the verdicts on the data of a program that compiles.
 
     A program without data properties gets findings about its calls only with `failing_calls`, so
-    that its piped output stays the same. A thorough `budget` also searches what is proved.
-    If there are several rules, `on_verdict` gets each phase and result as it comes.
+    that its piped output stays the same. A deep `budget` also searches what is proved.
+    If there are several rules, `on_verdict` gets each result as it comes.
     With `required_only`, policies get verdicts only if one of them is `[proved]`.
+    Only a report that `lists_lemmas` can be shown in full, or be used for a certificate.
+    With `decides_liveness`, that comes last, and uses the lemmas of the rules.
     """
-    is_complete = failing_calls or has_properties(program, manifest) or policies_of(program)
-    if not (is_complete or _has_liveness(report, manifest)):
-        return report
-    from ..explore import PriorResults, explore  # imports the runtime
 
+    def with_machines(report: VerifyReport) -> VerifyReport:
+        if not decides_liveness:
+            return report
+        return with_liveness(report, program, manifest, cache, on_verdict)
+
+    has_rules = has_properties(program, manifest)
+    is_complete = failing_calls or has_rules or bool(policies_of(program))
     ruled, errors = with_rules(program, manifest)
+    on_verdict = on_verdict if _rules(ruled)[1:] else None
+    if not (is_complete or _has_liveness(report, manifest)):
+        return with_machines(report)
     if errors:
         return replace(report, diagnostics=(*report.diagnostics, *errors))
-    on_verdict = on_verdict if _rules(ruled)[1:] else None
+    from ..explore import PriorResults, SearchBudget, explore  # imports the runtime
+
     policies = policies_of(ruled)
+    budget = budget or SearchBudget(is_short=is_short)
     is_wanted = not required_only or any("proved" in x.node.annotations for x in policies)
     with ExitStack() as work:
-        of_policies = None
+        of_rules = of_policies = None
+        if has_rules:
+            from .rule_verification import rule_verification  # imports the prover
+
+            rules = rule_verification(ruled, manifest, budget, cache, on_verdict)
+            of_rules = work.enter_context(rules).prove(lists_lemmas)
         if policies and is_wanted:
             from .policy_verification import policy_verification  # imports the prover
 
-            of_policies = work.enter_context(policy_verification(ruled, manifest, budget, cache))
-        # The rules come first, because their results are shown at once.
-        if has_properties(ruled, manifest):
-            from .rule_verification import RuleVerification  # imports the prover
-
-            found, proofs = RuleVerification(ruled, manifest, budget, cache, on_verdict).run()
-        else:
-            found, proofs = explore(program, manifest, budget, PriorResults()), {}
+            verification = policy_verification(ruled, manifest, budget, cache, lists_lemmas)
+            of_policies = work.enter_context(verification)
+        report = with_machines(report)
         if of_policies is not None:
-            if on_verdict:
-                on_verdict("the policies", "verifying")
-            report = _with_policies(report, ruled, manifest, of_policies())
-    if found.timed_out and TIMED_OUT not in report.advice:
+            report = _with_policies(report, ruled, manifest, of_policies(), on_verdict)
+        if of_rules is not None:
+            searched, proofs = of_rules()
+        else:
+            long_budget = replace(budget, is_short=False)
+            searched, proofs = explore(program, manifest, long_budget, PriorResults()), {}
+    if budget.is_short and (has_rules or policies):
+        report = replace(report, is_short=True)
+    return _with_findings(report, searched, _Judge(ruled, manifest, proofs), is_complete)
+
+
+def _with_findings(
+    report: VerifyReport, searched: ExplorationResult, judge: _Judge, is_complete: bool
+) -> VerifyReport:
+    """Add the verdicts on what was searched: on all of it, or else only on stuck entities."""
+    if searched.timed_out and TIMED_OUT not in report.advice:
         report = replace(report, advice=(*report.advice, TIMED_OUT))
-    judge = _Judge(ruled, manifest, proofs)
-    findings = [judge.decide(one) for one in found.findings if is_complete or one.stuck]
+    findings = [judge.decide(item) for item in searched.findings if is_complete or item.stuck]
     return with_blocked_entities(
         replace(
             report,
             findings=(*report.findings, *findings),
-            notes=(*report.notes, *(found.notes if is_complete else ())),
+            notes=(*report.notes, *(searched.notes if is_complete else ())),
             advice=(*report.advice, *judge.weaker_levels(findings)),
         )
     )
 
 
 def _with_policies(
-    report: VerifyReport, program: Program, manifest: Manifest, verdicts: PolicyVerdicts
+    report: VerifyReport,
+    program: Program,
+    manifest: Manifest,
+    verdicts: PolicyVerdicts,
+    on_verdict: Listener | None,
 ) -> VerifyReport:
     """Add the verdicts on policies."""
     results, warnings, notes = verdicts
     judge, findings = _Judge(program, manifest, {}), list(report.findings)
-    for found, proof in results:
+    for finding, proof in results:
         remarks = tuple(_hints(proof.obstacle) if proof.obstacle else _proof_remarks(proof, False))
-        found = replace(found, remarks=found.remarks or remarks)
+        finding = replace(finding, remarks=finding.remarks or remarks)
         # Self-granted access and leaks are outside what `[proved]` requires.
-        findings.append(found if proof.proved else judge.with_requirement(found))
+        findings.append(finding if proof.proved else judge.with_requirement(finding))
+        if on_verdict:
+            on_verdict(finding.prop, finding.verdict)
     return replace(report, findings=(*findings, *warnings), advice=(*report.advice, *notes))
 
 
@@ -194,7 +225,7 @@ class _Judge:
             return replace(plain, status="fail") if self._program.has.required_proofs else plain
         is_proved = proof is not None and proof.proved
         if found.status == "fail" or found.trace:
-            return replace(plain, remarks=(("bug", _PROVER_BUG),) * is_proved)
+            return replace(plain, remarks=(("bug", _PROVER_BUG),) if is_proved else ())
         rule = self._rule(found)
         is_enforced = rule is not None and rule[1].enforced
         holding = replace(plain, status="pass", location=found.declared, steps=(), extent="")
@@ -210,7 +241,7 @@ class _Judge:
             plain = replace(holding, sentence=sentence, verdict=ENFORCED)
         if proof is None or proof.obstacle is None:
             return plain
-        return replace(plain, remarks=tuple(_hints(proof.obstacle)))
+        return replace(plain, remarks=tuple(_hints(proof.obstacle, is_enforced)))
 
     def with_requirement(self, found: Finding) -> Finding:
         """Make a property fail that lacks the proof that the user requires."""
@@ -251,7 +282,8 @@ class _Judge:
             yield "replicas", f"does not survive {declared}: the calls run on two nodes{fix}"
         elif found.verdict in (PROVED, ENFORCED):
             is_free = level == "strong" and self._is_confluent(found)
-            yield "replicas", f"survives {declared}{', and would survive `eventual`' * is_free}"
+            also = ", and would survive `eventual`" if is_free else ""
+            yield "replicas", f"survives {declared}{also}"
         elif level not in _WEAK or found.trace or found.verdict == VIOLATED:
             yield "replicas", f"with {declared}, the verdict is the same as on one node"
         else:
@@ -283,7 +315,7 @@ def _proof_remarks(proof: Proof, is_enforced: bool) -> Iterator[Remark]:
         yield "enforcement", "still checked at commit, because the proof assumes valid stored data"
 
 
-def _hints(obstacle: Obstacle) -> Iterator[Remark]:
+def _hints(obstacle: Obstacle, is_enforced: bool = False) -> Iterator[Remark]:
     """Say why there is no proof, and for a failed induction what would give one."""
     span = obstacle.span
     if obstacle.kind != "induction" or not obstacle.step:
@@ -292,9 +324,11 @@ def _hints(obstacle: Obstacle) -> Iterator[Remark]:
     else:
         line = f" at {span.source.path}:{span.line}" if span else ""
         rows = f"where {', '.join(obstacle.state)}" if obstacle.state else "that has no rows for it"
+        outcome = "a node rejects that call"
+        if not is_enforced:
+            outcome = "no rule excludes that state, though it may be unreachable"
         yield "hint", (
-            f"no proof, because it may not hold after `{obstacle.step}`{line} from a state {rows};"
-            " that state may be unreachable: if so, add a rule that excludes it"
+            f"no proof, because `{obstacle.step}`{line} breaks it from a state {rows}; {outcome}"
         )
     if obstacle.is_cut_short:
         yield "budget", "the prover stopped early; `[proved]` or `--deep` gives it more time"

@@ -21,7 +21,7 @@ from .absence_values import EMPTY, UNKNOWN, Flow, Outcome, opaque, truth_of
 from .bodies import Body
 from .call_syntax import literal_string
 from .effects import Operation, combined, effects_of
-from .policies import followed_slot, restricting
+from .policies import followed_slot, is_per_user, restricting
 from .rights import is_exempt, rights_of
 from .scopes import Var
 
@@ -40,7 +40,8 @@ class HiddenRead:
     """The `nodes` that look up one `key` of a protected slot, or else list it.
 
     A listing is searched for the caller in `column`, if that is set. A key `is_stored` if the call
-    also sets it, which fails for a hidden row.
+    also sets it, which fails for a hidden row. `per_user` has the handlers with that annotation
+    that are running at the read.
     """
 
     slot: n.Slot
@@ -48,6 +49,7 @@ class HiddenRead:
     nodes: list[n.Node] = field(default_factory=list)
     column: str | None = None
     is_stored: bool = False
+    per_user: tuple[Body, ...] = ()
 
 
 class AbsenceCheck(NamedTuple):
@@ -55,6 +57,11 @@ class AbsenceCheck(NamedTuple):
 
     If it `is_certain`, that is the only way in which the read affects it. `lets` are the statements
     directly before it through which the row reaches it, or None if it comes from further away.
+    The condition of a `for` is the loop itself.
+    `per_user` has the handlers with that annotation that are running at the read or the condition.
+    A loop `only_guards_items` if its rejections are all in helpers that act, so that a missing row
+    skips the action together with its guard. A condition that `is_handover` is no test itself, but
+    passes a value to a job or a later step, which may test it.
     """
 
     entry: Body
@@ -62,6 +69,9 @@ class AbsenceCheck(NamedTuple):
     condition: n.Node
     is_certain: bool
     lets: tuple[n.Let, ...] | None = None
+    per_user: tuple[Body, ...] = ()
+    only_guards_items: bool = False
+    is_handover: bool = False
 
 
 @per_program
@@ -119,6 +129,9 @@ class _Finder:
 
     def _new(self, *operands: Flow) -> Flow:
         return opaque(f"#{next(self._numbers)}", operands)
+
+    def _per_user_handlers(self) -> tuple[Body, ...]:
+        return tuple(frame.body for frame in self._frames if is_per_user(frame.body))
 
     def _var(self, node: n.Node) -> Var | None:
         return self._resolution.scopes(self._frames[-1].body).var(node)
@@ -212,8 +225,9 @@ class _Finder:
         column = "" if listed and args[-1].text == USER_TEXT else self._column
         if column == "" and name.endswith("_by"):
             column = f".{args[1].constant}"
-        for read in listed if column is not None else ():
-            self._reads[read].column = column
+        if column is not None:
+            for read in listed:
+                self._reads[read].column = column
 
     def _performed(self, operation: Operation, args: list[Flow], result: Flow) -> Flow:
         self._trigger(operation.effects)
@@ -228,6 +242,7 @@ class _Finder:
             return result
         read = self._reads.setdefault(name, HiddenRead(slot, args[0] if args else None))
         read.nodes.append(operation.node)
+        read.per_user = self._per_user_handlers()
         self._column = self._column if args else None
         return Flow(f"{operation.name} {name}", {**result.absent, name: outcome})
 
@@ -402,7 +417,9 @@ class _Finder:
     ) -> Iterator[_Armed]:
         """Yield the checks by which a missing row avoids a branch that rejects or ends the call."""
         body, graph = self._frames[-1].body, self._effects.graph
-        for holds, avoided in ((False, then), (True, otherwise)) if test.absent else ():
+        if not test.absent:
+            return
+        for holds, avoided in ((False, then), (True, otherwise)):
             own = [x for root in avoided for x in walk(root)]
             callees = graph.reachable(edge.callee for x in own for edge in graph.edges_at(body, x))
             reached = (*own, *(x for callee in callees for x in self._resolution.nodes(callee)))
@@ -411,7 +428,17 @@ class _Finder:
             if any(map(_withholds, own)):
                 wanted |= Effect.READ_SLOT
             wanted = Effect.IMPURE if any(map(_rejects, reached)) else wanted
-            yield from ((read, check, wanted) for read, check in self._favouring(node, test, holds))
+            is_guard = isinstance(node, n.For) and not (leaves or self._rejects_without_acting(own))
+            for read, check in self._favouring(node, test, holds):
+                yield read, check._replace(only_guards_items=is_guard), wanted
+
+    def _rejects_without_acting(self, nodes: list[n.Node]) -> bool:
+        """Return whether code has a rejection outside the helpers that write or send."""
+        body, graph = self._frames[-1].body, self._effects.graph
+        callees = (edge.callee for node in nodes for edge in graph.edges_at(body, node))
+        readers = graph.reachable(x for x in callees if not self._effects.summary(x) & ACTIONS)
+        inner = (node for reader in readers for node in self._resolution.nodes(reader))
+        return any(map(_rejects, (*nodes, *inner)))
 
     def _favouring(
         self, node: n.Node, test: Flow, holds: bool
@@ -421,11 +448,14 @@ class _Finder:
             node = node.operand
         for read, outcome in test.absent.items():
             if (truth := truth_of(outcome)) in (holds, None):
-                lets = self._local_lets(node, read)
-                yield read, AbsenceCheck(self._entry, self._reads[read], node, truth is holds, lets)
+                hidden, lets = self._reads[read], self._local_lets(node, read)
+                per_user = (*hidden.per_user, *self._per_user_handlers())
+                yield read, AbsenceCheck(self._entry, hidden, node, truth is holds, lets, per_user)
 
     def _local_lets(self, condition: n.Node, read: str) -> tuple[n.Let, ...] | None:
         frame = self._frames[-1]
+        if isinstance(condition, n.For):
+            condition = condition.iterable
         nodes = [one for root in (*frame.lets, condition) for one in walk(root)]
         outer = {*map(self._var, nodes)} - {*map(self._var, frame.lets)}
         is_local = not any(

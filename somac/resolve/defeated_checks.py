@@ -91,11 +91,14 @@ def _established(program: Program, check: AbsenceCheck) -> Iterator[Grounds]:
             if isinstance(node, n.Require | n.If):
                 test = node.constraint if isinstance(node, n.Require) else node.condition
                 yield _grounds(program, body, test, dict.fromkeys(requests, REQUEST_TEXT))
-        for operation in () if is_exempt(body) else effects.own(body):
-            for policy in policies_at(program, operation) if id(operation.node) not in own else ():
-                is_insertion = operation.name in ("set", "append")
-                if not is_insertion or set(policy.operations) - {READ, "delete"}:
-                    yield _of_policy(program, policy)
+        if is_exempt(body):
+            continue
+        for operation in effects.own(body):
+            if id(operation.node) not in own:
+                for policy in policies_at(program, operation):
+                    is_insertion = operation.name in ("set", "append")
+                    if not is_insertion or set(policy.operations) - {READ, "delete"}:
+                        yield _of_policy(program, policy)
             if operation.slot and operation.name == "get" and id(operation.node) not in own:
                 yield {frozenset({operation.slot[1].name})}
 

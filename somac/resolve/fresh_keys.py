@@ -62,7 +62,8 @@ class _FreshKeys:
         given = zip(body.params, () if batches else args, strict=False)
         scope = {name: fresh for name, fresh in given if bound[name] == 1}
         # An id from before an `each` belongs to an earlier transaction.
-        for node in (part for step in batches for part in walk(step)) if batches else nodes:
+        searched = [part for step in batches for part in walk(step)] if batches else nodes
+        for node in searched:
             if isinstance(node, n.Let) and bound[node.name] == 1:
                 scope[node.name] = self._value(body, scope, node.value)
         for node in nodes:

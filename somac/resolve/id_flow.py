@@ -7,16 +7,19 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
-from somart.core.model.program_spec import IN_VALUES
+from somart.core.model.stored_types import IN_VALUES
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import supplied_names, walk
 from ..frontend.builtins import Effect
 from ..frontend.program import Program, sections
 from .bodies import Body
+from .call_syntax import literal_string
 from .callgraph import call_graph
 from .effects import effects_of
+from .name_resolution import FoundSlot
 from .routes import START_HOOKS
 from .stored_names import stored_names
 
@@ -24,6 +27,24 @@ Origins = set[tuple[str, str]]
 """The counters from which a value may come, each with the name of the body that draws from it."""
 
 _RESULT = ""
+ITSELF = ""
+"""The part of a value that is the whole value. Other parts are fields, or positions in a tuple."""
+
+
+class IdWrite(NamedTuple):
+    """A write to a slot, and the parts of its key and its value that are unchanged ids."""
+
+    slot: FoundSlot
+    node: n.Node
+    key_parts: set[str]
+    value_parts: set[str]
+
+
+def id_writes(program: Program) -> list[IdWrite]:
+    """Return the writes that store a result of `next_id()`."""
+    if not any("next_id" in source.text for source in program.sources):
+        return []
+    return [write for write in _IdFlow(program).writes() if write.key_parts or write.value_parts]
 
 
 def id_sources(program: Program) -> dict[str, dict[str, str]]:
@@ -53,6 +74,8 @@ class _IdFlow:
         self._bodies = [body for body in self._graph.bodies if body.cell.kind != "test"]
         self._held: defaultdict[tuple[int, str], Origins] = defaultdict(set)
         """The origins of each body's variables and of its result."""
+        self._id_parts: defaultdict[tuple[int, str], set[str]] = defaultdict(set)
+        """The parts of the same variables and results that are ids."""
 
     def tables(self) -> dict[str, Origins]:
         flows = [
@@ -72,6 +95,47 @@ class _IdFlow:
         for table in [table for table, origins in found.items() if origins]:
             found.pop(table + IN_VALUES, None)
         return found
+
+    def writes(self) -> Iterator[IdWrite]:
+        flows = [(body, *flow) for body in self._bodies for flow in self._assignments(body)]
+        size = -1
+        while size != (size := sum(map(len, self._id_parts.values()))):
+            for body, target, value in flows:
+                self._id_parts[target] |= self._parts(body, value)
+        for body in self._bodies:
+            for write in self._effects.own(body, Effect.WRITE_SLOT):
+                if write.slot is not None and write.args and write.name != "delete":
+                    *keys, row = (self._parts(body, arg) for arg in write.args)
+                    yield IdWrite(write.slot, write.node, keys[0] if keys else set(), row)
+
+    def _parts(self, body: Body, value: n.Node) -> set[str]:
+        """Return the parts of a value that are ids, as far as its variables are known so far."""
+        if self._draws(body, value):
+            return {ITSELF}
+        match value:
+            case n.Name(name):
+                return self._id_parts[id(body.root), name]
+            case n.ExprStmt(inner):
+                return self._parts(body, inner)
+            case n.Field(record, name) if name in self._parts(body, record):
+                return {ITSELF}
+            case n.Binary("??", left, right) | n.Call("merge", (left, right)):
+                return self._parts(body, left) | self._parts(body, right)
+            case n.ListLit(items):
+                return self._id_fields(body, [(str(at), item) for at, item in enumerate(items)])
+            case n.Record(_, fields):
+                return self._id_fields(body, fields)
+            case n.Call("map" | "with" as name, args) if args:  # a record literal
+                spread, entries = (args[:1], args[1:]) if name == "with" else ((), args)
+                given = dict(zip(map(literal_string, entries[::2]), entries[1::2], strict=False))
+                inherited = {part for record in spread for part in self._parts(body, record)}
+                own = self._id_fields(body, [(key, given[key]) for key in given if key])
+                return own | (inherited - given.keys())
+        results = (id(edge.callee.root) for edge in self._graph.edges_at(body, value))
+        return {part for root in results for part in self._id_parts[root, _RESULT]}
+
+    def _id_fields(self, body: Body, fields: Sequence[tuple[str, n.Node]]) -> set[str]:
+        return {name for name, value in fields if ITSELF in self._parts(body, value)}
 
     def seeded(self) -> set[str]:
         hooks = (body for body in self._bodies if body.name in START_HOOKS and not body.params)

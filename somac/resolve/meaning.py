@@ -135,9 +135,10 @@ class NormalForm:
         if isinstance(target, LocalCall) or name in self._program.variants:
             return "value", self._name(name), self._of(args)
         found = [self._of(one) for one in args]
-        for at in range(name == "with", len(args), 2) if name in ("map", "with") else ():
-            if (key := literal_string(args[at])) is not None:
-                found[at] = self._key(key)
+        if name in ("map", "with"):
+            for at in range(name == "with", len(args), 2):
+                if (key := literal_string(args[at])) is not None:
+                    found[at] = self._key(key)
         return name, found
 
     def _key(self, name: str) -> str:

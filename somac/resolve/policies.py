@@ -18,6 +18,8 @@ from .effects import Operation, effects_of
 
 BYPASS = "bypass_policies"
 """The annotation of a handler that runs as the system, with all that it calls."""
+PER_USER = "per_user"
+"""The annotation of a handler whose checks are meant to see only the caller's rows."""
 ROWS = "rows"
 """The property of a state machine that names the slot whose policies its entities follow."""
 _OWNED = Effect.READ_JOBS | Effect.WRITE_JOBS | Effect.STREAM | Effect.EMIT | Effect.PUBLISH
@@ -63,6 +65,11 @@ def restricting(program: Program, slot: n.Slot, writes: bool = False) -> list[Ro
 def bypasses(body: Body) -> bool:
     """Return whether a body is a handler with `[bypass_policies]`."""
     return body.handler is not None and BYPASS in body.handler.annotations
+
+
+def is_per_user(body: Body) -> bool:
+    """Return whether a body is a handler with `[per_user]`."""
+    return body.handler is not None and PER_USER in body.handler.annotations
 
 
 def followed_slot(cell: n.Cell, machine: n.Machine) -> n.Slot | None:

@@ -65,12 +65,14 @@ def takes_attempt(program: Program, call: n.Node) -> bool:
     """Return whether a node calls a Python function that receives its job's idempotency key."""
     if not isinstance(call, n.PythonCall) or not all(call.module.split(".")):
         return False
-    found = find_module(folder_of(program), call.module)
+    module = find_module(folder_of(program), call.module)
+    if not module or not module.file:
+        return False
     return any(
         isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
         and node.name == call.function.rpartition(".")[2]
-        and any(one.arg == ATTEMPT_PARAMETER for one in node.args.kwonlyargs)
-        for node in (_nodes(found.file) if found and found.file else ())
+        and any(parameter.arg == ATTEMPT_PARAMETER for parameter in node.args.kwonlyargs)
+        for node in _nodes(module.file)
     )
 
 

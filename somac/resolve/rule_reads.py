@@ -201,7 +201,8 @@ class _BodyReads:
                 node, ends = root, ("all",)  # type: ignore[assignment]
         stages: list[tuple[n.Node, str, tuple[n.Expr, ...]]] = []
         while (call := self._builtin(node))[0] in (("filter", "map") if stages else ends):
-            if [type(one) for one in call[1][1:]] != [n.Lambda] * (call[0] != "len") or not call[1]:
+            expected_types = [] if call[0] == "len" else [n.Lambda]
+            if not call[1] or [type(arg) for arg in call[1][1:]] != expected_types:
                 return None
             stages.insert(0, (node, call[0], call[1][1:]))
             node = call[1][0]

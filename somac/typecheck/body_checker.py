@@ -121,12 +121,15 @@ class BodyChecker:
         """Keep the wire names of a result that is undeclared, or a plain Map or List."""
         context, body, declared = self.context, self.context.body, self._result
         is_vague = declared.dynamic or (declared.item is not None and declared.item.dynamic)
-        for leaf, kind in context.results(node) if is_vague else ():
-            if body.handler and body.handler.routes:
-                context.check_enum_keys(leaf, kind)
-            context.sends_untyped |= t.has_untyped_part(kind)
-            self._sent = self._sent if kind.dynamic else t.join(self._sent, kind)
-            context.signatures.layouts[id(body.root)] = context.declarations.layouts.of(self._sent)
+        if is_vague:
+            for leaf, kind in context.results(node):
+                if body.handler and body.handler.routes:
+                    context.check_enum_keys(leaf, kind)
+                context.sends_untyped |= t.has_untyped_part(kind)
+                self._sent = self._sent if kind.dynamic else t.join(self._sent, kind)
+                context.signatures.layouts[id(body.root)] = context.declarations.layouts.of(
+                    self._sent
+                )
         is_called = any(not edge.caller.is_test for edge in context.signatures.graph.callers(body))
         if context.declarations.result_ref(body) and (is_called or not is_vague):
             context.check_kept_types(node, declared)
@@ -565,8 +568,9 @@ class BodyChecker:
         returned = self._returned = []
         var = self._enter(node, argument)
         result = t.join_all([self.infer(node.body), *map(self.context.type, returned)])
-        for value in (node.body, *returned) if tests else ():
-            self.context.condition(value)
+        if tests:
+            for value in (node.body, *returned):
+                self.context.condition(value)
         passed = argument
         if var is not None and var.writes == 1 and not isinstance(node.body, n.Block):
             self.narrowing.assume(node.body, True)

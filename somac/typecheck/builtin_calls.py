@@ -1,4 +1,4 @@
-"""The signatures of the builtins. Those with generic results have a rule of their own."""
+"""The result types of the builtins. Those with generic results have a rule of their own."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from ..frontend.builtins import (
     BUILTINS,
     HIGHER_ORDER,
     ROUND_PLACES,
-    ROW_STREAMS,
     SETTING,
+    TEXT_SEARCH,
     Builtin,
     Items,
 )
@@ -24,80 +24,21 @@ from ..resolve.call_syntax import calls, literal_string
 from ..resolve.routes import ERROR_HANDLER
 from . import forms, members, operators
 from . import model as t
+from .builtin_arguments import check_arguments
 from .context import BodyContext
 from .conversions import Action, action_for, is_widened
 from .declarations import conversion
 from .doubles import DOUBLES, double_call
+from .field_names import note_field_name
 from .findings import ERASING_SPREAD, UNORDERED
 from .model import Absence, Type
 from .orders import AGGREGATES, DIRECTIONS, KEYED, is_ordered, key_count, sort_keys, typed_fields
 from .patches import merged_fields
 from .record_equality import compare_records, complete_items
+from .record_sizes import DATE_PARTS, TRANSITION_FIELDS, check_counted_fields
 from .unset_variables import check_formatted
 
-_ACCEPTED: dict[str, tuple[str, tuple[str, ...]]] = {
-    "s": ("a String", ("String",)),
-    "b": ("a String or Bytes", ("String", "Bytes")),
-    "i": ("an Int", ("Int",)),
-    "n": ("a number", t.NUMBERS),
-    "d": ("a String or a number", ("String", *t.NUMBERS)),
-    "t": ("a time", ("String", "Int")),
-    "k": ("a String or a number", ("String", "Variant", *t.NUMBERS)),
-    "l": ("a List", ("List",)),
-    "m": ("a Map", t.MAPS),
-    "q": ("a List, a String or Bytes", ("List", "String", "Bytes")),
-    "c": ("a List, a Map, a String or Bytes", ("List", "String", "Bytes", *t.MAPS)),
-}
-"""The letters of `_PARAMETERS`. A capital letter also accepts `()`."""
-
-_PARAMETERS = {
-    name: letters
-    for letters, names in {
-        "n": "abs round floor ceil sqrt log ln log10 exp sleep format_date format_number",
-        "nn": "pow idiv",
-        "NN": "min max random",
-        "nnn": "clamp",
-        "iii": """band bor bxor bnot shl shr bit_test bit_set bit_clr bit_next bit_len gcd sqrt_int
-            pow_mod""",
-        "ii": "range",
-        "c": "len contains index_of",
-        "s": """lowercase uppercase trim str_len hash_password check_password env base64_decode
-            redirect http_get http_post read_file write_file read_csv normalize
-            url_decode to_uuid""",
-        "sss": "replace regex_replace",
-        "ss": """split starts_with ends_with http_request regex_test regex_match regex_count
-            regex_find regex_find_all regex_split""",
-        "bii": "substring",
-        "bS": "sha256 sha512 sha1 md5 base64_encode bytes",
-        "bbSS": "hmac",
-        "nSS": "format_time",
-        "sSS": "parse_time",
-        "qiI": "slice",
-        "q": "reverse",
-        "l": """push flatten enumerate first last distinct join to_csv filter find any all count
-            reduce sum""",
-        "lS": "stream_csv stream_jsonl",
-        "li": "nth top take drop bottom",
-        "ll": "zip inner_join left_join",
-        "ls": """sort sort_by filter_by group_by agg sum_by avg_by min_by max_by count_by pluck
-            select""",
-        "m": "with without",
-        "MsS": "new_form",
-        "ms": "with_error",
-        "MM": "merge",
-        "i": "response",
-        "t": "date datetime date_parts",
-        "tiS": "add_days add_months",
-        "ttS": "days_between",
-        "k": "get_status valid_transitions forget sign_in",
-        "kk": "transition",
-    }.items()
-    for name in names.split()
-}
-
-_STRICT_PARAMETERS = {"reverse": "l", "min": "nn", "max": "nn", "random": "ii", "decimal": "dIS"}
 _FORMATS = {name: builtin.format for name, builtin in BUILTINS.items() if builtin.format}
-_DATE_PARTS = ("year", "month", "day", "hour", "minute", "second", "weekday")
 
 _RESULTS = {
     **{kind.kind: kind for kind in (t.INT, t.FLOAT, t.DECIMAL, t.STRING, t.BOOL, t.LIST, t.MAP)},
@@ -105,8 +46,11 @@ _RESULTS = {
 }
 _STRINGS = t.list_of(t.STRING)
 _FIXED = {
-    **dict.fromkeys(("html", "redirect", "sse", "sse_progress", *ROW_STREAMS), t.RESPONSE),
-    "send_file": t.RESPONSE,
+    **{
+        name: t.RESPONSE
+        for name, builtin in BUILTINS.items()
+        if builtin.supported and builtin.signatures[0].result == "Response"
+    },
     "env": t.STRING.optional(Absence.UNCHECKED),
     **dict.fromkeys(("to_json", "base64_decode"), t.JSON_STRING),
     "split": _STRINGS._replace(filled=True),
@@ -114,9 +58,9 @@ _FIXED = {
     "range": t.list_of(t.INT),
     "bytes": t.BYTES,
     **dict.fromkeys(("http_request", "send_request"), t.REPLY),
-    "date_parts": t.shape(dict.fromkeys(_DATE_PARTS, t.INT)),
+    "date_parts": t.shape(dict.fromkeys(DATE_PARTS, t.INT)),
     "decimal": t.DECIMAL,
-    "transition": t.shape(dict.fromkeys(("id", "from", "to"), t.STRING)),
+    "transition": t.shape(dict.fromkeys(TRANSITION_FIELDS, t.STRING)),
 }
 
 
@@ -149,12 +93,12 @@ class Call(NamedTuple):
 
     def column(self, at: int = 1) -> Type:
         """Return the type of the items' field that an argument names, and check the name."""
-        name = literal_string(self.args[at]) if at < len(self.args) else None
-        return (
-            self.key_types.get(at, t.ANY)
-            if name is None
-            else self.named_column(name, self.args[at])
-        )
+        if at >= len(self.args):
+            return t.ANY
+        if (name := literal_string(self.args[at])) is not None:
+            return self.named_column(name, self.args[at])
+        note_field_name(self.context, self.name, self.args[at], self.args[0])
+        return self.key_types.get(at, t.ANY)
 
     def named_column(self, name: str, node: n.Node) -> Type:
         if any(x.kind in t.SCALARS and x.declared and not x.name for x in self.item.options):
@@ -174,7 +118,7 @@ def builtin_call(
     for at, argument in enumerate(args[:-1] if applies else args):
         if builtin.name in KEYED and isinstance(argument, n.Lambda) and argument is not args[0]:
             key = context.apply(argument, call.item, False)[0]
-            if builtin.name in AGGREGATES:
+            if builtin.name in (*AGGREGATES, TEXT_SEARCH):
                 key_types[at] = key
             else:
                 _check_order(call, key, argument.body)
@@ -192,7 +136,7 @@ def builtin_call(
         and not applies
     ):
         applies = call.type(-1).kind == "Lambda" and literal_string(args[0]) is None
-    fits = _check_arguments(call, "l" if applies else _parameters(call, builtin))
+    fits = check_arguments(context, builtin, args, applies)
     if applies:
         return _higher_order(call)
     if not fits:
@@ -206,50 +150,6 @@ def builtin_call(
     if call.name in ("with", "merge"):
         _drop_stale_mark(call, found)
     return found
-
-
-def _parameters(call: Call, builtin: Builtin) -> str:
-    if builtin is ROUND_PLACES:
-        return "ni"
-    if call.name in KEYED and call.type(1).kind == "Lambda":
-        return "l"
-    if (
-        call.name == "format_time"
-        and call.type(0).kind == "String"
-        and (call.type(0).is_time or _is_date_call(call.args[0]))
-    ):
-        return "tSS"
-    if _compares_times(call):
-        return "ss"
-    strict = _STRICT_PARAMETERS if call.context.has.sound_inference else {}
-    return strict.get(call.name) or _PARAMETERS.get(call.name, "")
-
-
-def _compares_times(call: Call) -> bool:
-    return call.name in ("min", "max") and len(call.args) == 2 and call.type(0).is_time
-
-
-def _is_date_call(node: n.Node) -> bool:
-    """Return whether a String is a time, in an edition that has no type for that."""
-    return isinstance(node, n.Call) and node.name in (*_FORMATS, "add_days", "add_months")
-
-
-def _check_arguments(call: Call, letters: str) -> bool:
-    context = call.context
-    declared = any(context.type(argument).declared for argument in call.args)
-    for at, (letter, argument) in enumerate(zip(letters, call.args, strict=False), 1):
-        is_spread = argument.span.source.text.endswith("...", 0, argument.span.start)
-        label = f"argument {at} of `{call.name}`"
-        label = "the value after `...`" if is_spread and call.name == "with" else label
-        found = context.present(argument, label) if letter.islower() else call.type(at - 1)
-        wanted, kinds = _ACCEPTED[letter.lower()]
-        if declared and not found.dynamic and any(m.kind not in kinds for m in found.options):
-            if found.kind == "Int" and not context.has.type_errors:
-                return False  # many builtins convert an Int, and released programs rely on that
-            fix = conversion(found, _RESULTS.get(kinds[0], t.ANY))
-            context.reject(argument, f"{label}: expected {wanted}, got {found}", fix)
-            return False
-    return True
 
 
 # --- lambdas -------------------------------------------------------------------------------------
@@ -323,8 +223,9 @@ def _with(call: Call) -> Type:
     base = call.type(0)
     if base.kind == "Map" and not base.element.dynamic:
         values = map(call.context.type, call.args[2::2])
-        for key in call.args[1::2] if base.key else ():
-            _check_int_key(call.context, key)
+        if base.key:
+            for key in call.args[1::2]:
+                _check_int_key(call.context, key)
         return t.map_of(t.join_all([base.element, *values]))._replace(key=base.key)
     known = call.context.declarations.fields(base.options[0])
     if added is None or known is None:
@@ -482,16 +383,37 @@ def _flatten(call: Call) -> Type:
 
 def _sort_by(call: Call) -> Type:
     context = call.context
-    for by, direction in (
-        sort_keys(context.declarations, call.args, context.type) if call.args else ()
-    ):
+    if not call.args:
+        return call.items
+    for by, direction in sort_keys(context.declarations, call.args, context.type):
         if (name := literal_string(by)) is not None:
             _check_order(call, call.named_column(name, by), by)
+        note_field_name(context, call.name, by, call.args[0])
         word = literal_string(direction) if direction and context.has.sound_inference else None
         if direction and word is not None and word.lower() not in DIRECTIONS:
             message = f"'{word}' is neither a direction nor a known field"
             context.reject(direction, message, 'write "asc" or "desc" after each key')
     return call.items
+
+
+def _text_search(call: Call) -> Type:
+    for at, field in enumerate(call.args[2:], 2):
+        if "." in (name := literal_string(field) or ""):
+            message = f"'{name}' is not the name of a field"
+            call.context.reject(field, message, f"search a nested field with `r => r.{name}`")
+        elif not _has_text(searched := call.column(at)):
+            message = f"`{call.name}` cannot search a value of type {searched}"
+            fix = 'search Strings, Ints or Lists of them, or convert it, as in `r => "{r.price}"`'
+            call.context.reject(field, message, fix)
+    return call.items
+
+
+def _has_text(value: Type) -> bool:
+    if value.kind == "List":
+        return _has_text(value.element)
+    if value.members:
+        return all(map(_has_text, value.members))
+    return value.dynamic or value.kind in ("String", "Int", "Unit", "Never", "Variable")
 
 
 def _extreme(call: Call) -> Type:
@@ -559,6 +481,7 @@ def _agg(call: Call) -> Type:
         fields |= key
     fields["count"] = t.INT
     for name, measure in zip(names, call.args[end:], strict=True):
+        note_field_name(call.context, call.name, measure, call.args[0], is_measure=True)
         column, _, function = name.partition(":")
         if function and function != "count":
             call.named_column(column, measure)
@@ -582,7 +505,9 @@ def _group_fields(call: Call, at: int, typed: Mapping[str, Type]) -> dict[str, T
 def _measured(function: str, column: Type) -> Type:
     if function == "sum" and column.kind in t.NUMBERS:  # of no values, it is the Int 0
         return Type(column.kind, declared=True, inexact=column.kind != "Int")
-    return column if function in ("min", "max") else t.INT if function == "count" else t.ANY
+    if function in ("count", "distinct"):
+        return t.INT
+    return column if function in ("min", "max") else t.ANY
 
 
 def _contains(call: Call) -> Type:
@@ -642,7 +567,19 @@ def _distinct(call: Call) -> Type:
         for items in call.args:
             complete_items(call.context, items, call.item)
         return call.items
-    return t.list_of(call.column() if call.context.has.sound_inference else call.column().present)
+    column = call.column()
+    return t.list_of(column if call.context.has.sound_inference else column.present)
+
+
+def _join_rows(call: Call) -> Type:
+    for key in call.args[2:3]:
+        note_field_name(call.context, call.name, key, *call.args[:2])
+    return t.LIST
+
+
+def _length(call: Call) -> Type:
+    check_counted_fields(call.context, call.node, call.args[0])
+    return t.INT
 
 
 def _end_item(call: Call) -> Type:
@@ -675,7 +612,7 @@ def _converted(call: Call) -> Type:
 
 
 def _widest(call: Call) -> Type:
-    if _compares_times(call):
+    if call.name in ("min", "max") and len(call.args) == 2 and call.type(0).is_time:
         wanted = call.context.declarations.type(n.TypeRef(call.type(0).format))
         call.context.expect(call.args[1], wanted, f"argument 2 of `{call.name}`")
         return wanted
@@ -726,6 +663,7 @@ def _shifted(call: Call) -> Type:
 
 def _joined(call: Call) -> Type:
     """Type `join`, which also joins rows, and gives markup if an item is markup."""
+    _join_rows(call)
     return t.STRING if call.item.kind in t.SCALARS and len(call.args) < 3 else t.ANY
 
 
@@ -744,12 +682,15 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     "select": _select,
     "agg": _agg,
     "join": _joined,
+    "len": _length,
+    **dict.fromkeys(("inner_join", "left_join"), _join_rows),
     "nth": lambda call: call.item.optional(Absence.UNCHECKED)._replace(cause=t.LOOKUP),
     "enumerate": lambda call: t.list_of(t.shape({"index": t.INT, "value": call.item})),
     "zip": lambda call: t.list_of(t.shape({"left": call.item, "right": call.type(1).element})),
     "distinct": _distinct,
     "pluck": lambda call: t.list_of(call.column()),
     "sort_by": _sort_by,
+    TEXT_SEARCH: _text_search,
     "group_by": _group_by,
     "random": lambda call: t.INT if call.args else t.FLOAT,
     "sum": _sum,

@@ -13,6 +13,7 @@ from ..resolve.call_syntax import literal_string
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
 from ..resolve.routes import ERROR_HANDLER
 from . import model as t
+from .builtin_arguments import check_arguments
 from .builtin_calls import builtin_call
 from .context import BodyContext
 from .conversions import Action, Conversion
@@ -34,11 +35,15 @@ def call(context: BodyContext, node: n.Call) -> Type:
     target = context.resolution.call(context.body, node)
     if isinstance(target, BuiltinCall) and name != "delegate":
         found = builtin_call(context, node, target.builtin, args)
-        for argument in args if name in SENDING else ():
-            context.send(argument)
+        if name in SENDING:
+            for argument in args:
+                context.send(argument)
         if name in _COMBINING or (name == "map" and found.kind == "Map"):
             context.note_lost_types(node, found, args)
-        for content in args[1:2] if name == "response" else args[:1] if name in ROW_STREAMS else ():
+        contents = args[:1] if name in ROW_STREAMS else args[:0]
+        if name == "response":
+            contents = args[1:2]
+        for content in contents:
             context.sends_untyped |= t.has_untyped_part(context.type(content))
             sent = (
                 _convert_body(context, *args[:2]) if name == "response" else context.type(content)
@@ -71,6 +76,8 @@ def call(context: BodyContext, node: n.Call) -> Type:
         for argument, ref in zip(args, target.info.decl.types, strict=False):
             context.expect(argument, context.declarations.type(ref), f"value of '{name}'")
         return Type("Variant", target.info.type_name, declared=True)
+    if isinstance(target, BuiltinCall):
+        check_arguments(context, target.builtin, args, applies_lambda=False)
     if isinstance(target, BuiltinCall) and None not in map(literal_string, args[:2]):
         for body in context.resolution.delegates(context.body.cell, args):
             found = _handler_call(context, body, args[2:])

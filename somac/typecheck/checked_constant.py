@@ -34,7 +34,7 @@ from .orders import enums_in, has_typed_items, key_count, named_fields, sort_key
 from .program_types import infer
 
 if TYPE_CHECKING:
-    from somart.core.std.sorting import Order
+    from somart.core.queries.sorting import Order
     from somart.core.validation.codecs import Codecs
 
 _FIELD_READERS: dict[str, Callable[[Value, str], Value]] = {
@@ -218,6 +218,6 @@ class CheckedConstant:
         return self._order(enums, {name: field.kind for name, field in fields.items()})
 
     def _order(self, enums: Iterable[str], kinds: dict[str, str] | None = None) -> Order:
-        from somart.core.std.sorting import Order
+        from somart.core.queries.sorting import Order
 
         return Order(kinds or {}, {name: tuple(self._program.sums[name]) for name in enums})

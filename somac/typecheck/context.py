@@ -105,11 +105,12 @@ class BodyContext:
 
     def report_lost_types(self) -> None:
         """Report those operands, if the body may send what they have become."""
-        for node, result in self.lost_types if self.sends_untyped and not self.body.is_test else ():
-            message = f"`{quoted(node)}` becomes untyped data here, and so loses its wire names"
-            fix = "give the result a type, as in `let user: User = …`"
-            if self.facts.expected.get(id(result), t.ANY).dynamic:
-                self.trap(UNTYPED_WIRE, node, self.type(node), message, fix)
+        if self.sends_untyped and not self.body.is_test:
+            for node, result in self.lost_types:
+                message = f"`{quoted(node)}` becomes untyped data here, and so loses its wire names"
+                fix = "give the result a type, as in `let user: User = …`"
+                if self.facts.expected.get(id(result), t.ANY).dynamic:
+                    self.trap(UNTYPED_WIRE, node, self.type(node), message, fix)
 
     def check_enum_keys(self, node: n.Node, sent: Type) -> None:
         """Report an undeclared response with groups whose keys have become plain Strings."""
@@ -195,8 +196,9 @@ class BodyContext:
             self.check_kept_types(node, wanted)
         how = Conversion(Action.CHECK, wanted, label)
         results = [] if wanted.dynamic else list(self.results(node))
-        for leaf, found in results if converts else ():
-            self.coerce(leaf, found, how)
+        if converts:
+            for leaf, found in results:
+                self.coerce(leaf, found, how)
         return all(self.fits(leaf, found, how) for leaf, found in results)
 
     def expect_result(self, node: n.Node, wanted: Type) -> Type:

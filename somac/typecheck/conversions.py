@@ -26,6 +26,8 @@ class Action(Enum):
     WHOLE = auto()  # a nested patch that is read becomes its record, or fails
     ENTITY_ID = auto()  # the stored id of an entity becomes a value of its type, or fails
     LOWERCASE = auto()  # the name of a header is looked up in lowercase
+    FIELD_NAME = auto()  # a computed name or wire name becomes a declared field, or fails
+    MEASURE = auto()  # the same for the field in a measure of `agg`
     RENAME = auto()  # the fields of a value that leaves the program get their wire names
     SIGNAL = auto()  # an argument of `emit` has wire names in its event only
     RESPOND = auto()  # a response remembers the layout of its body
@@ -37,6 +39,7 @@ _FUNCTIONS = {
     Action.INT_KEYS: "ops.by_int_keys",
     Action.LOWERCASE: "std.lowercase",
 }
+COMPUTED_NAMES = {Action.FIELD_NAME: "std.field_name", Action.MEASURE: "std.measure_name"}
 _WITH_LAYOUT = {
     Action.COMPARE: "without_nulls",
     Action.COMPLETE: "completed",
@@ -68,6 +71,8 @@ class Conversion(NamedTuple):
         """Return the function in `ops`, `std` or `codecs`, and its arguments after the value."""
         if self.action in _WITH_LAYOUT:
             return f"codecs.{_WITH_LAYOUT[self.action]}", (self.layout,)
+        if self.action in COMPUTED_NAMES:
+            return COMPUTED_NAMES[self.action], (self.layout,)
         if self.action in (Action.CHECK, Action.ADAPT):
             assert self.wanted.ref is not None
             method, label = ("returned", handler) if self.returned else ("typed", self.label)

@@ -24,7 +24,7 @@ RECORD_MARK = "_type"
 
 _BUILT_IN = {kind: Type(kind, declared=True) for kind in t.SCALARS} | {"BigInt": t.INT}
 _UNCHECKED_STRING = t.STRING.optional(Absence.UNCHECKED)
-_REQUEST = {
+REQUEST_FIELDS = {
     **dict.fromkeys(("via", "method", "url", "path", "base64", "ip"), t.STRING),
     **dict.fromkeys(("query", "cookies"), t.MAP),
     "headers": t.HEADERS,
@@ -175,7 +175,7 @@ class Declarations:
 
     def parameters(self, handler: n.Handler, authenticated: bool) -> list[Type]:
         """Return the types that a handler's parameters have in its body."""
-        fields = {**_REQUEST, "claims": self.claims(authenticated)}
+        fields = {**REQUEST_FIELDS, "claims": self.claims(authenticated)}
         if handler.span in self._policy_spans:
             fields = {name: fields[name] for name in CALLER_FIELDS}
         request = t.shape({**fields, "user": t.STRING} if authenticated else fields)

@@ -30,8 +30,9 @@ def double_call(context: BodyContext, name: str, args: Sequence[n.Expr]) -> Type
             found = context.type(result)
             if not (is_outside(callee) and (found.is_error or found.is_response)):
                 context.expect(result, wanted, f"result of '{callee.name}'", converts=False)
-    for reply in args[1:] if callee is None else ():
-        context.send(reply)
+    if callee is None:
+        for reply in args[1:]:
+            context.send(reply)
     return t.LIST if name == "calls" else t.UNIT
 
 

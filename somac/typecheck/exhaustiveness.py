@@ -51,23 +51,28 @@ class Coverage:
             return
         if kind.absence or kind.kind == "Unit":
             yield n.Unit(), {}
-        for one in self._suggested(patterns).options if kind.dynamic else kind.options:
-            if one.kind == "Bool":
+        matched = self._suggested(patterns) if kind.dynamic else kind
+        for option in matched.options:
+            if option.kind == "Bool":
                 yield from ((n.Bool(value), {}) for value in (True, False))
-            elif one.kind == "Variant":
-                for name, decl in self._declarations.program.sums[one.name].items():
+            elif option.kind == "Variant":
+                for name, decl in self._declarations.program.sums[option.name].items():
                     refs = (*enumerate(decl.types), *decl.fields)
                     yield name, {at: self._declarations.type(ref) for at, ref in refs}
-            elif one.kind == "List":
+            elif option.kind == "List":
                 most = max(len(p.items) if isinstance(p, n.ListPattern) else 0 for p in patterns)
-                lists = [one.parts] if one.parts else [(one.element,) * k for k in range(most + 2)]
+                lists = (
+                    [option.parts]
+                    if option.parts
+                    else [(option.element,) * k for k in range(most + 2)]
+                )
                 for items in lists:
                     yield list, dict(enumerate(items))
-            elif one.kind in t.MAPS:
-                fields = self._declarations.fields(one) or {}
+            elif option.kind in t.MAPS:
+                fields = self._declarations.fields(option) or {}
                 named = (f for p in patterns if isinstance(p, n.MapPattern) for f, _ in p.fields)
                 yield dict, {name: fields.get(name, t.ANY).when_read for name in named}
-            elif one.kind != "Unit":
+            elif option.kind != "Unit":
                 yield None, {}
 
     def _suggested(self, patterns: _Row) -> Type:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -17,6 +18,7 @@ CONDITION, SHADOWED, UNRELATED, UNORDERED = "A440", "A441", "A442", "A443"
 ERROR_RESULT, INEXHAUSTIVE, ERASING_SPREAD, RECORD_TEST = "A444", "A445", "A446", "A447"
 UNTYPED_WIRE, RESETTING_PATCH, ENUM_IN_URL = "A463", "A465", "A466"
 NOT_STORED = "A492"
+COUNTED_FIELDS, UNUSABLE_ARGUMENT = "A499", "A501"
 
 
 class Mismatch(NamedTuple):
@@ -45,6 +47,24 @@ class Trap(NamedTuple):
     edits: tuple[Edit, ...] = ()
 
 
+class ComputedName(NamedTuple):
+    """An argument of `builtin` that names a field of `record`, and is not a literal.
+
+    If it `is_enforced`, it may also be a wire name, and any other name fails at run time.
+    """
+
+    builtin: str
+    record: str
+    wire_names: Mapping[str, str]  # by field
+    is_measure: bool
+    is_enforced: bool
+
+    @property
+    def accepted(self) -> Mapping[str, str]:
+        """The second name that each field has here."""
+        return self.wire_names if self.is_enforced else {name: name for name in self.wire_names}
+
+
 @dataclass(eq=False, repr=False)
 class NodeFacts:
     """The facts about nodes, by their id. When a node is typed again, the last time counts.
@@ -65,6 +85,7 @@ class NodeFacts:
     total: set[int] = field(default_factory=set)
     raising: set[int] = field(default_factory=set)  # see `ProgramTypes.raises`
     properties: dict[int, str] = field(default_factory=dict)  # see `ProgramTypes.field_access`
+    computed_names: dict[int, ComputedName] = field(default_factory=dict)
     stored_calls: set[int] = field(default_factory=set)  # of lambdas that a step has stored
     too_deep: set[int] = field(default_factory=set)  # nested too deeply to be typed
 
@@ -73,4 +94,5 @@ class NodeFacts:
         self.first_conversions.pop(id(node), None)
         self.last_conversions.pop(id(node), None)
         self.traps.pop(id(node), None)
+        self.computed_names.pop(id(node), None)
         self.total.discard(id(node))

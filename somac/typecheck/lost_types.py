@@ -30,7 +30,7 @@ from ..resolve.jobs import JobCall, job_calls
 from . import model as t
 from .body_checker import BodyChecker
 from .context import BodyContext, quoted
-from .conversions import Action
+from .conversions import COMPUTED_NAMES, Action
 from .cut_offs import CutOffs, depends_on_untyped_values, inherited, marked
 from .declarations import Declarations
 from .exact_rules import exact_type, nodes_with_rules, tuple_with_items
@@ -47,6 +47,7 @@ from .stored_reads import stored_reads
 from .written_types import Written, WrittenTypes, slot_lookup
 
 LOST_TYPE = "A467"
+UNCHECKED_NAME = "is accepted even if no field has that name"
 
 _Calling = n.Call | n.Later | n.Emit
 _Callee = tuple[Body, Sequence[n.Expr]]  # with its arguments
@@ -667,7 +668,13 @@ def _decisions(context: BodyContext, facts: NodeFacts, node: n.Node) -> set[tupl
     decided = {(effect, "") for effect in _typed_operations(context, facts, node)}
     for conversions in (facts.first_conversions, facts.conversions, facts.last_conversions):
         how = conversions.get(id(node))
-        if how is not None and how.action not in TO_TYPE:  # `CompiledUses` judges those
+        if how is not None and how.action in COMPUTED_NAMES:
+            # A lookup has no entry. Generic code mostly looks up the keys that it has listed.
+            if name := facts.computed_names.get(id(node)):
+                has_wire_names = any(field != wire for field, wire in name.wire_names.items())
+                effect = "cannot be a wire name" if has_wire_names else UNCHECKED_NAME
+                decided.add((f"`{quoted(node)}` {effect}", str(name.wire_names)))
+        elif how is not None and how.action not in TO_TYPE:  # `CompiledUses` judges those
             effect = _WITHOUT_CONVERSION.get(how.action, "is not converted")
             details = [str(how.layout)]
             if effect == _UNNAMED:  # two layouts may say the same in different forms
@@ -698,9 +705,10 @@ def _typed_operations(context: BodyContext, facts: NodeFacts, node: n.Node) -> I
         fields = named_fields(context.declarations, rows, keys, type_of)
         if node.name == "sort_by" and list(map(str, fields.values())) == ["Date"]:
             return  # a Date is never read as a number, so it has the same order without its type
-        for name, field in fields.items() if node.name in KEYED else ():
-            if _depends_on_type(node.name, field):
-                yield f'`{node.name}` treats "{name}" as untyped data instead of {field}'
+        if node.name in KEYED:
+            for name, field in fields.items():
+                if _depends_on_type(node.name, field):
+                    yield f'`{node.name}` treats "{name}" as untyped data instead of {field}'
 
 
 def _depends_on_type(builtin: str, field: Type) -> bool:

@@ -16,13 +16,14 @@ from .context import BodyContext, quoted
 from .conversions import Action
 from .declarations import RECORD_MARK
 from .entity_ids import convert_entity_id
+from .field_names import note_looked_up_name
 from .findings import FIELD, RECORD_TEST, SHADOWED
 from .model import Absence, Type
+from .record_sizes import PAIRS, SIZES, check_counted_fields, has_byte_size
 
 POSITIONAL_INDEX = "A468"
 
 _LENGTHS = ("len", "length")
-_PAIRS = (("acc", "val"), ("key", "value"), ("index", "value"), ("left", "right"))
 _SLOT_RESULTS = {"len": t.INT, "has": t.BOOL, "delete": t.BOOL, "backend": t.STRING}
 _FIELDS = {
     "List": ("len", "length", "first", "last"),
@@ -105,10 +106,14 @@ def _own_field(context: BodyContext, node: n.Field, owner: Type) -> Type | None:
     if node.name not in HIDDEN_FIELDS or not (has_field or may_have_any_field(owner)):
         return None
     if context.has.own_fields:
+        if node.name in SIZES and not has_field:
+            check_counted_fields(context, node, node.target)  # of a response
         return context.field(owner, node.name, node) if has_field else t.ANY
     gives = node.name if node.name in ("keys", "values") else "number of fields"
     message = f"`{quoted(node)}` gives the {gives} of the record, not its field '{node.name}'"
     fix = f'write `{quoted(node.target)}["{node.name}"]` for the field'
+    if node.name == "size" and not has_field:
+        fix += f", or `{quoted(node.target)}.bytes` for the size of an upload"
     context.trap(SHADOWED, node, owner, message if has_field or node.name == "size" else "", fix)
     return None
 
@@ -139,7 +144,7 @@ def listed_key(context: BodyContext, target: n.Expr, owner: Type) -> Type:
 def _lambda_argument(context: BodyContext, node: n.Method, whole: Type) -> Type:
     """Return the type of one of a lambda's parameters, given its index and their number."""
     at, count = (argument.value for argument in node.args if isinstance(argument, n.Int))
-    if whole.fields is not None and tuple(whole.fields) in _PAIRS and count == 2:
+    if whole.fields is not None and tuple(whole.fields) in PAIRS and count == 2:
         return list(whole.fields.values())[at]
     if context.has.sound_inference:
         context.present(node.target, f"{count} names")
@@ -156,7 +161,12 @@ def _map_field(context: BodyContext, node: n.Field | n.Method, owner: Type) -> T
     if node.name in ("keys", "values"):
         key = listed_key(context, node.target, owner)
         return t.list_of(key if node.name == "keys" else owner.element)
-    if node.name in (*_LENGTHS, "size"):
+    if node.name in SIZES:
+        declarations = context.declarations
+        is_file_size = node.name == "size" and has_byte_size(declarations, owner)
+        is_hidden_field = any(node.name in (declarations.fields(x) or ()) for x in owner.options)
+        if not (is_file_size or is_hidden_field):
+            check_counted_fields(context, node, node.target)
         return t.INT
     return context.field(owner, node.name, node, node.target)
 
@@ -188,6 +198,8 @@ def _method(context: BodyContext, node: n.Method, owner: Type) -> Type:
     if node.name == "get" and node.args:
         found = _index(context, node.target, node.args[0], owner)
         return found.optional(Absence.UNCHECKED) if owner.kind == "List" else found
+    if node.name == "has" and node.args:
+        note_looked_up_name(context, node.args[0], owner)
     if node.name in ("keys", "values"):
         return _map_field(context, node, owner)
     if node.name == "split" and node.args and context.has.sound_inference:
@@ -215,6 +227,7 @@ def _index(context: BodyContext, target: n.Expr, key: n.Expr, owner: Type) -> Ty
             target, f"cannot index a value of type {owner}", "use a List, a Map or a String"
         )
     _check_position(context, target, key, owner)
+    note_looked_up_name(context, key, owner)
     name = literal_string(key)
     return t.ANY if name is None or owner.dynamic else context.field(owner, name, key)
 
@@ -227,7 +240,7 @@ def _check_position(context: BodyContext, target: n.Expr, key: n.Expr, owner: Ty
         return
     names, edits = records[0], list[Edit]()
     fix = f"read a field by its name: {', '.join(names)}"
-    if isinstance(key, n.Int) and tuple(names) in _PAIRS and -2 <= key.value < 2:
+    if isinstance(key, n.Int) and tuple(names) in PAIRS and -2 <= key.value < 2:
         fix = f"write `{quoted(target)}.{names[key.value]}`"
         text, span = key.span.source.text, key.span
         if text[span.start - 1] + text[span.end] == "[]":

@@ -39,12 +39,13 @@ def mixes_types(context: BodyContext, types: Mapping[int, Type]) -> bool:
             may_mix = kind.kind not in t.SCALARS and t.has_untyped_part(kind)
             if may_mix and typed_part(context, types, node) is not kind:
                 return True
-    for node in nodes if assigned or untyped else ():
-        if type(node) is n.Name and (node.name in assigned or node.name in untyped):
-            kind = types.get(id(node), t.NEVER)
-            is_hidden = node.name in assigned and t.has_untyped_part(kind)
-            if is_hidden or t.typed_alternative(kind) is not kind:
-                return True
+    if assigned or untyped:
+        for node in nodes:
+            if type(node) is n.Name and (node.name in assigned or node.name in untyped):
+                kind = types.get(id(node), t.NEVER)
+                is_hidden = node.name in assigned and t.has_untyped_part(kind)
+                if is_hidden or t.typed_alternative(kind) is not kind:
+                    return True
     return t.typed_alternative(result) is not result
 
 

@@ -139,8 +139,9 @@ class Narrowing:
             case n.Not(operand) | n.Unary("!", operand):
                 self.assume(operand, not truth, depth + 1)
             case n.Binary("&&" | "||" as op, left, right):
-                for item in (left, right) if truth == (op == "&&") else ():
-                    self.assume(item, truth, depth + 1)
+                if truth == (op == "&&"):
+                    for item in (left, right):
+                        self.assume(item, truth, depth + 1)
             case n.Binary("==" | "!=" | "<" | "<=" | ">" | ">=" as op, left, right):
                 self._compared(left, op, right, truth)
                 self._compared(right, _MIRRORED.get(op, op), left, truth)
@@ -152,8 +153,9 @@ class Narrowing:
                 self.forget(tested)
             case _:
                 self._tested(condition, truth)
-                for argument in condition.args if isinstance(condition, n.Call) else ():
-                    self._passed_to_predicate(self.variable(argument))
+                if isinstance(condition, n.Call):
+                    for argument in condition.args:
+                        self._passed_to_predicate(self.variable(argument))
 
     def _passed_to_predicate(self, var: Var | None) -> None:
         """Trust `if exists(x)` to test a value whose type does not require a test."""

@@ -35,10 +35,9 @@ def binary(context: BodyContext, node: n.Binary) -> Type:
         return t.BOOL
     if node.op in ORDERINGS:
         return _order(context, node)
-    for side in (
-        (node.left, node.right) if node.op == "+" and not context.has.sound_inference else ()
-    ):
-        check_formatted(context, side)
+    if node.op == "+" and not context.has.sound_inference:
+        for side in (node.left, node.right):
+            check_formatted(context, side)
     operands = [context.present(side, f"`{node.op}`") for side in (node.left, node.right)]
     return arithmetic(context, node, node.op, *operands)
 
@@ -170,9 +169,10 @@ def _is_ordered(found: Type, deeply: bool) -> bool:
 def compared_enums(op: str, left: Type, right: Type) -> list[str]:
     """Return the sum types whose variants an operator orders."""
     pending, names = [left, right], []
-    for kind in pending if op in ORDERINGS else ():
-        pending += (kind.parts or [kind.element]) if kind.kind == "List" else ()
-        names += [kind.name] if kind.kind == "Variant" else []
+    if op in ORDERINGS:
+        for kind in pending:
+            pending += (kind.parts or [kind.element]) if kind.kind == "List" else ()
+            names += [kind.name] if kind.kind == "Variant" else []
     return names
 
 

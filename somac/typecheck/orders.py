@@ -6,13 +6,14 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from ..frontend import nodes as n
+from ..frontend.builtins import TEXT_SEARCH
 from ..resolve.call_syntax import literal_string
 from . import model as t
 from .declarations import Declarations
 from .model import Type
 
 AGGREGATES = ("sum_by", "avg_by", "group_by", "agg")
-KEYED = ("sort_by", "min_by", "max_by", *AGGREGATES)
+KEYED = ("sort_by", "min_by", "max_by", TEXT_SEARCH, *AGGREGATES)
 """The builtins whose keys may be lambdas."""
 DIRECTIONS = {"": False, "asc": False, "ascending": False, "desc": True, "descending": True}
 

@@ -23,6 +23,7 @@ from .generics import variables
 from .members import may_have_any_field
 from .model import Type
 from .operators import compared_enums, time_function
+from .record_sizes import has_byte_size
 from .sequential_types import SequentialTypes
 from .signatures import Signatures
 
@@ -232,6 +233,8 @@ class ProgramTypes:
             return "property"
         if any(node.name in (self.declarations.fields(one) or ()) for one in owner.options):
             return "entry"
+        if node.name == "size" and has_byte_size(self.declarations, owner):
+            return "either"  # which gives the size of a file in bytes
         return "either" if may_have_any_field(owner) else "property"
 
     def is_used_untested(self, lookup: n.Node) -> bool:
@@ -243,7 +246,9 @@ class ProgramTypes:
         if job.handler is None or callback is None or callback.handler is None:
             return
         given, params = [*self.declarations.accepted(job.handler), outcome], callback.handler.params
-        for param, found in zip(params, given, strict=True) if len(params) == len(given) else ():
+        if len(params) != len(given):
+            return
+        for param, found in zip(params, given, strict=True):
             misfit = self.declarations.misfit(found, self.declarations.type(param.type))
             if misfit is not None:
                 message = f"parameter '{param.name}' of '{callback.name}': {misfit.problem}"

@@ -31,7 +31,8 @@ def complete_items(context: BodyContext, items: n.Node, item: Type) -> None:
     records = [member for member in item.members if member.kind == "Record"]
     if len(records) == 1 and context.has.plain_records:
         is_uniform = context.declarations.misfit(item.present, records[0]) is None
-        context.convert_last(items, Action.COMPLETE, f"List<{records[0].name}>" * is_uniform)
+        list_type = f"List<{records[0].name}>" if is_uniform else ""
+        context.convert_last(items, Action.COMPLETE, list_type)
 
 
 def _may_have_fields(kind: Type) -> bool:

@@ -18,16 +18,24 @@ from .model import Type
 def stored_reads(context: BodyContext, all_facts: Iterable[NodeFacts]) -> dict[int, Trap]:
     """Return a warning for each such use in a body that has been checked, by the id of its node."""
     warnings = {}
-    for facts in all_facts if isinstance(context.body.handler, n.Workflow) else ():
-        for node in context.resolution.nodes(context.body):
-            if _reads_lambda(facts, node):
-                message = f"`{quoted(node)}` needs a lambda, which a step has replaced by a String"
-                fix = "a run stores only data: define the lambda after the step, or write a handler"
-                warnings[id(node)] = Trap(NOT_STORED, node, t.ANY, message, fix)
-            elif _reads_failure(facts, node):
-                message = f"`{quoted(node)}` needs a failure that was not stored at a step"
-                fix = "a run keeps `value` and `error`: use `?`, `status` and `reason` before it"
-                warnings[id(node)] = Trap(NOT_STORED, node, t.ANY, message, fix)
+    if isinstance(context.body.handler, n.Workflow):
+        for facts in all_facts:
+            for node in context.resolution.nodes(context.body):
+                if _reads_lambda(facts, node):
+                    message = (
+                        f"`{quoted(node)}` needs a lambda, which a step has replaced by a String"
+                    )
+                    fix = (
+                        "a run stores only data: "
+                        "define the lambda after the step, or write a handler"
+                    )
+                    warnings[id(node)] = Trap(NOT_STORED, node, t.ANY, message, fix)
+                elif _reads_failure(facts, node):
+                    message = f"`{quoted(node)}` needs a failure that was not stored at a step"
+                    fix = (
+                        "a run keeps `value` and `error`: use `?`, `status` and `reason` before it"
+                    )
+                    warnings[id(node)] = Trap(NOT_STORED, node, t.ANY, message, fix)
     return warnings
 
 

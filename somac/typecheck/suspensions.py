@@ -86,7 +86,9 @@ class Suspensions:
 
     def note_abort(self) -> None:
         """Let the `undo` blocks above run with the current types of the variables."""
-        for _, known in self._undos if self._flow.reachable else ():
+        if not self._flow.reachable:
+            return
+        for _, known in self._undos:
             for var, kind in known.items():
                 if isinstance(var, Var) and var.writes > 1 and kind is not None:
                     known[var] = t.join(kind, self._flow.get(var) or kind)

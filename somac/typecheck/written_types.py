@@ -97,17 +97,23 @@ class WrittenTypes:
 
     def collect(self, context: BodyContext, all_facts: Collection[NodeFacts]) -> None:
         """Add the writes of a body. Those of a test stand for untyped data."""
-        for node in () if context.body.is_test else context.resolution.nodes(context.body):
+        if context.body.is_test:
+            return
+        for node in context.resolution.nodes(context.body):
             if (write := _slot_write(context, node)) and id(write[0]) in self._slots:
                 slot, key, value = write
                 declared = self._declarations.type(slot.type)
                 for item in (facts.types.get(id(value), t.NEVER) for facts in all_facts):
-                    for option in _alternatives(item) if item.kind != "Never" else ():
-                        self._add(slot.type, declared._replace(item=option), key)
-            for facts in [x for x in all_facts if id(node) in x.types] if self._owners else ():
+                    if item.kind != "Never":
+                        for option in _alternatives(item):
+                            self._add(slot.type, declared._replace(item=option), key)
+            if not self._owners:
+                continue
+            for facts in [x for x in all_facts if id(node) in x.types]:
                 for ref, kind in _field_writes(context, facts, node):
-                    for option in _alternatives(kind) if id(ref) in self._owners else ():
-                        self._add(ref, option)
+                    if id(ref) in self._owners:
+                        for option in _alternatives(kind):
+                            self._add(ref, option)
 
     def _add(self, ref: n.TypeRef, kind: Type, key: n.Expr | None = None) -> None:
         declared = self._declarations.type(ref)

@@ -114,9 +114,10 @@ def fair_cycle(
     taken: set[Edge] = set()
     for constraint in fair:
         edges: dict[int, int] = {}
-        for source, target in constraint.edges if taken.isdisjoint(constraint.edges) else ():
-            if inside[source] and inside[target]:
-                edges[source] = min(target, edges.get(source, target))
+        if taken.isdisjoint(constraint.edges):
+            for source, target in constraint.edges:
+                if inside[source] and inside[target]:
+                    edges[source] = min(target, edges.get(source, target))
         if edges:
             path = graph.shortest_path(cycle[-1], edges.__contains__, inside)
             if path is None:

@@ -180,7 +180,7 @@ def _of_verdict(machine: TemporalResults, verdict: PropertyVerdict, reported: se
         location = verdict.prop.location
     is_worded = verdict.message in reported or not verdict.is_about_graph
     sentence = verdict.message if is_worded else _sentence(verdict, what)
-    scope = "if clients call" * (NEEDS in dict(verdict.remarks))
+    scope = "if clients call" if NEEDS in dict(verdict.remarks) else ""
     scope = "for the state graph" if verdict.is_about_graph else scope
     return Finding(
         status,
@@ -335,7 +335,7 @@ def _hints(report: VerifyReport) -> Iterator[str]:
             yield from (*scans, _OWN_PAGE if has_policies else _PAGE)
     elif report.costs[1:]:
         is_conditional = any(found.cost.causes for found in report.costs)
-        conditions = ", under the conditions that `--full` shows" * is_conditional
+        conditions = ", under the conditions that `--full` shows" if is_conditional else ""
         yield f"all {len(report.costs)} handlers are bounded{conditions}"
     if scopes := [found.scope for found in report.routings]:
         one, several, every = map(scopes.count, (ONE, SEVERAL, ALL))

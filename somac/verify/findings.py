@@ -10,6 +10,7 @@ from ..frontend.source import Span
 PROVED, TESTED, VIOLATED, INCONCLUSIVE = "proved", "tested", "violated", "inconclusive"
 ENFORCED = "enforced"
 """Replaces "tested" and "inconclusive" for a rule that holds because violations are rejected."""
+SHORT_SEARCHES = "searches for counterexamples were short; `--thorough` runs the long ones"
 TIMED_OUT = "a limit on CPU time cut the search short, so it may have missed violations"
 """A report with this advice depends on the machine, and is not cached."""
 

@@ -200,7 +200,10 @@ class FreeLogSystem(LogSystem):
         position = applied[at]
         known = sum(sent.node == at and sent.revision == position for sent in underway)
         new = Proposal(at, position, -known if known else position + 1, position)
-        for sent in [underway] * bool(known) + [tuple(sorted((*underway, new)))]:
+        outcomes = [tuple(sorted((*underway, new)))]
+        if known:
+            outcomes.insert(0, underway)
+        for sent in outcomes:
             after = (agreed, log, sent, made + 1, applied, started, down, behind, cut, client, ())
             found.append((("proposes", at, position), after))
 

@@ -23,14 +23,16 @@ class ModelCache:
     """Model checking results as JSON data, keyed by their inputs.
 
     `more` supplies precomputed results and is called on the first miss. `changed` is set once a
-    model has been explored.
+    model has been explored. `write` makes results outlast the process.
     """
 
     def __init__(
         self,
         results: dict[str, Any] | None = None,
         more: Callable[[], dict[str, Any]] | None = None,
+        write: Callable[[dict[str, Any]], None] | None = None,
     ) -> None:
+        self._write = write
         self.results = {} if results is None else results
         self.more = more
         self.changed = False
@@ -45,6 +47,12 @@ class ModelCache:
         """Add or replace a result. It becomes the newest, which a full cache drops last."""
         self.results.pop(key, None)
         self.results[key], self.changed = result, True
+
+    def flush(self) -> None:
+        """Write the new results now, so that an interruption does not lose them."""
+        if self.changed and self._write is not None:
+            self._write(self.own)
+            self.changed = False
 
     def recall(self, cache_key: Sequence[Any], compute: Callable[[], Any]) -> Any:
         """Return the cached result for `cache_key`, calling `compute` on a miss."""

@@ -66,8 +66,9 @@ class ProductGraph(Generic[S]):
         )
         offered: dict[Hashable, set[int]] = {}
         for number, state in enumerate(unfolded.states if offers else ()):
-            for name in offers(state) if offers else ():
-                offered.setdefault(name, set()).add(number)
+            if offers:
+                for name in offers(state):
+                    offered.setdefault(name, set()).add(number)
         self.checker = LabelledChecker(self.graph, _constraints(steps, fair, offered), labels)
 
     def holds(self, formula: Formula) -> bool:

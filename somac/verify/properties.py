@@ -267,7 +267,8 @@ class VerifyConfig:
             for name in section.table.get("final", ()):
                 self._known_state(section, "final", name, known)
             for item in section.table.get("fair", ()):
-                for text in [item] if isinstance(item, str) else item:
+                texts = [item] if isinstance(item, str) else item
+                for text in texts:
                     found = _TRANSITION.fullmatch(text)
                     if found is None:
                         location = self._locations.text(

@@ -110,7 +110,7 @@ def events(counterexample: ReplicaCounterexample) -> list[ReplicaEvent]:
         elif kind == "hears":
             new = before[2][at] ^ after[2][at]
             write = new.bit_length() - 1 if new else after[1][at]
-            found.append(ReplicaEvent(kind, at + 1, write=write))
+            found.append(ReplicaEvent("receives", at + 1, write=write))
         else:
             found.append(ReplicaEvent(kind, at + 1))
     return found

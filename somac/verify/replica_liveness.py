@@ -77,7 +77,8 @@ def check_liveness(
         texts = [text for text, _ in wanted]
         if converge:
             yield LivenessResult(CONVERGE)
-        for text in texts if converge else [CONVERGE, *texts]:
+        properties = texts if converge else [CONVERGE, *texts]
+        for text in properties:
             yield LivenessResult(
                 text, "the two-replica model of this state machine has too many states"
             )

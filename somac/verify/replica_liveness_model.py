@@ -192,7 +192,8 @@ class UnboundedMergeModel(_UnboundedModel):
         mine = now.live[position]
         known = sum(1 << k for k, write in enumerate(now.live) if write.received >> at & 1)
         ahead, new = 2 * len(now.live), 2 * len(now.live)
-        for clock in (0, ahead) if position + 1 < len(now.live) else (0,):
+        clocks = (0, ahead) if position + 1 < len(now.live) else (0,)
+        for clock in clocks:
             stamp = tick(_stamp(position, mine), clock, str(at))
             stamps = [_stamp(k, write) for k, write in enumerate(now.live)]
             rank = sum(other < stamp for other in stamps)

@@ -9,7 +9,7 @@ from ..frontend.diagnostics import Diagnostic
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.source import Span
 from ..plan.verdicts import Verdict
-from .findings import INCONCLUSIVE, PROVED, TESTED, VIOLATED, Finding
+from .findings import INCONCLUSIVE, PROVED, SHORT_SEARCHES, TESTED, VIOLATED, Finding
 from .trace_steps import TraceStep
 
 if TYPE_CHECKING:
@@ -158,7 +158,7 @@ class VerifyReport(Frozen):
     `diagnostics` concern the manifest and source locations; if they include an error, nothing was
     verified. `notes` are additional remarks on the cells, and `advice` those that the summary shows
     too. `findings` concern data: rules and failing calls. `routings` say which shards each handler
-    and timer uses, and `costs` what it reads.
+    and timer uses, and `costs` what it reads. If it `is_short`, longer searches may find more.
     """
 
     blocks: tuple[ReportBlock, ...] = ()
@@ -173,6 +173,12 @@ class VerifyReport(Frozen):
     cells: int = 0
     advice: tuple[str, ...] = ()
     compiles: bool = True
+    is_short: bool = False
+
+    @property
+    def search_note(self) -> list[str]:
+        """A note that the searches were short, if they were."""
+        return [SHORT_SEARCHES] if self.is_short else []
 
     @property
     def unguarded(self) -> list[str]:

@@ -41,7 +41,9 @@ class TerminationChecker:
     def _inconclusive_callees(self, cell: n.Cell) -> Iterator[str]:
         """Report the cell's bodies that call a possibly non-terminating body of another cell."""
         suspects = [body for body in self._bodies if self._reasons[id(body.root)]]
-        for body in self._bodies if suspects else ():
+        if not suspects:
+            return
+        for body in self._bodies:
             if body.cell is cell:
                 reached = {id(one.root) for one in self._graph.reachable([body])}
                 if found := next((one for one in suspects if id(one.root) in reached), None):

@@ -144,10 +144,12 @@ def note_lines(report: VerifyReport) -> list[str]:
         for found in report.temporal
         if found.declared
     ]
-    notes = [*report.notes, *report.advice, *report.unguarded, *declared]
+    notes = [*report.notes, *report.advice, *report.unguarded, *declared, *report.search_note]
     owners = (machine.effective.owner for machine in report.temporal if machine.effective)
-    if any(owner.program.has.full_reports for owner in owners):  # otherwise stderr is fixed too
-        notes += [ABOUT_GRAPH] * any(x.prop and x.is_about_graph for x in report.verdicts)
+    has_full_reports = any(owner.program.has.full_reports for owner in owners)
+    is_about_graph = any(verdict.prop and verdict.is_about_graph for verdict in report.verdicts)
+    if has_full_reports and is_about_graph:  # in older editions, stderr is fixed too
+        notes.append(ABOUT_GRAPH)
     return [f"note: {note}" for note in notes]
 
 

@@ -154,7 +154,8 @@ def _records(param: n.Param, handler: n.Handler) -> Iterator[dict[str, object]]:
     """Yield maps with the fields that the handler reads from `param`."""
     keys = [key for node in walk(handler.body) if (key := _key(node)) is not None]
     names = [k for target, k in keys if isinstance(target, n.Name) and target.name == param.name]
-    for value in (1, "x", 1.0, True) if names else (1,):
+    values = (1, "x", 1.0, True) if names else (1,)
+    for value in values:
         yield dict.fromkeys(names, value)
 
 

@@ -8,7 +8,8 @@ digest of `close()` is followed by one of its condition. `f(n)` and `log(n)` are
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
 from hashlib import sha256
 from itertools import takewhile
 
@@ -31,6 +32,18 @@ def digest(*parts: object) -> str:
     return sha256(ascii(parts).encode()).hexdigest()[:8]
 
 
+def without_defaults(call: n.Call, params: Sequence[n.Param]) -> n.Call:
+    """Return a call without the last arguments that are what their parameters get anyway."""
+    args = [*call.args]
+    while 0 < len(args) <= len(params):
+        param = params[len(args) - 1]
+        is_default = param.may_be_missing and args[-1] == (param.default or n.Unit())
+        if not is_default:
+            break
+        args.pop()
+    return replace(call, args=tuple(args))
+
+
 class Fingerprints:
     """The digests for one workflow. `stored_callee` returns "" for the name of a builtin."""
 
@@ -39,6 +52,7 @@ class Fingerprints:
         self._body = with_explicit_ends(flow)
         self._undos = [node.body for node in walk(self._body) if isinstance(node, n.Undo)]
         placed = [x for block in (self._body, *self._undos) for x in self._statements(block, ())]
+        self._placed = [statement for statement, _ in placed]
         self._branches = {statement.span: branches for statement, branches in placed}
         self._effects = {x.span: self._effect(x) for x, _ in placed if self._may_have_effect(x)}
 
@@ -55,9 +69,10 @@ class Fingerprints:
             yield n.Ensure(node.condition, span=node.condition.span), around
         elif (test := _test_of(node)) and any(map(self._acts, walk(test))):
             yield test, around
-        for label, part in _parts(node) if _is_compound(node) else ():
-            branches = (*around, (part.span, digest(label))) if label else around
-            yield from self._statements(part, branches)
+        if _is_compound(node):
+            for label, part in _parts(node):
+                branches = (*around, (part.span, digest(label))) if label else around
+                yield from self._statements(part, branches)
 
     def _may_have_effect(self, statement: n.Node) -> bool:
         if isinstance(statement, n.Step):
@@ -143,6 +158,21 @@ class Fingerprints:
         passed = dict(zip((x.name for x in params), getattr(step.value, "args", ()), strict=False))
         passed[""] = step.items or n.Unit()
         return digest(sorted((name, expr_text(rewrite(x, by_role))) for name, x in passed.items()))
+
+    def equivalents(
+        self, params_of: Callable[[str], Sequence[n.Param]]
+    ) -> tuple[tuple[str, str], ...]:
+        """Pair the digests of the calls that pass defaults with those that they have without."""
+        pairs = {}
+        for statement in self._placed:
+            call = getattr(statement, "value", None)
+            if isinstance(statement, n.Let | n.ExprStmt | n.Step) and isinstance(call, n.Call):
+                params = params_of(call.name)
+                short = replace(statement, value=without_defaults(call, params))
+                pairs[self._effect(statement)] = self._effect(short)
+                if isinstance(statement, n.Step) and isinstance(short, n.Step):
+                    pairs[self.arguments(statement, params)] = self.arguments(short, params)
+        return tuple(sorted(pair for pair in pairs.items() if pair[0] != pair[1]))
 
     def conditions(self, step: Point) -> tuple[str, ...]:
         """Return what leads into the branches and loops around a step."""

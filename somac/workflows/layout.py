@@ -209,6 +209,18 @@ class Layout:
         body = self.resolution.handler(self.cell, name)
         return (body.cell, body.handler) if body and body.handler else None
 
+    def params_of(self, name: str) -> tuple[n.Param, ...]:
+        """Return the parameters of a handler, or none for the name of a builtin."""
+        callee = self.handler(name)
+        return callee[1].params if callee else ()
+
+    @property
+    def accepts_edit(self) -> bool:
+        """Whether its `accepts` names the calls and `undo` blocks as they are."""
+        accepts = self.properties.get("accepts")
+        named = getattr(accepts.args[0], "value", "") if accepts else ""
+        return named == w.digest_of_calls(step.spec for step in self.steps.values())
+
     def _stored_callee(self, name: str) -> str:
         callee = self.handler(name)
         return _queue(*callee) if callee else ""

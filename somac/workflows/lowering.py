@@ -77,6 +77,8 @@ class WorkflowLowering:
             keep=getattr(keep.args[0], "milliseconds", 0) if keep else 0,
             secret=self._secret,
             encrypts=self._encrypts,
+            accepts_edit=layout.accepts_edit,
+            equivalents=layout.fingerprints.equivalents(layout.params_of),
         )
         names = (*self._code.handlers, *(slot.name for slot in self._memory.slots))
         return LoweredWorkflow(

@@ -26,7 +26,8 @@ _SILENT_DELETIONS = ("ttl", "evict", "cascade")
 def may_lose_rows(program: Program, cell: n.Cell, name: str) -> bool:
     """Return whether the program can delete a row of a slot of the cell."""
     slot = slots_of(cell).get(name)
-    words = (getattr(x, "name", getattr(x, "value", "")) for x in (walk(slot) if slot else ()))
+    nodes = walk(slot) if slot else ()
+    words = (getattr(node, "name", getattr(node, "value", "")) for node in nodes)
     return any(word in _SILENT_DELETIONS for word in words) or any(
         node.target == n.Name(name) and canonical_name(node.name) == "delete"
         for other in program.cells

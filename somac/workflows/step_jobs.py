@@ -28,6 +28,7 @@ from ..frontend.program import handlers_of
 from . import syntax as s
 from .control_flow import leaves
 from .errors import MISPLACED, InvalidWorkflow
+from .fingerprints import without_defaults
 from .layout import Layout, StepLayout
 from .outline import Variables
 from .syntax import Lines
@@ -133,10 +134,19 @@ class StepJobs:
     def _job(self, role: str, params: Variables, body: Lines, *annotations: str) -> None:
         is_callback = role in ("done", "failed") and self.step.is_outside
         was = None if is_callback else self._layout.was(self.step.roles[role], self._node)
-        head = Header(None, (*annotations, *self._layout.rights), was)
+        head = Header(None, (*annotations, *self._layout.rights), was, self._defaults())
         self._code.define(self._jobs[role], params, head, body, self._point.span)
 
     # --- calls ---
+
+    def _defaults(self) -> dict[str, n.Expr]:
+        """Return the defaults for the arguments that the jobs of an earlier version may lack."""
+        call = self._node.value
+        if self.step.callee is None or not isinstance(call, n.Call):
+            return {}
+        params = self.step.callee[1].params
+        first = 0 if self._layout.accepts_edit else len(without_defaults(call, params).args)
+        return {f"_{x.name}_": x.default for x in params[first : len(call.args)] if x.default}
 
     def _call(self, callee: n.Handler) -> None:
         node = self._node

@@ -68,8 +68,11 @@ class StoredVariables:
         self._assignments = [node for node in nodes if isinstance(node, n.Assign)]
         for node in nodes:
             self._note_failure_read(node)
-            for name in () if isinstance(node, n.Assign | n.Lambda) else bound_names(node):
-                self._declare(Variable(name, node, *self._initial(node), self._scopes.var(node)))
+            if not isinstance(node, n.Assign | n.Lambda):
+                for name in bound_names(node):
+                    self._declare(
+                        Variable(name, node, *self._initial(node), self._scopes.var(node))
+                    )
         self._at = {x.span: types.facts.variables.get(id(x), {}) for x in nodes if _suspends(x)}
 
     def declared_by(self, node: n.Node, name: str) -> Variable:

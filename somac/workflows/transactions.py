@@ -20,7 +20,7 @@ of the `RUN_OPERATIONS`, which the runtime performs.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from itertools import dropwhile
 from typing import NamedTuple
@@ -57,6 +57,7 @@ class Header(NamedTuple):
     returns: n.TypeRef | None = None
     annotations: tuple[str, ...] = ()
     was: n.Was | None = None
+    defaults: Mapping[str, n.Expr] = {}
 
 
 RETURNS_BOOL = Header(s.BOOL)
@@ -88,7 +89,7 @@ class Transactions:
     def define(self, name: str, params: Variables, head: Header, body: Lines, span: Span) -> None:
         """Add a handler that takes a run's id and `params`."""
         typed = ((self._id, self._layout.id_type), *params.items())
-        listed = tuple(n.Param(param, kind) for param, kind in typed)
+        listed = tuple(n.Param(param, kind, head.defaults.get(param)) for param, kind in typed)
         handler = n.Handler(
             name, listed, head.annotations, s.block(body), head.returns, was=head.was
         )

@@ -18,7 +18,7 @@ from .layout import Layout
 Problems = Iterator[tuple[str, n.Node, str]]
 """Messages, each with its node and a fix."""
 
-_PROPERTIES = ("bypass_policies", "rows", "public", "encrypted", "keep", "adopts")
+_PROPERTIES = ("bypass_policies", "rows", "public", "encrypted", "keep", "adopts", "accepts")
 _TIME_LIMITS = ("timeout", "in", "at")
 
 
@@ -91,6 +91,8 @@ def _header(program: Program, cell: n.Cell, flow: n.Workflow) -> Problems:
             yield f"a workflow has no property '{prop.name}'", prop, fix
         if prop.name == "keep" and [*map(type, prop.args)] != [n.Duration]:
             yield "`keep` takes a duration", prop, "write `keep(30d)`"
+        if prop.name == "accepts" and [*map(type, prop.args)] != [n.Str]:
+            yield "`accepts` takes a digest in quotes", prop, "copy it from `soma migrate --check`"
     for entry in (x for scale in sections(cell, n.Scale) for x in scale.entries):
         if entry.key == "consistency" and entry.value != "strong":
             message = f"with `consistency: {entry.value}`, two nodes could both continue a run"

@@ -15,7 +15,7 @@ from .handover import STOPPING, is_stopping, mark, on_sigterm, unmark
 
 if TYPE_CHECKING:
     from ..core.executor.app import App
-    from ..core.http.application import Site
+    from ..core.operations.site import Site
     from ..core.txn.program import ProgramSpec
     from ..embedded import EmbeddedApp
     from .messages import Receive, Scope, Send
@@ -28,7 +28,7 @@ class AsgiApp:
 
     Environment variables replace a node's command-line options. `SOMA_DATA` names the data
     directory (default `.soma_data`), `SOMA_DATABASE_URL` a PostgreSQL database, and
-    `SOMA_DASHBOARD_EVERYWHERE=1` exposes the dashboard to other machines.
+    `SOMA_DASHBOARD_EVERYWHERE=1` and `SOMA_DASHBOARD_BEHIND_PROXY=1` act as a node's options do.
     """
 
     def __init__(self, spec: ProgramSpec) -> None:

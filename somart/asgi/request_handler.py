@@ -32,8 +32,8 @@ from .messages import (
 from .stream_relay import StreamRelay
 
 if TYPE_CHECKING:
-    from ..core.http.application import Site
     from ..core.node.event_loop_thread import LoopPortal
+    from ..core.operations.site import Site
 
 
 class AsgiExchange:

@@ -7,15 +7,16 @@ from typing import TYPE_CHECKING
 
 from ..core.backends.sqlite.engine import StandaloneEngine
 from ..core.errors import SomaError
-from ..core.http.access_log import ServerLog
-from ..core.http.application import NodeStatusSource, Site, SiteOptions
+from ..core.http.application import NodeStatusSource, SiteOptions
 from ..core.http.auth.credentials import Credentials, credentials_of
 from ..core.http.auth.secrets import MissingSecret
 from ..core.http.idempotency import IdempotencyStore
-from ..core.http.log_format import WARNING
 from ..core.node.lifespan import LOG, log_line
 from ..core.node.options import DEFAULT_HOST, PEER_VARIABLE, limits_of, peer_address_of
 from ..core.node.single_node import NodeAddresses, StandaloneStatus
+from ..core.operations.access_log import ServerLog
+from ..core.operations.log_format import WARNING
+from ..core.operations.site import Site, dashboard_warning
 from ..core.txn.program import served_cell
 
 if TYPE_CHECKING:
@@ -28,6 +29,9 @@ class _HostLog(ServerLog):
     """A server log that writes failures to the host application's logging."""
 
     def line(self, text: str) -> None:
+        LOG.error("%s", text)
+
+    def error(self, text: str) -> None:
         LOG.error("%s", text)
 
 
@@ -62,6 +66,7 @@ class SiteBuilder:
             static_root=spec.folder and spec.folder / "static",
             cors=spec.manifest.cors,
             page_everywhere=self._environment.get("SOMA_DASHBOARD_EVERYWHERE") == "1",
+            page_behind_proxy=self._environment.get("SOMA_DASHBOARD_BEHIND_PROXY") == "1",
             limits=limits_of(spec.manifest.serve),
             credentials=await self._credentials(),
         )
@@ -77,6 +82,8 @@ class SiteBuilder:
             await self._storage.link_peers(site, address)
         for warning in spec.exposure.warnings:
             site.log.record(WARNING, warning)
+        if warning_text := dashboard_warning(app, options):
+            site.log.record(WARNING, f"{warning_text} (SOMA_DASHBOARD_BEHIND_PROXY=1)")
         site.open()
         return site
 

@@ -12,8 +12,8 @@ from .messages import Receive, Scope, Send, client_address, header, is_local, re
 from .stream_relay import StreamRelay
 
 if TYPE_CHECKING:
-    from ..core.http.application import Site
     from ..core.node.event_loop_thread import LoopPortal
+    from ..core.operations.site import Site
 
 GOING_AWAY = 1001
 UNSUPPORTED_DATA = 1003

@@ -252,8 +252,9 @@ class _TestRunner:
                 self._report(label)
             for line in scenario.remarks(bool(self._failure)):
                 self._detail(line)
-            for line in dict.fromkeys(denials) if self._failure else ():
-                self._detail(line)
+            if self._failure:
+                for line in dict.fromkeys(denials):
+                    self._detail(line)
 
     def _detail_calls(self, error: BaseException) -> None:
         """Show where in the program `error` arose, and the calls between there and the test."""

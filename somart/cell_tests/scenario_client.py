@@ -12,8 +12,7 @@ from typing import TYPE_CHECKING
 import httpx
 
 from ..core.errors import type_error
-from ..core.http.access_log import ServerLog
-from ..core.http.application import Site, SiteOptions
+from ..core.http.application import SiteOptions
 from ..core.http.auth.credentials import Credentials
 from ..core.http.auth.sessions import SessionSigner
 from ..core.http.auth.webhook_signatures import WebhookVerifier
@@ -24,6 +23,8 @@ from ..core.http.response_builder import rejection_reply
 from ..core.http.routing import StaticFile
 from ..core.http.streamed_body import StreamedResponse
 from ..core.node.options import limits_of
+from ..core.operations.access_log import ServerLog
+from ..core.operations.site import Site
 from ..core.txn.program import ProgramSpec, served_cell
 from ..core.txn.sessions import lifetimes_of
 from ..core.validation.claims import wire_claims

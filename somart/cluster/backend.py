@@ -10,19 +10,21 @@ import trio
 
 from ..core.backends.sqlite.file_rewrite import rewrite_if_small
 from ..core.errors import SomaError
-from ..core.http.application import JOIN_SECONDS, NodeStatusSource, Site
+from ..core.http.application import JOIN_SECONDS, NodeStatusSource
 from ..core.http.auth.credentials import Credentials, credentials_of
 from ..core.http.auth.session_keys import SessionKeyRing
 from ..core.http.idempotency import IdempotencyStore
-from ..core.http.log_format import split_level
 from ..core.node.backend_interface import StartupError
 from ..core.node.purge import Replication, run_purge
+from ..core.operations.log_format import split_level
+from ..core.operations.site import Site
 from ..core.protocols.wire.messages import PURGE_STEPS, Command, Done, Status
+from ..core.txn.sessions import starts_sessions
 from ..standalone.backend import load_data
 from ..standalone.backup import BackupError
 from ..standalone.bus_host import BusHost, BusMember, OperatorServices
 from .bootstrap import ClusterNode
-from .join_checks import BootError, has_peers, validate_program, with_seeds_to_ask
+from .join_checks import BootError, has_peers, resolve_seeds, validate_program
 from .log_purge import await_replication, purge_before_stop, purge_logs
 from .member_deploy import MemberDeploy
 from .member_links import MemberLinks
@@ -46,15 +48,22 @@ if TYPE_CHECKING:
 _CLUSTER = "cluster: "
 """Prefix of log lines about the cluster."""
 
+_UNSHARED_SESSIONS = (
+    "warning: this node's sessions are not valid on the other nodes on etcd, unless those start "
+    'with --join: set [auth] secret = "env:NAME" in soma.toml'
+)
+
 
 class ClusterBackend:
     """See `NodeBackend`. Raises StartupError if the node cannot be a member."""
 
     def __init__(self, context: NodeContext) -> None:
         self._context = context
-        self._spec, self._options, self._log = context.spec, context.options, context.log
+        self._spec = context.spec
+        self._options = context.options
+        self._log = context.log
         self._host = BusHost(context)
-        self._begins_anew = False
+        self._restarts_after_recovery = False
         self._running = trio.CancelScope()
         self._app: App | None = None
         self._has_peers: bool
@@ -65,19 +74,21 @@ class ClusterBackend:
             raise StartupError(f"cannot use '{self._options.data}': {error}") from error
         member.warnings = self._own_data.warnings
         self._links: MemberLinks
-        self.store, self._local = member.engine, member.engine.local
+        self.store = member.engine
+        self._local = member.engine.local
         self.name = self._log.node = member.id
         self._local.notify = self._log.line
         upgrading = member.engine.log.has_unscoped_members
         self.idempotency = IdempotencyStore(self._spec, self.store, upgrading)
 
     def _create_member(self) -> ClusterNode:
+        """Check and prepare the data directory, and create the node. Raises StartupError."""
         try:
             if self._options.cluster.join:
                 validate_program(self._spec, self._options)
             restore_recovery_backup(self._options.data, self._log.line)
             self._has_peers = has_peers(self._spec, self._options)
-            cluster = with_seeds_to_ask(self._spec, self._options)
+            cluster = resolve_seeds(self._spec, self._options)
             self._options = replace(self._options, cluster=cluster)
             stop = self._context.stopper.request
             return ClusterNode(self._spec, self._options, self._on_cluster_event, stop)
@@ -96,14 +107,18 @@ class ClusterBackend:
         return str(self._local.database_path or self._options.data / "soma.db")
 
     async def prepare(self, app: App) -> str:
-        self._app, member, host = app, self._member, self._host
+        """Listen on the bus and connect it to the node. See `NodeBackend.prepare`."""
+        self._app = app
+        member, host = self._member, self._host
         line = await host.listen(is_member=True, has_peers=self._has_peers)
         member.attach(host.addresses, app.events)
         backup = partial(member_backup, self._spec, member)
         hello = member.hello(host.addresses)
         assert member.driver is not None
         guard = self._own_data.guard(hello)
-        self._links = MemberLinks(member.driver, member.engine.log, guard.objection, self._log.line)
+        self._links = MemberLinks(
+            member.driver, member.engine.log, guard.rejection_reason, self._log.line
+        )
         host.open(
             app,
             OperatorServices(member.status, partial(self._run_command, app), backup),
@@ -114,22 +129,38 @@ class ClusterBackend:
         return line
 
     async def credentials(self) -> Credentials:
+        """Return the credentials. A secret that this node generated is shared with its peers."""
         data, secret = self._options.data, self._options.cluster.secret
         credentials = credentials_of(self._spec, data, secret, log=self._log.line)
         if own := credentials.own_secret:
             ring = SessionKeyRing(own, data, credentials.sessions, self._member.clock.wall)
             self._links.session_keys = ring
+            if self._is_alone_on_etcd() and starts_sessions(self._spec):
+                self._log.line(_UNSHARED_SESSIONS)
         return credentials
+
+    def _is_alone_on_etcd(self) -> bool:
+        """Return whether this node may share data with others that it has no bus link to."""
+        cluster, core = self._options.cluster, self._member.core
+        assert core is not None
+        has_members = cluster.join or cluster.own_seed or len(core.membership.ring.ids) > 1
+        return self._options.etcd is not None and not has_members
 
     def status_source(self) -> NodeStatusSource:
         return self._member
 
     async def start(self, site: Site, nursery: trio.Nursery) -> bool:
-        member, stopper, cluster = self._member, self._context.stopper, self._options.cluster
+        """Load the data, start the node and wait until it is ready.
+
+        Returns False if it is told to stop before it can serve. Raises StartupError.
+        """
+        member = self._member
+        stopper = self._context.stopper
+        cluster = self._options.cluster
         query_member = partial(fetch_peer_errors, self._host.protection, cluster.config)
         site.dashboard.neighbors.query_peer = query_member
         peers = MemberDeploy(site.app, member, query_member)
-        nursery.start_soon(peers.leave_timers_to_others, self._running)
+        nursery.start_soon(peers.yield_leadership_while_unready, self._running)
         await load_data(self._local)
         if failure := self._local.health_problem():  # it could not apply the writes of its peers
             raise StartupError(f"this node cannot be a member of its cluster: {failure}")
@@ -161,19 +192,21 @@ class ClusterBackend:
         the meantime.
         """
         cluster, stopper = self._options.cluster, self._context.stopper
-        returning = self._member.returning
-        if self._begins_anew and stopper.withdraw():
+        rejoin = self._member.rejoin
+        # `withdraw` cancels the node's own stop request, and fails if another request is pending.
+        if self._restarts_after_recovery and stopper.withdraw():
             cluster = replace(cluster, join=(), other_seeds=())
         elif self._member.stops_to_found and stopper.withdraw():
             if self._member.cluster_identity.newcomer:  # else a seed has admitted it meanwhile
                 cluster = replace(cluster, join=(), other_seeds=())
-        elif not returning.begun or not stopper.withdraw():
+        elif not rejoin.is_rejoining or not stopper.withdraw():
             return None
-        elif returning.address:
-            cluster = replace(cluster, join=(returning.address,), local_data="merge")
+        elif rejoin.address:
+            cluster = replace(cluster, join=(rejoin.address,), local_data="merge")
         return replace(self._options, port=self._context.http_port, cluster=cluster)
 
     async def _run_command(self, app: App, command: Command) -> Done | Status:
+        """Execute an operator's command that has arrived over the bus."""
         member = self._member
         if command.name in PURGE_STEPS:
             steps = Replication(partial(await_replication, member), partial(purge_logs, member))
@@ -183,7 +216,10 @@ class ClusterBackend:
         return await member.command(command)
 
     async def _recover(self, lost: str) -> Done:
-        """Restart without a quorum at an operator's request. See `quorum_loss_recovery.py`."""
+        """Restart without a quorum at an operator's request. See `quorum_loss_recovery.py`.
+
+        `lost` lists the permanently lost members, separated by commas.
+        """
         member = self._member
         problem = recovery_rejection_reason(member.status(), filter(None, lost.split(",")))
         if problem:
@@ -194,7 +230,7 @@ class ClusterBackend:
         except (SomaError, OSError) as error:
             return Done(f"nothing was changed: {error}; retry, or restart the node", True)
         self._log.line(f"warning: cluster: recovering without {lost}, which are permanently lost")
-        self._begins_anew = True
+        self._restarts_after_recovery = True
         member.stop()
         return Done(
             f"'{member.id}' is restarting the cluster without {lost}; see /__soma/ready and its log"

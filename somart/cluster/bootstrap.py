@@ -33,6 +33,7 @@ from .membership.cluster_id import ClusterIdentity
 from .membership.duplicate_ids import is_duplicate_id
 from .membership.member_table import JOINING, REMOVED, Change, Superseded
 from .membership.seed_survey import survey_status, undecided_seeds
+from .missing_voters import describe_missing, missing_majority, recovery_advice, recovery_command
 from .node_assembly import NodeComponents, NodeSettings, voter_count
 from .replication.core import ClusterCore
 from .replication.status import raft_status, status_of
@@ -55,34 +56,34 @@ ELECTION_SECONDS = 1.0
 otherwise drop all nodes at once whenever the leader is replaced.
 """
 
-SCRUB_PAUSE = 19
+SCRUB_SLEEP_RATIO = 19
 """The ratio of sleep to work during a scrub, which limits it to 5% of the event loop."""
 SCRUB_INTERVAL_SECONDS = 24 * 60 * 60
 
 _DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
 
 
-def node_id(data: Path, given: str | None, clock: Clock) -> str:
+def node_id(data: Path, requested: str | None, clock: Clock) -> str:
     """Return the node id stored in the data directory, creating it on first use.
 
-    Generated ids sort by creation time, so that the founder leads. Raises BootError if `given`
+    Generated ids sort by creation time, so that the founder leads. Raises BootError if `requested`
     differs from the stored id.
     """
     file = data / ID_FILE
     try:
-        known = file.read_text(encoding="utf-8").strip()
+        stored = file.read_text(encoding="utf-8").strip()
     except FileNotFoundError:
-        known = ""
+        stored = ""
     except (OSError, UnicodeDecodeError) as error:
         raise BootError(f"cannot read '{file}': {error}") from error
-    if known and given is not None and given != known:
+    if stored and requested is not None and requested != stored:
         raise BootError(
-            f"data directory '{data}' belongs to node '{known}', not '{given}': omit --node-id, "
-            "or choose another directory with --data"
+            f"data directory '{data}' belongs to node '{stored}', not '{requested}': "
+            "omit --node-id, or choose another directory with --data"
         )
-    if known:
-        return known
-    name = given or f"n{_base36(clock.wall())}-{secrets.token_hex(2)}"
+    if stored:
+        return stored
+    name = requested or f"n{_base36(clock.wall())}-{secrets.token_hex(2)}"
     try:
         make_folder(data)
         write_atomic(file, f"{name}\n".encode())
@@ -126,15 +127,15 @@ class ClusterNode:
             spec,
             self.id,
             options.data,
-            shell=self,
+            host=self,
             clock=self.clock,
             disk=self._disk,
             config=options.cluster.config,
             coordinator=self._etcd,
             cache=options.cache,
         )
-        self.returning = FounderRejoin(self.id, self.engine.order.tables, self.clock, log, stop)
-        self._parts: NodeComponents | None = None
+        self.rejoin = FounderRejoin(self.id, self.engine.sequencer.tables, self.clock, log, stop)
+        self._components: NodeComponents | None = None
         self.driver: NodeDriver | None = None
         self.core: ClusterCore | None = None
         self.stop = stop
@@ -144,9 +145,10 @@ class ClusterNode:
         """Returns the warnings for the status."""
         self._bus: Bus | None = None
         self._writable_at = -math.inf
-        self._leaving: Decommission | None = None
-        self._announcer = ClusterEventLogger(self.id, self._cluster_view, self._log)
-        self._kicked = trio.Event()
+        """When strong memory was last seen to be writable, by `time.monotonic`."""
+        self._decommission: Decommission | None = None
+        self._event_logger = ClusterEventLogger(self.id, self._cluster_view, self._log)
+        self._wakeup_event = trio.Event()
         self._running = trio.CancelScope()
 
     def _create_coordinator(self, spec: ProgramSpec) -> Coordinator | None:
@@ -163,7 +165,7 @@ class ClusterNode:
     def attach(self, addresses: NodeAddresses, hub: EventHub) -> None:
         """Assemble and start the node. `hub` carries the program's events. Raises SomaError."""
         cluster = self._options.cluster
-        setting = NodeSettings(
+        settings = NodeSettings(
             addresses,
             cluster.join,
             cluster.config,
@@ -171,11 +173,13 @@ class ClusterNode:
             self.rng,
             may_found=bool(cluster.other_seeds),
         )
-        self._parts = parts = NodeComponents(self._spec, self.engine, hub, setting, self)
-        self.core, self.driver = parts.core, parts.driver
+        components = NodeComponents(self._spec, self.engine, hub, settings, self)
+        self._components = components
+        self.core = components.core
+        self.driver = components.driver
         if self._etcd is not None:
-            self._etcd.announce(addresses.bus, addresses.http, self._announcer.log_cluster_view)
-        parts.start()
+            self._etcd.announce(addresses.bus, addresses.http, self._event_logger.log_cluster_view)
+        components.start()
 
     @property
     def cluster_identity(self) -> ClusterIdentity:
@@ -191,7 +195,7 @@ class ClusterNode:
         if self._etcd is not None:
             return self._etcd.view()
         if membership.me.ring == JOINING and len(membership.live()) == 1:
-            return None
+            return None  # not admitted yet
         if service is None:
             return len(membership.live()), membership.lowest_live()
         leader = service.raft.leader
@@ -201,7 +205,7 @@ class ClusterNode:
 
     def wake(self) -> None:
         """Make the bus collect pending outputs on the next event loop iteration."""
-        self._kicked.set()
+        self._wakeup_event.set()
 
     def send_immediately(self, messages: list[tuple[str, ServiceMessage]]) -> None:
         """Send consensus messages without waiting for the next pump."""
@@ -210,23 +214,23 @@ class ClusterNode:
 
     def divergence_reason(self) -> str:
         """Return why the local strong memory differs from that of this node's former cluster."""
-        return self.returning.unready()
+        return self.rejoin.unready()
 
     def on_leader_change(self, leader: str) -> None:
         """Log the new leader."""
-        self._announcer.log_cluster_view()
+        self._event_logger.log_cluster_view()
 
     def changed(self, change: Change) -> None:
         """Log a membership change, and stop if another process has taken over this node's id."""
-        self._announcer.changed(change)
+        self._event_logger.changed(change)
         if isinstance(change, Superseded):
             self.stop()
 
-    def missed(self, peer: Hello) -> str:
-        """See `FounderRejoin.missed`."""
-        return self.returning.missed(peer)
+    def on_lost_member_claim(self, peer: Hello) -> str:
+        """See `FounderRejoin.on_lost_member_claim`."""
+        return self.rejoin.on_lost_member_claim(peer)
 
-    def is_called_on(self) -> bool:
+    def has_pending_handshake(self) -> bool:
         """Return whether a handshake is in progress."""
         return self._bus is not None and self._bus.pending > 0
 
@@ -236,12 +240,12 @@ class ClusterNode:
         """Use `bus` as the transport for the node's messages."""
         assert self.driver is not None
         self._bus = bus
-        self._leaving = Decommission(self.driver, bus.pump, self._log)
+        self._decommission = Decommission(self.driver, bus.pump, self._log)
         self.wake()
 
     async def run(self) -> None:
         """Run the node's background tasks until `leave` is called."""
-        self._announcer.begin()
+        self._event_logger.begin()
         with self._running:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._pump)
@@ -259,20 +263,22 @@ class ClusterNode:
     async def _pump(self) -> None:
         """Pump the bus one iteration after a wake-up, so concurrent proposals share an entry."""
         while True:
-            await self._kicked.wait()
-            self._kicked = trio.Event()
+            await self._wakeup_event.wait()
+            self._wakeup_event = trio.Event()
             if self._bus is not None:
                 self._bus.pump()
 
     async def _watch_consensus(self) -> None:
+        """Record when strong memory was last writable, so that readiness outlasts an election."""
         while True:
             await trio.sleep(ELECTION_SECONDS / 4)
             if self.engine.log.service is not None and not self._consensus_problem():
                 self._writable_at = time.monotonic()
 
     async def _survey_seeds(self) -> None:
+        """Stop the node, to restart as a founder, once every seed reports having no cluster."""
         assert self._bus is not None
-        while self._asks_seeds:
+        while self._is_surveying_seeds:
             if not undecided_seeds(self._options.cluster.other_seeds, self._bus.dial_failures):
                 self._log(f"cluster: {self._survey_status()}")
                 self.stops_to_found = True
@@ -281,7 +287,8 @@ class ClusterNode:
             await trio.sleep(READY_POLL_SECONDS)
 
     @property
-    def _asks_seeds(self) -> bool:
+    def _is_surveying_seeds(self) -> bool:
+        """Whether this is a first seed without data that no cluster has admitted yet."""
         return bool(self._options.cluster.other_seeds) and self.cluster_identity.newcomer
 
     def _survey_status(self) -> str:
@@ -295,13 +302,14 @@ class ClusterNode:
         while True:
             began = trio.current_time()
             for _ in self.engine.local.scrub():
-                await trio.sleep(min(SCRUB_PAUSE * (trio.current_time() - began), 1.0))
+                await trio.sleep(min(SCRUB_SLEEP_RATIO * (trio.current_time() - began), 1.0))
                 began = trio.current_time()
             await trio.sleep(SCRUB_INTERVAL_SECONDS)
 
     async def _confirm_redundancy(self) -> None:
-        assert self._parts is not None
-        redundancy = self._parts.redundancy
+        """Advance the redundancy gate, while this node can serve, until the gate opens."""
+        assert self._components is not None
+        redundancy = self._components.redundancy
         while redundancy.waits_for:
             if self._has_dialled_all() and not self._unable_to_serve():
                 redundancy.step()
@@ -311,21 +319,26 @@ class ClusterNode:
         self._log(f"error: cluster: {error}")
 
     async def _log_while_unready(self) -> None:
-        readiness, stamps = ReadinessLogger(), ClockSkewLogger()
+        """Check once a second for lasting unreadiness and clock skew, and log them."""
+        readiness = ReadinessLogger()
+        clock_skew = ClockSkewLogger()
         while True:
             await trio.sleep(1)
             if self.core is None or self.core.membership.leaving:
                 continue
             now = self.clock.monotonic()
-            ahead = self.engine.shared.replica.rejected_for_ms()
-            for line in (readiness.look(self.unready(), now), stamps.look(ahead, now)):
+            rejected_for_ms = self.engine.shared.replica.rejected_for_ms()
+            for line in (
+                readiness.line_to_log(self.unready(), now),
+                clock_skew.line_to_log(rejected_for_ms, now),
+            ):
                 if line:
                     self._log(printable(line))
 
     async def leave(self) -> None:
         """Announce the shutdown and give peers time to receive the announcement."""
-        if self._leaving is not None:
-            await self._leaving.announce_shutdown()
+        if self._decommission is not None:
+            await self._decommission.announce_shutdown()
         self._running.cancel()
 
     def hello(self, addresses: NodeAddresses) -> Hello:
@@ -344,40 +357,40 @@ class ClusterNode:
 
     def gate(self) -> TimerLeadership:
         """Return the component that decides which node runs timers. Requires `attach`."""
-        assert self._parts is not None
-        return self._parts.gate()
+        assert self._components is not None
+        return self._components.gate()
 
     def job_ownership(self) -> ClusterJobOwnership:
         """Return the component that decides which jobs this node runs. Requires `attach`."""
-        assert self._parts is not None
-        return self._parts.job_ownership()
+        assert self._components is not None
+        return self._components.job_ownership()
 
     def is_redacted(self, table: str) -> bool:
         """Return whether `bus tail` must hide the values of `table`."""
-        found = self.engine.shared.replicated(table)
-        return found is not None and found[0].rules.encrypted
+        replicated = self.engine.shared.replicated(table)
+        return replicated is not None and replicated[0].rules.encrypted
 
     def missing_data(self) -> str:
         """Return why this node lacks some of its share of the data, or "" if it has all of it."""
         assert self.driver is not None
-        return self.returning.unready() or self.outside() or self.driver.missing_data()
+        return self.rejoin.unready() or self.outside() or self.driver.missing_data()
 
     # --- operator commands ------------------------------------------------------------------------
 
-    async def command(self, wanted: Command) -> Done:
+    async def command(self, command: Command) -> Done:
         """Execute a `soma cluster` command and respond when it has finished."""
         assert self.core is not None
-        assert self._leaving is not None
-        if wanted.name == "remove":
-            problem = self.core.membership.remove(wanted.member)
+        assert self._decommission is not None
+        if command.name == "remove":
+            problem = self.core.membership.remove(command.member)
             if problem:
                 return Done(problem, True)
-            more = await self._leaving.removed(wanted.member)
-            return Done(f"'{wanted.member}' was removed from the ring{more}")
-        if wanted.name == "leave":
-            problem = await self._leaving.request(self.stop)
+            warning = await self._decommission.removed(command.member)
+            return Done(f"'{command.member}' was removed from the ring{warning}")
+        if command.name == "leave":
+            problem = await self._decommission.request(self.stop)
             return Done(problem or f"'{self.id}' has left the cluster permanently", bool(problem))
-        return Done(f"unknown command '{wanted.name}'", True)
+        return Done(f"unknown command '{command.name}'", True)
 
     # --- status for the HTTP server ---------------------------------------------------------------
 
@@ -392,7 +405,7 @@ class ClusterNode:
         The node may be waiting to be admitted, may have to rejoin its former cluster, or may be
         running on a copy of a live member's data. A member gets "" even if no peer is reachable.
         """
-        if self.returning.begun:
+        if self.rejoin.is_rejoining:
             return "it has lost its data and is rejoining its cluster"
         outside = self.core is not None and self.core.membership.outside
         return self._unable_to_serve() if outside or is_duplicate_id(self._rejection_reason) else ""
@@ -404,16 +417,17 @@ class ClusterNode:
 
     def unready(self) -> str:
         """Return why the node should get no requests or a rolling restart must wait, else ""."""
-        return self._unable_to_serve() or (
-            "" if self._parts is None else self._parts.redundancy.waits_for
-        )
+        if reason := self._unable_to_serve():
+            return reason
+        return "" if self._components is None else self._components.redundancy.waits_for
 
     def _unable_to_serve(self) -> str:
+        """Return the first reason why this node cannot serve requests, or "" if it can."""
         if (core := self.core) is None:
             return "starting"
         if self.engine.halted:
             return self.engine.halted
-        if self._asks_seeds:
+        if self._is_surveying_seeds:
             return f"joining: {self._survey_status()}"
         if core.membership.me.ring == JOINING:
             if any(core.membership.is_linked(id) for id in core.membership.live()):
@@ -421,26 +435,34 @@ class ClusterNode:
             return f"joining: {self._describe_rejection() or 'no member has responded yet'}"
         if is_duplicate_id(self._rejection_reason):
             return self._describe_rejection()
-        if not core.fetching.complete or not core.causality.caught_up():
+        if not core.fetcher.complete or not core.causality.caught_up():
             return "catching up"
         if problem := self.engine.local.health_problem():
             return problem
-        waits_for = core.beginning.waits_for() if self._etcd is None else ""
+        waits_for = core.startup_gate.waits_for() if self._etcd is None else ""
         if waits_for:
             return waits_for
-        if missed := self.returning.unready():
-            return missed
-        is_brief = time.monotonic() < self._writable_at + ELECTION_SECONDS
-        if not is_brief and (problem := self._consensus_problem()):
+        if divergence := self.rejoin.unready():
+            return divergence
+        # Requests wait out an election, so a short time without a leader is not reported.
+        was_recently_writable = time.monotonic() < self._writable_at + ELECTION_SECONDS
+        if not was_recently_writable and (problem := self._consensus_problem()):
             return problem
         return "" if self._etcd is None else self._etcd.unready()
 
     def _consensus_problem(self) -> str:
+        """Return why strong memory cannot be written, or "" if it can or there is none."""
         core, service = self.core, self.engine.log.service
-        if core is not None and service is not None and not service.raft.leader:
-            return f"no leader is known: {self._no_leader_reason(core, service)}"
-        agreement = None if self.driver is None else self.driver.agreement
-        rejection = self.engine.log.stalled() or ("" if agreement is None else agreement.rejection)
+        no_majority = ""
+        if core is not None and service is not None:
+            no_majority = self._no_majority_reason(core, service)
+            if not service.raft.leader:
+                reason = no_majority or self._no_leader_reason(core, service)
+                return f"no leader is known: {reason}"
+        quorum = None if self.driver is None else self.driver.quorum
+        rejection = self.engine.log.stalled()
+        if not rejection and quorum is not None and quorum.rejection:
+            rejection = no_majority or quorum.rejection
         return f"strong memory is not writable: {rejection}" if rejection else ""
 
     def _describe_rejection(self) -> str:
@@ -462,31 +484,40 @@ class ClusterNode:
         voting = None if self.driver is None else self.driver.voting
         return [] if voting is None else voting.without_data()
 
-    def _no_leader_reason(self, core: ClusterCore, service: ConsensusService) -> str:
-        """Explain why this node knows no leader, and how to fix it."""
-        lost, voters = self._members_without_data(), len(service.raft.configuration.voters)
+    def _no_majority_reason(self, core: ClusterCore, service: ConsensusService) -> str:
+        """Name the voters that this node lacks for a majority, and the remedy; else return ""."""
+        membership, lost = core.membership, self._members_without_data()
+        voters = len(service.raft.configuration.voters)
         if 2 * (voters - len(lost)) <= voters and lost:
             names = ", ".join(f"'{name}'" for name in lost)
             return (
                 f"{names} restarted without its data, and the remaining voters are not a "
-                "majority: run `soma cluster recover` to continue with this node's data"
+                f"majority: run {recovery_command(membership)} to continue with this node's data"
             )
-        if not voters and core.context.linked:
-            return "no reachable member knows a leader"
-        return f"too few members can be reached{self._rejoin_hint(core)}"
-
-    def _rejoin_hint(self, core: ClusterCore) -> str:
-        """Return advice for a node that finds no peer, or another cluster, at known addresses."""
-        others = [id for id in core.membership.ring.ids if id != core.me]
-        if not others or any(core.membership.is_linked(id) for id in others):
+        missing = missing_majority(membership, service, lost)
+        if not missing:
             return ""
-        rejected = f"; {found}" if (found := self._describe_rejection()) else ""
-        if rejected and not is_cluster_mismatch(rejected):
-            return rejected  # the peers are reachable, and the rejection gives the cause
-        return (
-            f"{rejected}; if all addresses have changed, restart this node with --join and a new "
-            "address"
-        )
+        # Members that reject this node are running, and the rejection gives the cause.
+        remedy = self._rejection_advice() or recovery_advice(membership, missing)
+        return f"{describe_missing(membership, missing, lost)}: {remedy}"
+
+    def _no_leader_reason(self, core: ClusterCore, service: ConsensusService) -> str:
+        """Explain why this node knows no leader, although it lacks no known majority."""
+        if service.raft.configuration.voters:
+            return "an election is in progress"
+        if core.context.linked:
+            return "no reachable member knows a leader"
+        return self._rejection_advice() or "no other member has responded yet"
+
+    def _rejection_advice(self) -> str:
+        """Return advice for a node that is rejected at its members' addresses, or ""."""
+        rejection = self._describe_rejection()
+        if is_cluster_mismatch(rejection):
+            return (
+                f"{rejection}; if all addresses have changed, restart this node with --join and a "
+                "new address"
+            )
+        return rejection
 
     def _has_dialled_all(self) -> bool:
         """Return whether every member has been dialled. Any of them may report a duplicate id."""
@@ -499,14 +530,14 @@ class ClusterNode:
             if core.membership.should_dial(id)
         )
 
-    async def wait_ready(self, seconds: float, given_up: Callable[[], bool]) -> None:
+    async def wait_ready(self, seconds: float, should_stop: Callable[[], bool]) -> None:
         """Wait until the node has joined its cluster and no peer has reported a duplicate id.
 
         The timeout of `seconds` runs only while the node is a member.
         """
         with trio.CancelScope() as timeout:
             while True:
-                if (self._has_dialled_all() and not self._unable_to_serve()) or given_up():
+                if (self._has_dialled_all() and not self._unable_to_serve()) or should_stop():
                     return
                 if self.outside():
                     timeout.deadline = math.inf
@@ -539,23 +570,24 @@ class ClusterNode:
         assert self.core is not None
         core = self.core
         service = self.engine.log.service
-        found: dict[str, object] = status_of(core)
+        status: dict[str, object] = status_of(core)
         if self.engine.halted:
-            found["ready"], found["halted"] = False, self.engine.halted
+            status["ready"] = False
+            status["halted"] = self.engine.halted
         if warnings := self.warnings():
-            found["warnings"] = warnings
-        found["cluster"] = core.membership.cluster_identity.name or None
-        members = found["members"]
+            status["warnings"] = warnings
+        status["cluster"] = core.membership.cluster_identity.name or None
+        members = status["members"]
         assert isinstance(members, list)
-        found["members"] = [one for one in members if one["status"] != REMOVED]
-        agreement = None if self.driver is None else self.driver.agreement
-        if agreement is not None:
-            found["phase"] = agreement.phase
+        status["members"] = [member for member in members if member["status"] != REMOVED]
+        quorum = None if self.driver is None else self.driver.quorum
+        if quorum is not None:
+            status["phase"] = quorum.phase
         if service is not None:
-            found.update(
+            status.update(
                 raft_status(core, service, voter_count(self._spec), self._members_without_data())
             )
         if self._etcd is not None:
-            found["etcd"] = self._etcd.status()
-            found["leader"], found["term"] = self._etcd.leader
-        return found
+            status["etcd"] = self._etcd.status()
+            status["leader"], status["term"] = self._etcd.leader
+        return status

@@ -52,7 +52,7 @@ class DataPreflight:
         """Whether the directory belongs to a member of a multi-node cluster. If so, its data is
         already the cluster's, and the operator need not decide what happens to it.
         """
-        self.in_vain = False
+        self.never_admitted = False
         """Whether the node tried to join a cluster but was never admitted."""
         self.has_cluster = False
         """Whether the node has founded a cluster or was admitted to one."""
@@ -72,13 +72,14 @@ class DataPreflight:
         return f"{self.total} entries ({listed})"
 
     def _inspect(self, spec: ProgramSpec, counted: bool) -> None:
+        """Fill in the summary from the database. A locked database leaves it empty."""
         strong = strong_tables_of(spec)
         connection = self._open()
         try:
             tables = catalogue(connection)
             self.member = bool(other_members(connection, tables))
             ring = _own_ring_state(connection, tables)
-            self.in_vain = not self.member and ring == JOINING
+            self.never_admitted = not self.member and ring == JOINING
             self.has_cluster = self.member or ring not in (None, JOINING)
             if self.member or not counted:
                 return
@@ -101,7 +102,8 @@ class DataPreflight:
         if not self._file.exists():
             return []
         with closed_directory(self._file.parent) as directory:
-            stored, members = directory.string(SCHEMA, KEY), directory.members
+            stored = directory.string(SCHEMA, KEY)
+            members = directory.members
             # Restored data has the old schema until the first start of its new cluster completes.
             log_fits = _log_fits(directory, spec)
         if not (stored and members) or (members == 1 and log_fits):
@@ -149,6 +151,7 @@ class DataPreflight:
 
 
 def _log_fits(directory: ClosedDirectory, spec: ProgramSpec) -> bool:
+    """Return whether the directory has a Raft log exactly if the program has strong cells."""
     return bool(directory.count(RAFT_META)) == bool(voter_count(spec))
 
 
@@ -158,7 +161,7 @@ def _count(connection: apsw.Connection, table: str) -> int:
 
 
 def _own_ring_state(connection: apsw.Connection, tables: dict[str, str]) -> str | None:
-    """Return whether the directory's node is joining or ready, or None if it was never a member."""
+    """Return the stored ring state of this node (JOINING or READY), or None if it has none."""
     if MEMBERS not in tables:
         return None
     rows = connection.execute(f"SELECT value FROM \"{tables[MEMBERS]}\" WHERE key = '#me'")

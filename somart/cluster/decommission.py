@@ -17,19 +17,19 @@ from .replication.decommission_drain import DepartureDrain, decommission_blocker
 VOTE_SECONDS = 60.0
 """How long a node tries to give up its vote before it aborts the decommission."""
 
-SILENT_SECONDS = 2.0
+REPORT_DELAY_SECONDS = 2.0
 """How long to wait for a vote to be removed before reporting the delay."""
 
 DRAIN_SECONDS = 60.0
 """How long to wait for the handoff before stopping without leaving the cluster."""
 
-FAREWELL_SECONDS = 0.1
+FINAL_SEND_SECONDS = 0.1
 """The time allowed for sending the final messages."""
 
-SUCCESSION_SECONDS = 1.0
+TRANSFER_SECONDS = 1.0
 """The time allowed for a leadership transfer."""
 
-DROPPED_SECONDS = 10.0
+VOTE_REMOVAL_SECONDS = 10.0
 """How long to wait for a leader of an older version, which removes a voter only after it has
 announced its departure.
 """
@@ -46,10 +46,12 @@ class Decommission:
         self._driver = driver
         self._pump = pump
         self._log = log
-        self._requested = False
-        self._for_good = False
-        self._over = trio.Event()
+        self._request_lock = trio.Lock()
+        self._permanently = False
+        """Whether a request has been accepted, so that the shutdown leaves the cluster."""
+        self._finished = trio.Event()
         self._problem = ""
+        """Once `_finished` is set: why the node could not leave, or "" if it has."""
 
     # --- while the node is serving ----------------------------------------------------------------
 
@@ -58,20 +60,19 @@ class Decommission:
 
         Return "" once the node has left, or the reason why it is still a member.
         """
-        if self._requested:
-            await self._over.wait()
-            return self._problem
-        self._requested = True
-        problem = decommission_blocker(self._driver.core) or await self._resign_vote()
-        if problem:
-            self._requested = False
-            return problem
-        self._for_good = True
-        stop()
-        await self._over.wait()
+        # A second request shares the outcome of an accepted one, and tries again after a rejection.
+        async with self._request_lock:
+            if not self._permanently:
+                problem = decommission_blocker(self._driver.core) or await self._resign_vote()
+                if problem:
+                    return problem
+                self._permanently = True
+                stop()
+        await self._finished.wait()
         return self._problem
 
     async def _resign_vote(self) -> str:
+        """Wait until this node is no longer a voter. Return why it must stay one, or ""."""
         voting = self._driver.voting
         if voting is None or voting.older_members:
             return ""  # older leaders wait for the departure announcement
@@ -82,11 +83,11 @@ class Decommission:
         def decided() -> bool:
             nonlocal problem
             problem = decommission_blocker(self._driver.core)
-            return bool(problem) or not voting.counts
+            return bool(problem) or not voting.may_be_needed
 
-        if not await _wait_until(SILENT_SECONDS, decided):
+        if not await _wait_until(REPORT_DELAY_SECONDS, decided):
             self._log(f"cluster: waiting to leave: {voting.why_still_voting()}")
-            if not await _wait_until(VOTE_SECONDS - SILENT_SECONDS, decided):
+            if not await _wait_until(VOTE_SECONDS - REPORT_DELAY_SECONDS, decided):
                 problem = voting.why_still_voting()
         if problem:
             voting.resign(remains_voter=True)
@@ -100,7 +101,9 @@ class Decommission:
         Removing a voter takes a quorum of the configuration that still includes it.
         """
         voting = self._driver.voting
-        if voting is None or await _wait_until(SILENT_SECONDS, lambda: not voting.has_vote(member)):
+        if voting is None:
+            return ""
+        if await _wait_until(REPORT_DELAY_SECONDS, lambda: not voting.has_vote(member)):
             return ""
         return (
             "; it is still a voter, because too few voters are reachable to remove it. Restart "
@@ -115,15 +118,15 @@ class Decommission:
 
         It also leaves the cluster if a decommission was requested and the handoff completes.
         """
-        for_good = self._for_good and await self._wait_drained()
-        self._driver.leave(for_good)
+        permanently = self._permanently and await self._wait_drained()
+        self._driver.leave(permanently)
         self._pump()
-        await _wait_until(SUCCESSION_SECONDS, lambda: not self._driver.is_transferring_leadership)
-        if for_good:
+        await _wait_until(TRANSFER_SECONDS, lambda: not self._driver.is_transferring_leadership)
+        if permanently:
             await self._wait_vote_removed()
-        await trio.sleep(FAREWELL_SECONDS)
+        await trio.sleep(FINAL_SEND_SECONDS)
         self._pump()
-        self._over.set()
+        self._finished.set()
 
     async def _wait_drained(self) -> bool:
         """Wait until the other members have all of this node's data. Return False on timeout."""
@@ -147,11 +150,11 @@ class Decommission:
     async def _wait_vote_removed(self) -> None:
         """Wait until this node is no longer a voter, so that the others keep their quorum."""
         voting = self._driver.voting
-        if voting is None or not voting.counts:
+        if voting is None or not voting.may_be_needed:
             return
         since = voting.now
         if not await _wait_until(
-            DROPPED_SECONDS, lambda: not voting.counts or voting.dropped(since)
+            VOTE_REMOVAL_SECONDS, lambda: not voting.may_be_needed or voting.appears_removed(since)
         ):
             self._problem = (
                 f"it has stopped, but {voting.why_still_voting()}: restart it with its data"

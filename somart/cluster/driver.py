@@ -18,7 +18,7 @@ from ..core.protocols.wire.clocks import Clock
 from ..core.protocols.wire.handshake import Hello
 from ..core.protocols.wire.io_actions import LogLine, Output, Send
 from ..core.protocols.wire.messages import Message, Signal, ValuesReply
-from ..core.protocols.wire.raft_messages import Configuration, Here, ServiceMessage
+from ..core.protocols.wire.raft_messages import Configuration, RaftAnnouncement, ServiceMessage
 from ..core.txn.progress_log import PROGRESS
 from .engine import ClusterEngine
 from .event_broadcast import ClusterEventFeed
@@ -42,10 +42,13 @@ from .replication.core import ClusterCore
 from .replication.version_vector import member_of
 
 AUTOPILOT_MS = 500
-UNKNOWN_DEBT = 1 << 62
-"""The log index that a voter assumes it has acknowledged until peers report the real one."""
+"""The interval at which the leader reconciles the voters with the membership."""
+UNKNOWN_ACKED_INDEX = 1 << 62
+"""The log index that a restarted voter assumes it has acknowledged until peers report the real one.
+No log is that long, so the voter neither votes nor campaigns meanwhile.
+"""
 
-MAIL_MS = 10
+INBOX_DRAIN_MS = 10
 """The time a stalled node gets to read its pending messages: a few event loop iterations."""
 
 _CONSENSUS = get_args(ServiceMessage)
@@ -83,17 +86,20 @@ class NodeDriver:
         self._rng = rng
         self._raft_config = raft or RaftConfig()
         self._service_config = service or ServiceConfig()
-        self._agendas = core.agendas
+        self._timer_queues = core.timer_queues
         self._autopilot_at = 0
-        self._judges_at = 0
+        self._timeouts_deferred_until = 0
+        """After a stall, the time until which Raft timeouts are deferred. Otherwise 0."""
         self._outputs: list[Output] = []
-        self._led = ""
-        self._matches: dict[str, int] = {}
+        self._known_leader = ""
+        """The Raft leader that was last reported to the host, or "" for none."""
+        self._match_indexes: dict[str, int] = {}
         """Per origin, the match index from when this node was last the leader."""
-        self._debt = 0
+        self._reported_acked_index = 0
+        """The highest log index that any peer has reported this node to have had."""
         self._identity = engine.shared.origin
-        self._begun = False
-        self.agreement: QuorumState | None = None
+        self._bootstrapped = False
+        self.quorum: QuorumState | None = None
         """This node's view of the quorum, or None without strong cells."""
         self.voting: VoterManager | None = None
         """The manager of the voter set, or None without strong cells."""
@@ -110,21 +116,26 @@ class NodeDriver:
 
         Starting earlier could mix the entries of two Raft groups.
         """
-        beginning, local = self.core.beginning, self.engine.local
-        if beginning.founding:
+        startup_gate, local = self.core.startup_gate, self.engine.local
+        if startup_gate.founding:
             return
         if self.replicas and self.log.service is None:
             if local.disk.busy:  # a founder's first entry must be stored synchronously
                 local.commits.on_durable(local.commits.last, lambda _: self._host.wake())
                 return
-            self._start_consensus(beginning.founds and self.core.membership.me.ring == READY)
-        beginning.on_bootstrapped()
-        self._begun = True
+            self._start_consensus(startup_gate.founds and self.core.membership.me.ring == READY)
+        startup_gate.on_bootstrapped()
+        self._bootstrapped = True
 
     def _start_consensus(self, founds: bool) -> None:
-        engine, log, now = self.engine, self.log, self._clock.monotonic()
+        """Load the Raft state and start the service. With `founds`, an empty log starts a group.
+
+        Raises SomaError if the stored log is damaged.
+        """
+        engine, log = self.engine, self.log
+        now = self._clock.monotonic()
         state = ReplicatedState(
-            log.tables, send_keepalives=log.send_keepalives, on_many=log.tables.expect
+            log.tables, send_keepalives=log.send_keepalives, before_large_write=log.tables.expect
         )
         loaded = RecoveredState(HardState(), RaftLog(), 0, fresh=True)
         if engine.local.database is not None:
@@ -135,7 +146,8 @@ class NodeDriver:
                 raise storage_error(f"{where} is damaged ({error}): {REMEDY}") from error
         if loaded.fresh and founds:
             # Treat existing data as a snapshot, so that it is replicated to the followers.
-            loaded.log, loaded.applied = RaftLog(1, 0, Configuration((engine.shared.origin,))), 1
+            loaded.log = RaftLog(1, 0, Configuration((engine.shared.origin,)))
+            loaded.applied = 1
             state.ticks = self._restored_ticks()
             changes: Changes = {}
             write_snapshot(changes, loaded.log, 1)
@@ -153,14 +165,17 @@ class NodeDriver:
         config = self._service_config
         service = ConsensusService(raft, state, log.tables, engine.shared.boot, config)
         service.on_events = self._feed.applied
-        service.urgent_tables = frozenset(n for n in log.tables.tables if n.endswith(PROGRESS))
-        if self.core.restore_guard.asking:
-            raft.owes = UNKNOWN_DEBT
+        service.urgent_tables = frozenset(
+            name for name in log.tables.tables if name.endswith(PROGRESS)
+        )
+        # The directory may be an older copy that lacks entries which this voter has acknowledged.
+        if self.core.restore_guard.awaits_reports:
+            raft.acked_index = UNKNOWN_ACKED_INDEX
         self.voting = VoterManager(self.core, service, self.replicas, self._outputs.append)
-        self.agreement = QuorumState(
+        self.quorum = QuorumState(
             service, self._count_recent_voters, self.core.membership.count_reachable
         )
-        log.start(service, self.agreement)
+        log.start(service, self.quorum)
         for peer in self.core.context.linked:  # connected before Raft started, so not yet greeted
             self.voting.greet(peer, last=raft.stable)
 
@@ -169,29 +184,35 @@ class NodeDriver:
 
         They let runs that fell due since be made up. Terms restart with the new cluster.
         """
-        stored = dict(self.engine.shared.stored_rows(RESTORED_TICKS)) if self._schedules else {}
-        served = {name: stored.get(name, stored.get(BACKUP_TIME)) for name in self._schedules}
-        return {name: (int(due), 0) for name, due in served.items() if due is not None}
+        if not self._schedules:
+            return {}
+        stored = dict(self.engine.shared.stored_rows(RESTORED_TICKS))
+        ticks: dict[str, tuple[int, int]] = {}
+        for name in self._schedules:
+            due = stored.get(name, stored.get(BACKUP_TIME))
+            if due is not None:
+                ticks[name] = (int(due), 0)
+        return ticks
 
     def missing_data(self) -> str:
         """Return why this node lacks a part of its share of the data, or an empty string."""
         core, service = self.core, self.log.service
-        if core.beginning.founding:
+        if core.startup_gate.founding:
             return "it is still bootstrapping its cluster"
-        if core.membership.me.ring != READY or not core.fetching.complete:
+        if core.membership.me.ring != READY or not core.fetcher.complete:
             return "it is still fetching its data from the other members"
         if self.replicas and (service is None or not service.raft.applied):
             return "it has not received the cluster's strong memory yet"
         return ""
 
-    def leave(self, for_good: bool = False) -> None:
+    def leave(self, permanently: bool = False) -> None:
         """Prepare to stop, first transferring leadership if possible."""
         service = self.log.service
         if service is not None and self.voting is not None and service.leads:
             self.voting.transfer_leadership(self._clock.monotonic())
-        self.core.leave(for_good)
+        self.core.leave(permanently)
 
-    def stand_aside(self, capable: Container[str]) -> None:
+    def transfer_leadership_to(self, capable: Container[str]) -> None:
         """Hand the leadership, and with it the timers, to one of the `capable` members."""
         if self.voting is not None:
             self.voting.transfer_leadership(self._clock.monotonic(), capable)
@@ -218,6 +239,7 @@ class NodeDriver:
     def disconnected(self, peer: str) -> None:
         """Handle the loss of the link to `peer`."""
         if self.log.service is not None:
+            # Record what the peer has stored now, to notice if it returns with less.
             self._record_match_indexes(self.log.service)
         self.core.disconnected(peer)
         if self.voting is not None:
@@ -227,7 +249,7 @@ class NodeDriver:
         """Dispatch a message. Consensus messages that claim another sender are dropped."""
         if self.engine.halted and not isinstance(message, ValuesReply):
             return  # `cluster recover` still reads the shards of other survivors
-        if isinstance(message, Here):
+        if isinstance(message, RaftAnnouncement):
             if self.voting is not None and member_of(message.sender) == peer:
                 self.voting.on_announcement(peer, message)
                 self._compare_logs(peer, message, self.voting)
@@ -264,32 +286,32 @@ class NodeDriver:
             if service.leads:
                 self._record_match_indexes(service)
             if self.voting is not None:
-                self.voting.steer(now)
+                self.voting.reconcile(now)
 
     def _has_drained_inbox(self, service: ConsensusService, now: int) -> bool:
         """Return whether Raft timeouts may fire.
 
         After a stall, they are deferred once so that messages received meanwhile are read first.
         """
-        if now < self._judges_at:
+        if now < self._timeouts_deferred_until:
             return False
-        late = now - service.wakeup() > service.raft.config.heartbeat_ms
-        if late and not self._judges_at:
-            self._judges_at = now + MAIL_MS
+        has_stalled = now - service.wakeup() > service.raft.config.heartbeat_ms
+        if has_stalled and not self._timeouts_deferred_until:
+            self._timeouts_deferred_until = now + INBOX_DRAIN_MS
             return False
-        self._judges_at = 0
+        self._timeouts_deferred_until = 0
         return True
 
     def next_wakeup(self) -> int:
         """Return when to call `tick`."""
-        members, replication = self._agendas
-        at = min(members.first, replication.first)
+        membership_timers, replication_timers = self._timer_queues
+        at = min(membership_timers.next_deadline, replication_timers.next_deadline)
         service = self.log.service
         if service is None or self.engine.halted or self.log.is_paused:
             return at
-        if self._led == service.node:
+        if self._known_leader == service.node:
             at = min(at, self._autopilot_at)
-        return min(at, max(service.wakeup(), self._judges_at), self.log.retry_at)
+        return min(at, max(service.wakeup(), self._timeouts_deferred_until), self.log.retry_at)
 
     def take(self) -> list[Output]:
         """Return the pending outputs, polling only components that have work or a timer due."""
@@ -301,21 +323,25 @@ class NodeDriver:
             return []
 
     def _take(self) -> list[Output]:
-        if not self._begun:
+        """Drive consensus, and return its outputs after those of the replication core."""
+        if not self._bootstrapped:
             self._begin_consensus()
         log, service = self.log, self.log.service
         if self._halt_on_fault() or service is None:
             return self.core.take()
-        now, raft = self._clock.monotonic(), service.raft
-        if raft.owes == UNKNOWN_DEBT and not self.core.restore_guard.asking:
-            raft.owes = self._debt  # peers have reported; without missing entries it may vote
-        if self.agreement is not None and now >= self.agreement.look_at:
-            self.agreement.look(now)
+        now = self._clock.monotonic()
+        raft = service.raft
+        if raft.acked_index == UNKNOWN_ACKED_INDEX and not self.core.restore_guard.awaits_reports:
+            # The peers have reported. If the log has all that they know of, this node may vote
+            # again.
+            raft.acked_index = self._reported_acked_index
+        if self.quorum is not None and now >= self.quorum.refresh_at:
+            self.quorum.refresh(now)
         log.drive(now)
-        if raft.leader != self._led:
+        if raft.leader != self._known_leader:
             self._notify_leader_change(raft)
         context = self.core.context
-        outputs = self.core.take() if context.bell.rung or context.outputs else []
+        outputs = self.core.take() if context.wakeup_flag.is_set or context.outputs else []
         if self._outputs:
             outputs += self._outputs
             self._outputs.clear()
@@ -352,7 +378,7 @@ class NodeDriver:
             )
         else:
             return False
-        self.core.context.note(f"error: cluster: {engine.halted}")
+        self.core.context.log(f"error: cluster: {engine.halted}")
         self.core.leave()
         return True
 
@@ -362,14 +388,18 @@ class NodeDriver:
 
     def _count_recent_voters(self, voters: Collection[str]) -> int:
         """Count the voters that are alive and still in the epoch in which they became voters."""
-        own, is_reachable = self._identity, self.core.membership.members.is_reachable
-        known = {} if self.voting is None else self.voting.identities
-        peers = [member_of(one) for one in voters if one in (own, known.get(member_of(one)))]
-        return sum(map(is_reachable, peers))
+        is_reachable = self.core.membership.members.is_reachable
+        identities = {} if self.voting is None else self.voting.identities
+        count = 0
+        for voter in voters:
+            member = member_of(voter)
+            if voter in (self._identity, identities.get(member)) and is_reachable(member):
+                count += 1
+        return count
 
     def _notify_leader_change(self, raft: Raft) -> None:
-        self._led = raft.leader
-        leader = member_of(self._led) if self._led else ""
+        self._known_leader = raft.leader
+        leader = member_of(self._known_leader) if self._known_leader else ""
         shown = f"'{leader}' leads" if leader else "no leader"
         self._outputs.append(LogLine(f"cluster: {shown} in term {raft.term}"))
         self._host.on_leader_change(leader)
@@ -380,29 +410,34 @@ class NodeDriver:
         """Remember the committed entries of each follower, which may return without them."""
         raft = service.raft
         for identity, progress in raft.progress.items():
-            self._matches[identity] = min(progress.match, raft.commit)
+            self._match_indexes[identity] = min(progress.match, raft.commit)
 
-    def _compare_logs(self, peer: str, message: Here, voting: VoterManager) -> None:
-        """Handle a peer's report of its log length, or of entries that this node has lost."""
+    def _compare_logs(self, peer: str, message: RaftAnnouncement, voting: VoterManager) -> None:
+        """Detect lost log entries, on either side, from a peer's announcement.
+
+        `message.known` is the index up to which the peer saw this node store entries, and
+        `message.last` is the end of the peer's own log.
+        """
         service = self.log.service
         if service is None:
             return
         raft = service.raft
-        if message.known > max(raft.log.last, self._debt):
-            self._debt = message.known
-            raft.owes = max(raft.owes, self._debt)
-            self.core.judge(
+        # This node has fewer entries than it once acknowledged: its directory is an older copy.
+        if message.known > max(raft.log.last, self._reported_acked_index):
+            self._reported_acked_index = message.known
+            raft.acked_index = max(raft.acked_index, self._reported_acked_index)
+            self.core.on_stale_evidence(
                 f"'{peer}' reports that this node had {message.known} log entries, but it has "
                 f"{raft.log.last}"
             )
-        if message.last < 0:
+        if message.last < 0:  # the peer does not report its log
             return
         self._record_match_indexes(service)
         progress = raft.progress.get(message.sender)
         if progress is not None and message.last < progress.match:
             progress.match = message.last  # stop counting the lost entries, and resend them
             progress.probe()
-        known = self._matches.get(message.sender, 0)
-        if message.last < known:
-            voting.greet(peer, known=known)
-            self._matches[message.sender] = message.last
+        former_match = self._match_indexes.get(message.sender, 0)
+        if message.last < former_match:
+            voting.greet(peer, known=former_match)  # tell the peer that it has lost entries
+            self._match_indexes[message.sender] = message.last

@@ -18,7 +18,7 @@ from typing import Any, Protocol
 
 from ..core.backends.history.entity_history import EntityRecords
 from ..core.backends.maintenance import maintain
-from ..core.backends.placement import COMMITS, strong_tables_of
+from ..core.backends.placement import COMMITS, ordered_counters_of, strong_tables_of
 from ..core.backends.sqlite.disk_writer import Disk
 from ..core.backends.sqlite.engine import StandaloneEngine
 from ..core.backends.tables.reader import TableReader
@@ -36,7 +36,9 @@ from .eventual.remote_reads import RemoteFetcher, Waiter, trio_waiter
 from .eventual.replicated_memory import IdSource, ReplicatedStore
 from .strong.local_half import INTENT
 from .strong.log_bypass import LogBypass
+from .strong.log_ids import LogIds
 from .strong.order_interface import EngineHost, Sequencer
+from .strong.ordered_ids import IdSequence, OrderedIds
 from .strong.raft_driver import RaftSequencer
 from .strong.reader import NodeReader
 from .strong.transactions import AnyReader, StrongCommitter
@@ -46,7 +48,7 @@ Wait = Callable[[int], Coroutine[Any, Any, None]]
 """Returns when a ticket is durable."""
 
 
-class Coordinator(Sequencer, IdSource, Protocol):
+class Coordinator(Sequencer, IdSource, IdSequence, Protocol):
     """An external service (etcd) that orders transactions and allocates ids."""
 
     def stored_rows(self, name: str) -> int:
@@ -93,35 +95,52 @@ class ClusterEngine(StoreOf[Table, AnyReader]):
         node_id: str,
         data_dir: str | Path | None = None,
         *,
-        shell: EngineHost,
+        host: EngineHost,
         clock: Clock | None = None,
         disk: Disk | None = None,
         config: ClusterConfig | None = None,
         coordinator: Coordinator | None = None,
-        witness: CommitObserver | None = None,
+        observer: CommitObserver | None = None,
         waiter: Callable[[], Waiter] = trio_waiter,
         cache: int = limits.CACHE_BYTES,
     ) -> None:
-        clocks, config = clock or SystemClock(), config or ClusterConfig()
+        clocks = clock or SystemClock()
+        config = config or ClusterConfig()
         self._coordinator = coordinator
         self._strong_names = strong_tables_of(spec)
         self.local = StandaloneEngine(
             data_dir, clock=clocks.wall, cache=cache, disk=disk, alone=False
         )
-        self.elsewhere = RemoteFetcher(waiter)
+        self.remote_fetcher = RemoteFetcher(waiter)
         self.shared = ReplicatedStore(
-            spec, node_id, self.local, clocks, config, self.elsewhere, coordinator
+            spec, node_id, self.local, clocks, config, self.remote_fetcher, coordinator
         )
-        self.log = RaftSequencer(self.local, self.shared, clocks, shell)
-        self.order: Sequencer = coordinator or self.log
-        self.bypass = LogBypass(self.log, self.shared, self.local, self.halt, shell.wake)
+        self.log = RaftSequencer(self.local, self.shared, clocks, host)
+        self.sequencer: Sequencer = coordinator or self.log
+        counters = ordered_counters_of(spec)
+        self.log_ids = LogIds(counters, self.log, self.shared.ids, host)
+        self.ordered_ids = OrderedIds(counters, coordinator or self.log_ids, waiter)
+        self.bypass = LogBypass(self.log, self.shared, self.local, self.halt, host.wake)
         self.strong = StrongCommitter(
-            self.order, self.shared, self.local, shell, clocks, waiter, self.bypass
+            self.sequencer,
+            self.shared,
+            self.local,
+            host,
+            clocks,
+            waiter,
+            self.bypass,
+            self.ordered_ids,
         )
-        self.log.before_poll, self.log.on_turn = self.strong.poll, self.strong.on_turn
+        self.log.before_poll = self._poll
+        self.log.on_turn = self.strong.on_turn
         self.has_remote_tables = self.shared.has_sharded_tables
-        self.admission, self.clock = self.strong.admission, self.local.clock
-        self._witness = witness
+        self.admission = self.strong.admission
+        self.clock = self.local.clock
+        self._observer = observer
+
+    def _poll(self) -> None:
+        self.strong.poll()
+        self.ordered_ids.advance(self.log_ids.poll())
 
     def known(self, name: str) -> Table | None:
         """See `Catalog.known`."""
@@ -132,7 +151,7 @@ class ClusterEngine(StoreOf[Table, AnyReader]):
         table = self.local.known(name)
         if table is None:
             if name in self._strong_names:
-                table = self.order.table(self.local, name, rules, log)
+                table = self.sequencer.table(self.local, name, rules, log)
             else:
                 table = self.local.table(name, rules, log)
             self.shared.add(table)
@@ -147,26 +166,29 @@ class ClusterEngine(StoreOf[Table, AnyReader]):
 
     async def stored_rows(self, name: str) -> int:
         """See `Store.stored_rows`. Of a sharded table, it counts this node's share."""
-        elsewhere = 0 if self._coordinator is None else self._coordinator.stored_rows(name)
-        return elsewhere or await self.local.stored_rows(name)
+        coordinator_rows = 0 if self._coordinator is None else self._coordinator.stored_rows(name)
+        return coordinator_rows or await self.local.stored_rows(name)
 
     def open(self) -> None:
         """See `Store.open`."""
-        mixed = None
+        intent_tables = None
+        # With strong memory, these tables make commits atomic that also write other memory.
         if COMMITS in self._strong_names:
-            sealed = any(table.rules.encrypted for table in self.local.tables)
-            intents = self.table(INTENT, SlotRules(persistent=True, encrypted=sealed))
-            mixed = intents, self.table(COMMITS, SlotRules(persistent=True))
+            encrypted = any(table.rules.encrypted for table in self.local.tables)
+            intents = self.table(INTENT, SlotRules(persistent=True, encrypted=encrypted))
+            intent_tables = intents, self.table(COMMITS, SlotRules(persistent=True))
         self.local.open()
         self.shared.open()
-        self.order.open()
-        if mixed is not None:
-            self.strong.halves.open(*mixed)
+        self.sequencer.open()
+        if intent_tables is not None:
+            self.strong.halves.open(*intent_tables)
 
     def close(self) -> None:
         self.local.close()
 
     def id_after(self, table: Table, last: int) -> int:
+        if self.ordered_ids.is_ordered(table.name):
+            return self.strong.ordered_id_after(table, last)
         return self.shared.id_after(table, last)
 
     def skip_ids(self, table: Table, floor: int) -> None:
@@ -178,6 +200,9 @@ class ClusterEngine(StoreOf[Table, AnyReader]):
     def watch(self, table: Table, listener: Callable[[Table, Key | None], None]) -> None:
         self.local.watch(table, listener)
 
+    def is_disk_full(self) -> bool:
+        return self.local.is_disk_full()
+
     def hints(self) -> TableReader:
         """See `Store.hints`."""
         return self.shared.reader()
@@ -186,9 +211,9 @@ class ClusterEngine(StoreOf[Table, AnyReader]):
         return self.strong.begin(plan)
 
     def commit(self, transaction: NodeCommit, /) -> int:
-        if self._witness is None:
+        if self._observer is None:
             return self.strong.commit(transaction)
-        return self._witness.commit(self.strong.commit, transaction)
+        return self._observer.commit(self.strong.commit, transaction)
 
     def confirm(self, reader: AnyReader) -> int:
         """See `Store.confirm`. Hints are not confirmed by other nodes."""
@@ -197,16 +222,20 @@ class ClusterEngine(StoreOf[Table, AnyReader]):
         return self.local.confirm(reader)
 
     async def wait_durable(self, ticket: int, /) -> None:
-        if self._witness is None:
+        if self._observer is None:
             await self.strong.wait_durable(ticket)
         else:
-            await self._witness.wait_durable(self.strong.wait_durable, ticket)
+            await self._observer.wait_durable(self.strong.wait_durable, ticket)
 
     def when_decided(self, ticket: int, notify: Callable[[], None]) -> bool:
         return self.strong.tickets.when_decided(ticket, notify)
 
     def flush(self, ticket: int = DURABLE, if_fast: bool = False) -> bool:
-        """See `Store.flush`. It is never fast enough while other nodes must be listened to."""
+        """See `Store.flush`.
+
+        With `if_fast` it declines unless this node is alone, because blocking on the disk would
+        delay its responses to other nodes.
+        """
         is_local = self.bypass.is_open and ticket >= DURABLE
         return (is_local or not if_fast) and self.local.flush(ticket, if_fast)
 
@@ -237,4 +266,7 @@ class ClusterEngine(StoreOf[Table, AnyReader]):
 
     def sweep_on(self) -> int:
         """See `Maintained.sweep_on`."""
-        return DURABLE if self.halted else self.strong.sweep() or self.local.sweep_on()
+        if self.halted:
+            return DURABLE
+        ticket = self.strong.sweep()
+        return self.local.sweep_on() if ticket == DURABLE else ticket

@@ -23,7 +23,9 @@ class ClusterEventFeed:
         self._hub = hub
         self._origin = origin
         self._number = boot << 24
+        """The number of the last event sent. Each run starts above those of the run before."""
         self._seen: dict[str, int] = {}
+        """Per origin, the number of the last event received."""
         hub.attach(self, carries=True)
 
     def offer(self, event: Event) -> bool:
@@ -56,7 +58,7 @@ class ClusterEventFeed:
     def receive(self, signal: Signal) -> None:
         """Deliver another node's event to local clients, without forwarding it."""
         if signal.number <= self._seen.get(signal.origin, 0):
-            return
+            return  # a duplicate
         if signal.number > self._seen.get(signal.origin, signal.number) + 1:
             self._hub.report_gap()
         self._seen[signal.origin] = signal.number
@@ -66,4 +68,5 @@ class ClusterEventFeed:
 
 
 def _is_content(value: object) -> bool:
+    """Return whether decoded JSON has one of the two forms of an event's content."""
     return isinstance(value, list) or (isinstance(value, dict) and [*value] == ["args", "rows"])

@@ -15,7 +15,7 @@ from ..core.protocols.wire.handshake import Hello
 if TYPE_CHECKING:
     from .strong.tables import StrongTables
 
-MISSED_MS = 30_000
+CLAIM_EXPIRY_MS = 30_000
 """Members redial a missing node every few seconds. After this long, assume they have stopped."""
 
 
@@ -38,11 +38,11 @@ class FounderRejoin:
         self._strong = strong
         self._clock = clock
         self._log = log
-        self.begun = False
+        self.is_rejoining = False
         """Whether the node is stopping in order to rejoin."""
         self._address = ""
         self._reason = ""
-        self._until = 0
+        self._reason_expires_at = 0
 
     @property
     def address(self) -> str:
@@ -53,17 +53,19 @@ class FounderRejoin:
         """
         return "" if self._has_strong_data() else self._address
 
-    def missed(self, peer: Hello) -> str:
+    def on_lost_member_claim(self, peer: Hello) -> str:
         """Handle a peer from this node's former cluster. Return the message that both log."""
+        # Strong memory cannot be merged, so only an operator may decide to discard it.
         if self._has_strong_data():
             self._reason = (
                 f"cluster {peer.cluster} still lists '{self._me}', which has lost its data and "
                 f"started a new cluster: rejoin with --join {peer.address} --discard-local"
             )
-            self._until = self._clock.monotonic() + MISSED_MS
+            self._reason_expires_at = self._clock.monotonic() + CLAIM_EXPIRY_MS
             return self._reason
-        if not self.begun:
-            self.begun, self._address = True, peer.address
+        if not self.is_rejoining:
+            self.is_rejoining = True
+            self._address = peer.address
             self._log(
                 f"warning: cluster: {peer.address} lists this node as a member, but this node has "
                 "lost its data"
@@ -73,7 +75,11 @@ class FounderRejoin:
 
     def unready(self) -> str:
         """Return why clients should use the nodes that have the data, or ""."""
-        return self._reason if self._reason and self._clock.monotonic() < self._until else ""
+        return (
+            self._reason
+            if self._reason and self._clock.monotonic() < self._reason_expires_at
+            else ""
+        )
 
     def _has_strong_data(self) -> bool:
         return any(self._strong.dump())

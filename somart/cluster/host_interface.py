@@ -18,7 +18,7 @@ class CoreHost(Protocol):
     def changed(self, change: Change) -> None:
         """Report a membership change."""
 
-    def is_called_on(self) -> bool:
+    def has_pending_handshake(self) -> bool:
         """Return whether an incoming handshake is in progress."""
 
 
@@ -28,5 +28,5 @@ class NodeHost(CoreHost, EngineHost, Protocol):
     def on_leader_change(self, leader: str) -> None:
         """Report a new Raft leader, or "" if none is known."""
 
-    def missed(self, peer: Hello) -> str:
+    def on_lost_member_claim(self, peer: Hello) -> str:
         """Report that another cluster counts this node as a member. Return the response."""

@@ -49,7 +49,7 @@ class ClusterJobOwnership:
 
     def leader(self) -> str:
         """Return the id of the node that orders strong transactions, or "" if none is known."""
-        fence = self._engine.order.fence()
+        fence = self._engine.sequencer.fence()
         return "" if fence is None else member_of(fence.leader)
 
     def owns_job(self, owner: Cell, stored_by: str, is_paused: Callable[[str], bool]) -> bool:
@@ -59,10 +59,10 @@ class ClusterJobOwnership:
         if not self.is_convergent(owner):
             return True
         live = self._core.membership.live()
-        is_orphan = stored_by not in live or is_paused(stored_by)
+        is_orphaned = stored_by not in live or is_paused(stored_by)
         is_first = self._is_first(owner, is_paused)
-        mine = stored_by == self.me or (is_orphan and is_first)
-        return mine and self._is_caught_up()
+        is_responsible = stored_by == self.me or (is_orphaned and is_first)
+        return is_responsible and self._is_caught_up()
 
     def _is_first(self, owner: Cell, is_paused: Callable[[str], bool]) -> bool:
         """Return whether this node has the lowest id among the live ones that run jobs."""
@@ -100,6 +100,6 @@ class ClusterJobOwnership:
         A node that was offline may hold jobs that another node has completed since.
         """
         core = self._core
-        behind = any(peer in core.context.linked for peer in core.standing.to_meet)
-        complete = core.fetching.complete and core.causality.caught_up()
-        return complete and not behind and not core.beginning.waits_for()
+        behind = any(peer in core.context.linked for peer in core.catch_up.unsynced_peers)
+        complete = core.fetcher.complete and core.causality.caught_up()
+        return complete and not behind and not core.startup_gate.waits_for()

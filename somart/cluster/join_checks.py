@@ -36,7 +36,7 @@ def has_peers(spec: ProgramSpec, options: ServeOptions) -> bool:
     return DataPreflight(spec, options.data, counted=False).member
 
 
-def with_seeds_to_ask(spec: ProgramSpec, options: ServeOptions) -> ClusterOptions:
+def resolve_seeds(spec: ProgramSpec, options: ServeOptions) -> ClusterOptions:
     """Return options with which a first seed tries to join the others, unless it has data.
 
     Standalone or restored data founds a cluster, unless a seed replies that it has one.
@@ -69,7 +69,7 @@ def prepare(spec: ProgramSpec, options: ServeOptions, log: Callable[[str], None]
     if options.cluster.join:
         _validate_data(spec, options, log)
     brought = DataPreflight(spec, options.data, counted=False)
-    if brought.in_vain:  # never admitted, so it may found its own cluster
+    if brought.never_admitted:  # never admitted, so it may found its own cluster
         brought.forget_cluster()
     if options.etcd is None:
         _validate_scale(spec, brought, log)

@@ -15,10 +15,10 @@ from .membership.member_table import (
     SuspicionRefuted,
 )
 
-LASTING_MS = 5_000
+UNREADY_DELAY_MS = 5_000
 """How long a node must be unready before it logs why. Most causes clear up sooner."""
 HOUR_MS = 3_600_000
-AGAIN_MS = 60_000
+MIN_LINE_INTERVAL_MS = 60_000
 """The minimum interval between lines with different reasons, since reasons can alternate."""
 
 
@@ -76,20 +76,24 @@ class ReadinessLogger:
 
     def __init__(self) -> None:
         self._since: int | None = None
-        self._last_logged, self._logged_at = "", 0
+        self._last_logged = ""
+        self._logged_at = 0
 
-    def look(self, reason: str, now: int) -> str:
+    def line_to_log(self, reason: str, now: int) -> str:
         """Return the line to log, or "".
 
         `reason` is empty while the node is ready, and `now` is `clock.monotonic()`.
         """
         if not reason:
-            was, self._last_logged, self._since = self._last_logged, "", None
-            return "cluster: this node is ready again" if was else ""
+            was_logged = bool(self._last_logged)
+            self._last_logged = ""
+            self._since = None
+            return "cluster: this node is ready again" if was_logged else ""
         if self._since is None:
             self._since = now
-        silent = now - self._logged_at if self._last_logged else AGAIN_MS
-        if reason == self._last_logged or now - self._since < LASTING_MS or silent < AGAIN_MS:
+        if reason == self._last_logged or now - self._since < UNREADY_DELAY_MS:
+            return ""
+        if self._last_logged and now - self._logged_at < MIN_LINE_INTERVAL_MS:
             return ""
         self._last_logged, self._logged_at = reason, now
         return f"warning: cluster: this node is not ready: {reason}"
@@ -105,7 +109,7 @@ class ClockSkewLogger:
     def __init__(self) -> None:
         self._log_at = 0
 
-    def look(self, rejected_for_ms: int, now: int) -> str:
+    def line_to_log(self, rejected_for_ms: int, now: int) -> str:
         """Return the line to log, at most once an hour, or "".
 
         `rejected_for_ms` is how much longer the other nodes will reject the writes.

@@ -30,11 +30,13 @@ async def await_replication(member: ClusterNode) -> None:
     """
     if member.engine.log.service is not None:
         await _catch_up(member)
-        await _empty_window(member, member.engine.log.service)
+        await _empty_conflict_window(member, member.engine.log.service)
     assert member.core is not None
     journal = member.core.journal
     last = journal.last
-    await _until(lambda: journal.first > last, "this node's writes have not reached all members")
+    await _wait_until(
+        lambda: journal.first > last, "this node's writes have not reached all members"
+    )
 
 
 async def purge_logs(member: ClusterNode) -> None:
@@ -42,14 +44,18 @@ async def purge_logs(member: ClusterNode) -> None:
     engine, core = member.engine, member.core
     assert core is not None
     now = engine.shared.replica.now()
-    tables = [table for table in engine.local.stored() if _is_the_programs(table.name)]
+    tables = [table for table in engine.local.stored() if _is_program_table(table.name)]
 
     def is_collected() -> bool:
-        versions = map(engine.shared.versions_of, tables)
-        return not any(one is not None and one.has_deleted(now) for one in versions)
+        version_tables = map(engine.shared.versions_of, tables)
+        return not any(
+            versions is not None and versions.has_deleted(now) for versions in version_tables
+        )
 
     grace = core.config.tombstone_ms / 1000
-    await _until(is_collected, "not all members have confirmed the deletions", grace, pause=1.0)
+    await _wait_until(
+        is_collected, "not all members have confirmed the deletions", grace, pause=1.0
+    )
     core.journal.purge_dropped()
     if (service := engine.log.service) is not None:
         await _catch_up(member)
@@ -67,26 +73,27 @@ async def purge_before_stop(member: ClusterNode) -> None:
     if service is None or member.engine.halted or member.engine.log.stalled():
         return
     entries = reversed(service.raft.log.entries)
-    last = next((entry.index for entry in entries if _deletes(entry)), 0)
-    if last and service.raft.leader:
+    last_deletion = next((entry.index for entry in entries if _deletes_program_key(entry)), 0)
+    if last_deletion and service.raft.leader:
         with trio.move_on_after(limits.STOP_PURGE_SECONDS), suppress(SomaError):
             await _catch_up(member)
-            await _empty_window(member, service)
-    if last:
+            await _empty_conflict_window(member, service)
+    if last_deletion:
         with trio.move_on_after(limits.STOP_PURGE_SECONDS), suppress(SomaError):
-            await _compact(member, service, min(last, service.raft.applied))
+            await _compact(member, service, min(last_deletion, service.raft.applied))
 
 
-def _is_the_programs(table: str) -> bool:
+def _is_program_table(table: str) -> bool:
     """Return whether the keys of a table are chosen by the program, and not by the runtime."""
     return "#" not in table or ".#machine." in table
 
 
-def _deletes(entry: Entry) -> bool:
+def _deletes_program_key(entry: Entry) -> bool:
+    """Return whether a log entry deletes a key that the program has chosen."""
     if entry.kind != "data":
         return False
     return any(
-        row is None and _is_the_programs(table)
+        row is None and _is_program_table(table)
         for raw in msgspec.msgpack.decode(entry.data, type=list[bytes])
         for command in unpack(raw)
         if isinstance(command, Proposal)
@@ -95,20 +102,23 @@ def _deletes(entry: Entry) -> bool:
 
 
 async def _catch_up(member: ClusterNode) -> None:
+    """Wait until this node has applied every acknowledged write. Raises SomaError."""
     if not await confirm_read(member):
         raise SomaError("cannot confirm that this node is up to date: no quorum", UNAVAILABLE)
 
 
-async def _empty_window(member: ClusterNode, service: ConsensusService) -> None:
+async def _empty_conflict_window(member: ClusterNode, service: ConsensusService) -> None:
     """Evict the conflict window if it names a deleted key. Running transactions are retried.
 
     The window is replicated state, so only a proposal may shrink it: one that fills it alone.
     """
     log, state = member.engine.log, service.state
-    if all(state.tables.has(*row_id) for row_id in state.keys if _is_the_programs(row_id[0])):
+    program_keys = (row_id for row_id in state.key_revisions if _is_program_table(row_id[0]))
+    if all(state.tables.has(*row_id) for row_id in program_keys):
         return
     if not log.supports_range_reads():
         raise SomaError("a member runs an older version of Soma: finish the upgrade first")
+    # More writes than the window holds. They delete a key that does not exist, so no data changes.
     filler = ((ANSWERS, "", None),) * (WINDOW_KEYS + 1)
     outcomes: list[CommandOutcome | ConsensusFailure] = []
 
@@ -120,13 +130,14 @@ async def _empty_window(member: ClusterNode, service: ConsensusService) -> None:
     except ConsensusFailure as failure:
         outcomes.append(failure)
     member.wake()
-    await _until(lambda: bool(outcomes), "the leader does not respond")
-    reason = outcomes[0].refused if isinstance(outcomes[0], CommandOutcome) else str(outcomes[0])
+    await _wait_until(lambda: bool(outcomes), "the leader does not respond")
+    reason = outcomes[0].rejection if isinstance(outcomes[0], CommandOutcome) else str(outcomes[0])
     if reason:
         raise SomaError(f"the conflict window could not be emptied: {reason}", UNAVAILABLE)
 
 
 async def _compact(member: ClusterNode, service: ConsensusService, index: int) -> None:
+    """Discard the Raft log up to `index`, and wait until that is durable. Raises SomaError."""
     raft = service.raft
 
     def is_replicated() -> bool:
@@ -135,7 +146,7 @@ async def _compact(member: ClusterNode, service: ConsensusService, index: int) -
         )
 
     with trio.move_on_after(limits.STOP_PURGE_SECONDS / 2):  # spares the followers a snapshot
-        await _until(is_replicated, "")
+        await _wait_until(is_replicated, "")
 
     def is_compacted() -> bool:
         service.compact_through(index)
@@ -144,16 +155,20 @@ async def _compact(member: ClusterNode, service: ConsensusService, index: int) -
 
     is_compacted()  # also stores the rows of a log that is already empty
     await trio.sleep(limits.PURGE_STEP_SECONDS)
-    await _until(is_compacted, "a member is still loading a snapshot")
+    await _wait_until(is_compacted, "a member is still loading a snapshot")
     await member.engine.local.wait_durable(member.engine.local.last_ticket)
 
 
-async def _until(
+async def _wait_until(
     condition: Callable[[], bool],
     problem: str,
     grace: float = 0,
     pause: float = limits.PURGE_STEP_SECONDS,
 ) -> None:
+    """Poll `condition` every `pause` seconds until it holds.
+
+    Raises SomaError with the text `problem` after the purge timeout plus `grace` seconds.
+    """
     deadline = trio.current_time() + grace + limits.PURGE_SECONDS
     while not condition():
         if trio.current_time() > deadline:

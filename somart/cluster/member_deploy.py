@@ -16,7 +16,7 @@ from .membership.member_table import DEAD, LEFT
 
 if TYPE_CHECKING:
     from ..core.executor.app import App
-    from ..core.http.dashboard.peer_reports import QueryPeer
+    from ..core.operations.dashboard.peer_reports import QueryPeer
     from .bootstrap import ClusterNode
 
 
@@ -24,18 +24,22 @@ class MemberDeploy:
     """Fills in the `DeployLink` of an app. Create it before any peer can ask for the version."""
 
     def __init__(self, app: App, node: ClusterNode, query: QueryPeer) -> None:
-        self._app, self._node, self._query = app, node, query
+        self._app = app
+        self._node = node
+        self._query = query
         identify(app)
-        app.deploy.census, app.deploy.build_indexes = self._census, self._build_indexes
+        app.deploy.census = self._census
+        app.deploy.build_indexes = self._build_indexes
 
     def _others(self) -> list[dict[str, str]]:
         members: Any = self._node.status()["members"]
         return [member for member in members if member["id"] != self._node.id]
 
     async def _reports(self) -> dict[str, NodeReport]:
+        """Return the reports of the members that respond in time, by id."""
         reports = {}
 
-        async def ask(name: str, address: str) -> None:
+        async def fetch_report(name: str, address: str) -> None:
             if report := decode_report(await self._query(name, address) or ""):
                 reports[name] = report
 
@@ -43,11 +47,14 @@ class MemberDeploy:
             async with trio.open_nursery() as nursery:
                 for member in self._others():
                     if member["status"] not in (DEAD, LEFT):
-                        nursery.start_soon(ask, member["id"], member["address"])
+                        nursery.start_soon(fetch_report, member["id"], member["address"])
         return reports
 
     async def _census(self) -> list[Peer] | None:
-        """A live member that does not respond counts as one of another version."""
+        """Return the program version of each other member, or None if this node is alone.
+
+        A live member that does not respond counts as one of another version.
+        """
         versions = {name: report.version for name, report in (await self._reports()).items()}
         members = self._others()
         peers = [
@@ -58,14 +65,18 @@ class MemberDeploy:
         return peers if members else None
 
     async def _build_indexes(self, report: Callable[[str], None]) -> None:
-        """A node without peers scans instead, as nobody else could take its requests."""
-        began, has_peers = trio.current_time(), bool(self._others())
+        """Build the missing indexes before this node serves.
+
+        A node without peers skips this and scans instead, as no other node could take its requests.
+        """
+        began = trio.current_time()
+        has_peers = bool(self._others())
         while has_peers and self._node.engine.index_some():
             if trio.current_time() - began > limits.DEPLOY_POLL_SECONDS:
                 report("indexes are being built")
             await yield_to_requests()
 
-    async def leave_timers_to_others(self, scope: trio.CancelScope) -> None:
+    async def yield_leadership_while_unready(self, scope: trio.CancelScope) -> None:
         """Pass on the leadership whenever this node cannot serve and another can."""
         app, node = self._app, self._node
         with scope:
@@ -75,6 +86,6 @@ class MemberDeploy:
                     continue
                 if node.status()["leader"] == node.id:
                     reports = (await self._reports()).items()
-                    node.driver.stand_aside(
+                    node.driver.transfer_leadership_to(
                         [name for name, report in reports if report.unready is None]
                     )

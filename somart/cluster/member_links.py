@@ -1,4 +1,4 @@
-"""What a server process adds to its driver's links: a schema check, and what precedes all data."""
+"""Wraps a server's bus driver to reject incompatible peers and to send secrets before any data."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class MemberLinks:
-    """A `BusDriver` around `driver`. `objection` returns why a peer is rejected, or "".
+    """A `BusDriver` around `driver`. `check_peer` returns why a peer is rejected, or "".
 
     Secrets go only to admitted members, and before any data, so a ready node has them. So do the
     names of the tables that `raft` keeps encrypted, which a joining node cannot tell from the rows.
@@ -26,18 +26,21 @@ class MemberLinks:
         self,
         driver: BusDriver,
         raft: RaftSequencer,
-        objection: Callable[[Hello], str],
+        check_peer: Callable[[Hello], str],
         log: Callable[[str], None],
     ) -> None:
-        self._driver, self._raft, self._objection, self._log = driver, raft, objection, log
+        self._driver = driver
+        self._raft = raft
+        self._check_peer = check_peer
+        self._log = log
         self.session_keys: SessionKeyRing | None = None
         """None if the secret is configured, or the program has no sessions."""
         self._features: dict[str, tuple[str, ...]] = {}
-        """Those of each connected peer."""
+        """The protocol features of each connected peer."""
         self._outputs: list[Output] = []
 
     def admit(self, hello: Hello) -> str:
-        return self._objection(hello) or self._driver.admit(hello)
+        return self._check_peer(hello) or self._driver.admit(hello)
 
     def connected(self, hello: Hello, dialled: str) -> None:
         self._features[hello.id] = hello.features
@@ -50,6 +53,10 @@ class MemberLinks:
         self._driver.disconnected(peer)
 
     def receive(self, peer: str, message: Message) -> None:
+        """Handle secrets and encrypted table names here, and pass other messages to the driver.
+
+        What this node learns is forwarded to its other peers.
+        """
         if isinstance(message, EncryptedTables):
             if self._raft.keep_encrypted(message.names):
                 self._send_encrypted_tables(self._features.keys() - {peer})
@@ -71,6 +78,7 @@ class MemberLinks:
             self._send(peers, ENCRYPTED_TABLES, EncryptedTables(names))
 
     def _send(self, peers: Iterable[str], feature: str, message: Message) -> None:
+        """Queue a message for those of `peers` whose version supports `feature`."""
         self._outputs += [Send(peer, message) for peer in peers if feature in self._features[peer]]
 
     def tick(self) -> None:

@@ -65,15 +65,19 @@ class NodeComponents:
         spec: ProgramSpec,
         engine: ClusterEngine,
         hub: EventHub,
-        setting: NodeSettings,
+        settings: NodeSettings,
         host: NodeHost,
     ) -> None:
-        shared, config, clock, rng = engine.shared, setting.config, setting.clock, setting.rng
-        self._engine, self._clock = engine, clock
-        self._founds = stored_record(shared) is None and not setting.seeds
-        self.membership = self._create_membership(setting, host)
+        shared = engine.shared
+        config = settings.config
+        clock = settings.clock
+        rng = settings.rng
+        self._engine = engine
+        self._clock = clock
+        self._founds = stored_record(shared) is None and not settings.seeds
+        self.membership = self._create_membership(settings, host)
         self.core = core = ClusterCore(config, clock, rng, shared, self.membership, host)
-        self._logs = engine.order is engine.log
+        self._uses_raft = engine.sequencer is engine.log
         self.driver = NodeDriver(
             core,
             engine,
@@ -81,39 +85,41 @@ class NodeComponents:
             rng,
             ClusterEventFeed(core, hub, shared.origin, shared.boot),
             host,
-            replicas=voter_count(spec) if self._logs else 0,
+            replicas=voter_count(spec) if self._uses_raft else 0,
             raft=raft_config(config),
-            service=setting.service,
+            service=settings.service,
             schedules=_strong_schedules(spec),
         )
         self.redundancy = RedundancyGate(self.driver)
 
-    def _create_membership(self, setting: NodeSettings, host: NodeHost) -> Membership:
-        shared, bus, http = self._engine.shared, setting.addresses.bus, setting.addresses.http
+    def _create_membership(self, settings: NodeSettings, host: NodeHost) -> Membership:
+        """Resume membership from the stored records, with this run's addresses."""
+        shared = self._engine.shared
+        bus, http = settings.addresses.bus, settings.addresses.http
         record = stored_record(shared) or first_record(shared.node_id, bus, http, self._founds)
         return Membership(
             replace(record, address=bus, http=http),
-            setting.config,
-            setting.clock,
-            setting.rng,
-            seeds=tuple(setting.seeds),
+            settings.config,
+            settings.clock,
+            settings.rng,
+            seeds=tuple(settings.seeds),
             known=stored_members(shared),
             cluster=stored_cluster(shared),
-            missed=host.missed,
-            may_found=setting.may_found,
+            on_lost_member_claim=host.on_lost_member_claim,
+            may_found=settings.may_found,
         )
 
     def start(self) -> None:
         """Start the components once the host can take callbacks. Raises SomaError."""
-        if self._logs:
-            self.core.beginning.await_members()
+        if self._uses_raft:
+            self.core.startup_gate.await_members()
         self.driver.start()
         if self._founds:
             self._engine.flush()  # persist the cluster name before a joining node adopts it
 
     def gate(self) -> TimerLeadership:
         """Return the component that decides which node runs timers."""
-        return TimerLeadership(self.core, self._engine.order, self._clock, self.job_ownership())
+        return TimerLeadership(self.core, self._engine.sequencer, self._clock, self.job_ownership())
 
     def job_ownership(self) -> ClusterJobOwnership:
         """Return the component that decides which jobs this node runs."""
@@ -122,8 +128,8 @@ class NodeComponents:
 
 def voter_count(spec: ProgramSpec) -> int:
     """Return the number of voters: the largest `replicas` of a strong cell, or 0 if none."""
-    strong = (c.soma_scale for c in spec.all_cells if c.soma_scale is not None)
-    return max((s.replicas for s in strong if s.consistency == "strong"), default=0)
+    scales = (cell.soma_scale for cell in spec.all_cells if cell.soma_scale is not None)
+    return max((scale.replicas for scale in scales if scale.consistency == "strong"), default=0)
 
 
 def _strong_schedules(spec: ProgramSpec) -> list[str]:
@@ -139,6 +145,6 @@ def _strong_schedules(spec: ProgramSpec) -> list[str]:
 
 def raft_config(config: ClusterConfig) -> RaftConfig:
     """Return the Raft timeouts, keeping the default ratio of heartbeat to election timeout."""
-    usual = RaftConfig()
-    heartbeat_ms = max(1, usual.heartbeat_ms * config.election_ms // usual.election_ms)
+    defaults = RaftConfig()
+    heartbeat_ms = max(1, defaults.heartbeat_ms * config.election_ms // defaults.election_ms)
     return RaftConfig(election_ms=config.election_ms, heartbeat_ms=heartbeat_ms)

@@ -44,18 +44,21 @@ async def member_backup(spec: ProgramSpec, member: ClusterNode) -> Iterator[byte
     """
     engine = member.engine
     _require_data(member)
-    current = await _catch_up(member)
+    is_current = await _catch_up(member)
+    # Check again, because the node may have halted or begun to rejoin while it waited.
     _require_data(member)
-    copy = _snapshot(spec, member)
-    copy.stale = not current
-    for part in copy.parts:
+    snapshot = _snapshot(spec, member)
+    snapshot.stale = not is_current
+    for part in snapshot.parts:
         await _fetch_shards(engine, part)
     known = set(engine.shared.ids.counters)
-    for name in copy.counters:
-        if name in known:
-            copy.ids[name] = await _highest_id(engine.shared.ids, name)
-    await engine.wait_durable(copy.ticket)
-    return copy.chunks()
+    for name in snapshot.counters:
+        if name in known and (highest := engine.log_ids.highest(name)) is not None:
+            snapshot.ids[name] = highest
+        elif name in known:
+            snapshot.ids[name] = await _highest_id(engine.shared.ids, name)
+    await engine.wait_durable(snapshot.ticket)
+    return snapshot.chunks()
 
 
 async def recovery_backup(
@@ -71,23 +74,28 @@ async def recovery_backup(
         "`soma cluster recover` is in progress; if it fails, run it again or restart this node"
     )
     engine.log.service.apply_uncommitted()
-    copy = _snapshot(spec, member)
-    for part in copy.parts:
+    snapshot = _snapshot(spec, member)
+    for part in snapshot.parts:
         try:
             await _fetch_shards(engine, part)
         except SomaError as error:
             log(f"warning: cluster: '{part.table.name}' keeps only this node's keys: {error}")
-    copy.ids = {name: engine.shared.ids.known(name) for name in engine.shared.ids.counters}
-    await engine.wait_durable(copy.ticket)
-    return copy.chunks()
+    for name in engine.shared.ids.counters:
+        highest = engine.log_ids.highest(name)
+        snapshot.ids[name] = engine.shared.ids.known(name) if highest is None else highest
+    await engine.wait_durable(snapshot.ticket)
+    return snapshot.chunks()
 
 
 def _snapshot(spec: ProgramSpec, member: ClusterNode) -> BackupSnapshot:
+    """Capture this node's tables, and the last due time that each strong schedule has served."""
     engine = member.engine
-    copy = BackupSnapshot(spec, engine.local, member.id, engine.shared, engine.order.revision)
-    if (fence := engine.order.fence()) is not None:
-        copy.ticks = {name: due for name, (due, _) in fence.ticks.items()}
-    return copy
+    snapshot = BackupSnapshot(
+        spec, engine.local, member.id, engine.shared, engine.sequencer.revision
+    )
+    if (fence := engine.sequencer.fence()) is not None:
+        snapshot.ticks = {name: due for name, (due, _) in fence.ticks.items()}
+    return snapshot
 
 
 def _require_data(member: ClusterNode) -> None:
@@ -96,11 +104,14 @@ def _require_data(member: ClusterNode) -> None:
 
 
 async def _catch_up(member: ClusterNode) -> bool:
-    """Wait until every acknowledged write to strong memory is applied here; return whether a quorum
-    has confirmed that. Without one, a voter still has a consistent earlier state, which is worth
-    saving in an outage. Raises SomaError for other nodes, which may never have had all of it."""
+    """Wait until every acknowledged write to strong memory is applied here.
+
+    Return True if a quorum has confirmed that. Return False on a voter without a quorum: it still
+    has a consistent earlier state, which is worth saving in an outage. Raises SomaError on other
+    nodes without a quorum, which may never have had all the data.
+    """
     engine, service = member.engine, member.engine.log.service
-    if engine.order is engine.log and service is None:
+    if engine.sequencer is engine.log and service is None:
         return True  # the program has no strong memory
     if (service is None or service.raft.leader) and await confirm_read(member):
         return True
@@ -117,15 +128,16 @@ async def _catch_up(member: ClusterNode) -> bool:
 
 async def confirm_read(member: ClusterNode) -> bool:
     """Return whether a quorum confirms that this node has applied every acknowledged write."""
-    decided, failures = trio.Event(), []
+    decided = trio.Event()
+    failures: list[ConsensusFailure | None] = []
 
     def ready(failure: ConsensusFailure | None) -> None:
         failures.append(failure)
         decided.set()
 
-    if member.engine.order.absent():
+    if member.engine.sequencer.unavailable_reason():
         return False
-    member.engine.order.read(ready)
+    member.engine.sequencer.read(ready)
     member.wake()
     await decided.wait()
     return failures == [None]
@@ -136,10 +148,13 @@ async def _fetch_shards(engine: ClusterEngine, part: TableBackup) -> None:
 
     They are read slightly later than the rest of the snapshot.
     """
-    remote, name = engine.elsewhere.remote, part.table.name
-    if remote is not None and part.table.remote and not remote.whole(name):
+    remote, name = engine.remote_fetcher.remote, part.table.name
+    if remote is not None and part.table.remote and not remote.has_whole_table(name):
         read = partial(remote.entries, name, True)
-        merge_writes(part, await await_response(read, engine.elsewhere.waiter))
+        writes: list[Write] = await await_response(read, engine.remote_fetcher.waiter)
+        merge_writes(part, writes)
+        # A deletion reaches only a key's owners, and not a node that has yet to hand its copy over.
+        part.live_keys = {write.key for write in writes}
 
 
 async def _highest_id(ids: IdAllocator, name: str) -> int:

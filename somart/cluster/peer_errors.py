@@ -24,11 +24,11 @@ async def fetch_peer_errors(
     if not (protection.authenticates or is_loopback(host)):
         return None  # an unauthenticated bus accepts only local commands
 
-    def judge(peer: Hello) -> str | None:
+    def check_peer(peer: Hello) -> str | None:
         return None if peer.id == member else f"the peer is not node '{member}'"
 
     try:
-        channel = await dial(address, Hello("admin", "page"), protection, config, judge)
+        channel = await dial(address, Hello("admin", "page"), protection, config, check_peer)
     except LinkError:
         return None
     responses: list[str] = []

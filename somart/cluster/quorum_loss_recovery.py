@@ -33,7 +33,8 @@ def recovery_rejection_reason(status: Mapping[str, Any], lost: Iterable[str]) ->
 
     `status` is the body of `/__soma/cluster`.
     """
-    named, consensus = set(lost), status.get("consensus")
+    named = set(lost)
+    consensus = status.get("consensus")
     if not consensus:
         return "this program has no strong memory: its nodes accept writes without a majority"
     if not consensus["applied"]:
@@ -43,26 +44,30 @@ def recovery_rejection_reason(status: Mapping[str, Any], lost: Iterable[str]) ->
     if consensus["present"] >= majority:
         return f"{consensus['present']} of {len(voters)} voters are reachable, which is a majority"
     without_data = consensus["without_data"]
-    alive = {one["id"] for one in status["members"] if one["status"] == ALIVE} - {*without_data}
+    alive = {member["id"] for member in status["members"] if member["status"] == ALIVE}
+    alive -= set(without_data)
     gone = [voter for voter in voters if voter not in alive]
-    if wrong := sorted(named & alive):
-        return f"{_quote_names(wrong)} is reachable: only unreachable members can be declared lost"
-    if strange := sorted(named - set(gone)):
-        return f"{_quote_names(strange)} is not a voter of this cluster: {_quote_names(voters)}"
-    if named != set(gone):
-        options = " ".join(f"--lost {one}" for one in gone)
-        silent = [voter for voter in gone if voter not in without_data]
+    if reachable := sorted(named & alive):
         return (
-            f"{_describe_missing(silent, without_data)}. Only if they are permanently lost, this "
-            f"node can continue with its own data at revision {consensus['revision']}. Writes "
+            f"{_quote_names(reachable)} is reachable: only unreachable members can be declared lost"
+        )
+    if non_voters := sorted(named - set(gone)):
+        return f"{_quote_names(non_voters)} is not a voter of this cluster: {_quote_names(voters)}"
+    # The operator must name every missing voter, to confirm that each is permanently lost.
+    if named != set(gone):
+        options = " ".join(f"--lost {voter}" for voter in gone)
+        unreachable = [voter for voter in gone if voter not in without_data]
+        return (
+            f"{_describe_missing(unreachable, without_data)}. Only if they are permanently lost, "
+            f"this node can continue with its own data at revision {consensus['revision']}. Writes "
             "that only they stored will be lost, and they must never be restarted with their "
             f"data. To proceed, repeat the command with {options}"
         )
     return ""
 
 
-def _describe_missing(silent: list[str], without_data: list[str]) -> str:
-    reasons = {"cannot be reached": silent, "restarted without data": without_data}
+def _describe_missing(unreachable: list[str], without_data: list[str]) -> str:
+    reasons = {"cannot be reached": unreachable, "restarted without data": without_data}
     return ", ".join(f"{_quote_names(names)} {what}" for what, names in reasons.items() if names)
 
 
@@ -72,13 +77,13 @@ def _quote_names(names: Iterable[str]) -> str:
 
 async def write_recovery_backup(chunks: Iterator[bytes], data: Path) -> None:
     """Atomically write the backup that seeds the new cluster. Raises OSError or SomaError."""
-    fresh = data / f".{FILE}.new"
-    async with await trio.open_file(fresh, "wb", opener=private_opener) as out:
+    temporary = data / f".{FILE}.new"
+    async with await trio.open_file(temporary, "wb", opener=private_opener) as out:
         for chunk in chunks:  # yields, so that probes are still acknowledged
             await out.write(chunk)
         await out.flush()
         sync_file(out.fileno())
-    fresh.replace(data / FILE)
+    temporary.replace(data / FILE)
     sync_folder(data)
 
 
@@ -93,6 +98,9 @@ def restore_recovery_backup(data: Path, log: Callable[[str], None]) -> None:
     archive = quarantine_database(data)
     if archive is not None:
         log(f"cluster: the old cluster's data was archived in '{archive}'")
-    found = restore(file, data, anew=True)
+    restored = restore(file, data, anew=True)
     file.unlink()
-    log(f"cluster: starting a new cluster with {found.rows} rows from revision {found.revision}")
+    log(
+        f"cluster: starting a new cluster with {restored.rows} rows "
+        f"from revision {restored.revision}"
+    )

@@ -11,17 +11,17 @@ from __future__ import annotations
 from collections.abc import Callable, Container
 
 from ..core.protocols.wire.io_actions import LogLine, Output, Send
-from ..core.protocols.wire.raft_messages import Here
+from ..core.protocols.wire.raft_messages import RaftAnnouncement
 from .membership.member_table import REMOVED
 from .raft.autopilot import DesiredConfiguration, next_change
 from .raft.service import ConsensusService
 from .replication.core import ClusterCore
 from .replication.version_vector import member_of
 
-LATELY = 3
+RESPONSIVE_HEARTBEATS = 3
 """A voter that responded within this many heartbeats is considered responsive."""
 
-CLOSE = 100
+MAX_LEARNER_LAG = 100
 """The number of entries by which a learner may lag and still count as caught up."""
 
 
@@ -42,8 +42,9 @@ class VoterManager:
         self._service = service
         self._replicas = replicas
         self._emit = emit
-        self._remains_member = True
+        self._remains_voter = True
         self._leavers: dict[str, None] = {}
+        """The members that have asked to give up their vote."""
         self.identities: dict[str, str] = {}
         """Per member, its Raft identity: the origin `{id}~{epoch}` of its data directory."""
         self.older_members: dict[str, None] = {}
@@ -55,25 +56,33 @@ class VoterManager:
     def greet(self, peer: str, last: int = -1, known: int = 0) -> None:
         """Tell `peer` this node's Raft identity and whether it wants to remain a voter.
 
-        See `Here` for `last` and `known`.
+        See `RaftAnnouncement` for `last` and `known`.
         """
-        here = Here(
-            self._service.node, self._remains_member, last, known, spans=True, scoped_keys=True
+        announcement = RaftAnnouncement(
+            self._service.node,
+            self._remains_voter,
+            last,
+            known,
+            spans=True,
+            scoped_keys=True,
+            ordered_ids=True,
         )
-        self._emit(Send(peer, here))
+        self._emit(Send(peer, announcement))
 
-    def on_announcement(self, peer: str, message: Here) -> None:
+    def on_announcement(self, peer: str, message: RaftAnnouncement) -> None:
         """Record a peer's Raft identity and intent to vote. Claims about others are ignored."""
         if member_of(message.sender) != peer:
             return
         self.identities[peer] = message.sender
-        self._set_flag(self._service.spanning, message.sender, message.spans)
-        self._set_flag(self._service.unscoped, message.sender, not message.scoped_keys)
+        self._set_flag(self._service.range_read_members, message.sender, message.spans)
+        self._set_flag(self._service.unscoped_members, message.sender, not message.scoped_keys)
+        self._set_flag(self._service.ordered_id_members, message.sender, message.ordered_ids)
         self._set_flag(self.older_members, peer, message.remains_voter is None)
         self._set_flag(self._leavers, peer, message.remains_voter is False)
 
     @staticmethod
     def _set_flag(members: dict[str, None], peer: str, holds: bool) -> None:
+        """Add `peer` to the ordered set `members` if `holds`, and otherwise remove it."""
         if holds:
             members[peer] = None
         else:
@@ -88,33 +97,32 @@ class VoterManager:
 
     def resign(self, remains_voter: bool = False) -> None:
         """Offer to give up this node's vote, or withdraw the offer with `remains_voter`."""
-        if remains_voter != self._remains_member:
-            self._remains_member = remains_voter
+        if remains_voter != self._remains_voter:
+            self._remains_voter = remains_voter
             self._set_flag(self._leavers, self._core.me, not remains_voter)
             for peer in self._core.context.linked:
                 self.greet(peer)
 
     @property
     def now(self) -> int:
-        """Raft's last reading of the monotonic clock, for use with `dropped`."""
+        """Raft's last reading of the monotonic clock, for use with `appears_removed`."""
         return self._service.raft.now
 
     @property
-    def counts(self) -> bool:
+    def may_be_needed(self) -> bool:
         """Whether this node's vote may be needed: until a configuration without it commits."""
         raft = self._service.raft
-        return raft.log.last_configuration_index > raft.commit or raft.configuration.votes(
-            raft.node
-        )
+        is_changing = raft.log.last_configuration_index > raft.commit
+        return is_changing or raft.configuration.votes(raft.node)
 
-    def dropped(self, since: int) -> bool:
+    def appears_removed(self, since: int) -> bool:
         """Return whether the leader has gone silent since this node announced its departure.
 
         `since` is the monotonic time of the announcement. Older leaders remove a voter without
         telling it.
         """
         raft = self._service.raft
-        silent = raft.now - max(raft.contact, since) > 2 * raft.config.election_ms
+        silent = raft.now - max(raft.leader_contact_at, since) > 2 * raft.config.election_ms
         return silent and not self._service.leads and bool(self._core.context.linked)
 
     def why_still_voting(self) -> str:
@@ -139,12 +147,16 @@ class VoterManager:
 
     def without_data(self) -> list[str]:
         """Return the voters that came back with a different data directory and cannot vote."""
-        voters = self._service.raft.configuration.voters
-        return [m for voter in voters if self.identities.get(m := member_of(voter), voter) != voter]
+        members = []
+        for voter in self._service.raft.configuration.voters:
+            member = member_of(voter)
+            if self.identities.get(member, voter) != voter:
+                members.append(member)
+        return members
 
     # --- leader duties ----------------------------------------------------------------------------
 
-    def steer(self, now: int) -> None:
+    def reconcile(self, now: int) -> None:
         """Reconcile the voter set with the membership if this node is the leader.
 
         A node that is not in the Raft group yet announces itself again instead.
@@ -155,20 +167,20 @@ class VoterManager:
                 for peer in self._core.context.linked:
                     self.greet(peer)
             return
-        wanted = self._desired_configuration()
-        if wanted is None or not self._has_quorum_for(wanted):
+        desired = self._desired_configuration()
+        if desired is None or not self._has_quorum_for(desired):
             return
-        has_changed = {*wanted.voters} != {*raft.configuration.voters}
-        if raft.node not in wanted.voters:
+        voters_change = set(desired.voters) != set(raft.configuration.voters)
+        if raft.node not in desired.voters:
             self.transfer_leadership(now)  # the next leader removes this voter
-        elif (
-            raft.change_configuration(wanted.voters, wanted.learners, now) is not None
-            and has_changed
-        ):
-            voters = ", ".join(sorted(map(member_of, wanted.voters)))
+            return
+        index = raft.change_configuration(desired.voters, desired.learners, now)
+        if index is not None and voters_change:
+            voters = ", ".join(sorted(map(member_of, desired.voters)))
             self._emit(LogLine(f"cluster: changing voters to {voters}"))
 
     def _desired_configuration(self) -> DesiredConfiguration | None:
+        """Return the next configuration that the membership calls for, or None for no change."""
         raft, members = self._service.raft, self._core.membership.members
         present = {
             peer: identity
@@ -185,7 +197,7 @@ class VoterManager:
 
         def caught_up(identity: str) -> bool:
             progress = raft.progress.get(identity)
-            return progress is not None and progress.match + CLOSE >= raft.log.last
+            return progress is not None and progress.match + MAX_LEARNER_LAG >= raft.log.last
 
         leaving = self._next_leaver()
         return next_change(
@@ -204,24 +216,24 @@ class VoterManager:
         voting = {member_of(voter) for voter in configuration.voters} & self._leavers.keys()
         return min(voting, key=lambda member: (member == self._core.me, member), default="")
 
-    def _has_quorum_for(self, wanted: DesiredConfiguration) -> bool:
+    def _has_quorum_for(self, desired: DesiredConfiguration) -> bool:
         """Return whether a majority of the new voters is responsive.
 
         Otherwise neither this change nor any later entry could be committed.
         """
         raft = self._service.raft
-        since = raft.now - LATELY * raft.config.heartbeat_ms
-        answering = {raft.node} | {
+        since = raft.now - RESPONSIVE_HEARTBEATS * raft.config.heartbeat_ms
+        responsive = {raft.node} | {
             node
             for node, progress in raft.progress.items()
             if progress.last_contact >= since and self._core.membership.is_linked(member_of(node))
         }
-        return sum(voter in answering for voter in wanted.voters) > len(wanted.voters) // 2
+        return sum(voter in responsive for voter in desired.voters) > len(desired.voters) // 2
 
     def transfer_leadership(self, now: int, among: Container[str] | None = None) -> None:
         """Transfer leadership to the most up-to-date active voter, preferring one that stays."""
         raft = self._service.raft
-        known = [
+        candidates = [
             voter
             for voter in raft.configuration.voters
             if voter != raft.node
@@ -229,7 +241,7 @@ class VoterManager:
             and raft.progress[voter].active
             and (among is None or member_of(voter) in among)
         ]
-        if known:
-            staying = [one for one in known if member_of(one) not in self._leavers]
-            best = max(staying or known, key=lambda voter: raft.progress[voter].match)
+        if candidates:
+            staying = [voter for voter in candidates if member_of(voter) not in self._leavers]
+            best = max(staying or candidates, key=lambda voter: raft.progress[voter].match)
             raft.transfer(best, now)

@@ -17,7 +17,7 @@ VOTE_TIMEOUT_MS = 10_000
 a version of the program that declares fewer replicas.
 """
 
-COMPARISONS = 8
+MAX_SYNCS_PER_STEP = 8
 """The maximum number of sync sessions that one step starts."""
 
 
@@ -41,22 +41,27 @@ class RedundancyGate:
         """Update `waits_for`, and start the sync sessions that it depends on."""
         if self.waits_for:
             self._newcomer |= self._core.membership.me.joined != self._joined  # it has rejoined
-            self.waits_for = self._predecessor() or self._vote() or self._replicas()
+            self.waits_for = (
+                self._wait_for_predecessor() or self._wait_for_promotion() or self._wait_for_syncs()
+            )
 
-    def _predecessor(self) -> str:
+    def _wait_for_predecessor(self) -> str:
         """Return a reason to wait for the member whose address this node has taken, or "".
 
         That member keeps its segments and its vote until it is declared dead.
         """
+        if not self._newcomer:
+            return ""
         membership, voting = self._core.membership, self._driver.voting
-        for member in self._core.restore_guard.others() if self._newcomer else ():
+        for member in self._core.restore_guard.others():
             replaced = membership.members[member].state.address == membership.me.address
             counts = self._core.context.sharded or (voting is not None and voting.has_vote(member))
             if replaced and counts and not membership.is_linked(member):
                 return f"joining: will replace '{member}' once it is declared dead"
         return ""
 
-    def _vote(self) -> str:
+    def _wait_for_promotion(self) -> str:
+        """Return a reason to wait while this new node may be promoted to voter, or ""."""
         service = self._driver.log.service
         if service is None or not self._newcomer:
             return ""
@@ -69,15 +74,15 @@ class RedundancyGate:
         if len(staying) >= self._driver.replicas and not committed.is_joint:
             return ""  # it stays a learner
         now = self._core.context.clock.monotonic()
+        # The timeout does not run while the leader still has a voter to remove or a change to
+        # finish.
         if len(staying) < len(committed.voters) or committed.is_joint or self._vacant_since is None:
             self._vacant_since = now
-        return (
-            "joining: waiting to become a voter"
-            if now < self._vacant_since + VOTE_TIMEOUT_MS
-            else ""
-        )
+        if now < self._vacant_since + VOTE_TIMEOUT_MS:
+            return "joining: waiting to become a voter"
+        return ""
 
-    def _replicas(self) -> str:
+    def _wait_for_syncs(self) -> str:
         """Sync eventual and causal memory with each member. Return a reason to wait, or "".
 
         After a restart, this fetches the writes that the node has missed.
@@ -86,32 +91,36 @@ class RedundancyGate:
         if not context.replica.tables:
             return ""
         ring = context.fingerprint()
-        open_peers = [
+        unsynced_peers = [
             peer
             for peer in context.ready_ring.ids
             if peer in context.linked and peer in context.present
             if self._confirmed.get(peer) != ring
         ]
-        for peer in open_peers[:COMPARISONS]:
-            self._compare(peer, ring)
-        return f"catching up: comparing its data with '{open_peers[0]}'" if open_peers else ""
+        for peer in unsynced_peers[:MAX_SYNCS_PER_STEP]:
+            self._start_sync(peer, ring)
+        return (
+            f"catching up: comparing its data with '{unsynced_peers[0]}'" if unsynced_peers else ""
+        )
 
-    def _compare(self, peer: str, ring: int) -> None:
+    def _start_sync(self, peer: str, ring: int) -> None:
+        """Start a sync with `peer`. Success confirms the ring with fingerprint `ring`."""
         context = self._core.context
         if context.clock.monotonic() < self._retry_at.get(peer, 0):
             return
-        comparison = self._core.comparisons.begin(peer, True, True)
-        if comparison is None:
+        session = self._core.sync_sessions.begin(peer, push=True, pull=True)
+        if session is None:
             return
         # Only a new node gives other members new segments, which they must have fetched.
-        comparison.needs_serving = moves_data = self._newcomer and context.sharded
+        reassigns_segments = self._newcomer and context.sharded
+        session.needs_serving = reassigns_segments
 
         def end(ok: bool) -> None:
-            if ok and (comparison.ring == ring or not moves_data):
+            if ok and (session.ring == ring or not reassigns_segments):
                 self._confirmed[peer] = ring
             else:
                 self._retry_at[peer] = context.clock.monotonic() + context.config.dial_first_ms
 
         # Under `causal`, a sync fails while writes are in flight, so rely on the batch streams.
-        comparison.compare(() if context.causal else context.replica.tables, end, None)
+        session.compare(() if context.causal else context.replica.tables, end, None)
         context.wake()

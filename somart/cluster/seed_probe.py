@@ -30,7 +30,9 @@ def seeds_in_a_cluster(cluster: ClusterOptions) -> list[str]:
 
 
 async def _probe_all(cluster: ClusterOptions) -> list[str]:
-    protection, members = bus_security_of(cluster), set[str]()
+    """Query the other seeds concurrently, and return those that have a cluster."""
+    protection = bus_security_of(cluster)
+    members: set[str] = set()
 
     async def probe(seed: str) -> None:
         async def receive(batch: Sequence[tuple[Message, int]]) -> None:
@@ -60,6 +62,6 @@ async def _connect(seed: str, protection: BusSecurity, config: ClusterConfig) ->
 
 
 def _has_cluster(reply: Status) -> bool:
-    """A cluster that an early release has founded may have no name."""
+    """Return whether a status shows a cluster. One that an early release founded has no name."""
     status = json.loads(reply.json)
     return bool(status.get("cluster")) or len(status["members"]) > 1

@@ -49,7 +49,7 @@ class TimerLeadership:
             return RUN
         if scale.consistency != "strong" and self._core.membership.me.ring == JOINING:
             return LATER  # its writes would replace the rows that it has yet to fetch
-        if timer.info.kind == "stay":
+        if timer.info.kind == "stay":  # a state timeout
             return RUN if self._is_leader(scale) else LATER
         if scale.consistency == "strong":
             return self._decide_fenced(timer, hints)
@@ -76,6 +76,7 @@ class TimerLeadership:
         return fence is not None and fence.leads
 
     def _decide_after(self, timer: Timer) -> TimerDecision:
+        """Decide on an `after` block of a cell without consensus."""
         if self._has_run(timer):
             self._announce(timer)  # under its stable name too, if a 0.1 node ran it
             return SKIP
@@ -94,6 +95,7 @@ class TimerLeadership:
         return ran(timer.key) or (ran(timer.name) and not ran(_mirror(timer)))
 
     def _announce(self, timer: Timer) -> None:
+        """Record that an `after` block has run, and tell all peers (see `_has_run`)."""
         for name in (timer.key, _mirror(timer), timer.name):
             message = self._core.schedules.after_ran(name)
             for peer in sorted(self._core.context.linked):
@@ -101,26 +103,32 @@ class TimerLeadership:
         self._core.context.wake()
 
     def _decide_fenced(self, timer: Timer, hints: Reader) -> TimerDecision:
+        """Decide on an `every` or `after` block of a strong cell.
+
+        A run carries a `Tick` with the leader's term, which replicas reject if a later run or term
+        has overtaken it.
+        """
         fence = self._order.fence()
         if fence is None:
             return LATER
         assert timer.served is not None
         now = self._clock.wall()
-        positional, _ = fence.ticks.get(timer.name, (0, 0))
-        last = timer.served.last(hints, positional, now)
+        last_due_in_log, _ = fence.ticks.get(timer.name, (0, 0))
+        last_served = timer.served.last(hints, last_due_in_log, now)
 
         def tick_at(due: int) -> Tick:
-            return Tick(timer.name, due, fence.term, positional)
+            return Tick(timer.name, due, fence.term, last_due_in_log)
 
         if timer.info.kind == "after":
-            if last >= self._started or self._has_run(timer):
+            # The block has already run since this node started, here or on another node.
+            if last_served >= self._started or self._has_run(timer):
                 return SKIP
             if not fence.leads:
                 return LATER
-            return TimerDecision(run=True, tick=tick_at(max(now, last + 1)))
+            return TimerDecision(run=True, tick=tick_at(max(now, last_served + 1)))
         if not fence.leads:
             return TimerDecision(run=False, then=recheck_delay(timer.info))
-        return decide_every(timer.info, last, now, tick_at)
+        return decide_every(timer.info, last_served, now, tick_at)
 
     def finished(self, timer: Timer, hints: Reader) -> None:
         """Record that a block has run. For an `after`, tell the peers not to run it."""

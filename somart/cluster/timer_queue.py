@@ -1,7 +1,7 @@
 """Timers and wakeups for the sans-I/O components.
 
 The driver checks for work after every message, so both checks are plain attribute reads:
-`TimerQueue.first` and `WakeupFlag.rung`.
+`TimerQueue.next_deadline` and `WakeupFlag.is_set`.
 """
 
 from __future__ import annotations
@@ -16,34 +16,35 @@ NEVER = 1 << 62
 class WakeupFlag:
     """A flag that a component sets when it has output for the next `take`. The reader resets it."""
 
-    __slots__ = ("rung",)
+    __slots__ = ("is_set",)
 
     def __init__(self) -> None:
-        self.rung = True
+        self.is_set = True
 
 
 class ScheduledAction:
     """A handle for a scheduled action, which can be cancelled until it runs."""
 
-    __slots__ = ("_agenda", "action")
+    __slots__ = ("_timers", "action")
 
-    def __init__(self, agenda: TimerQueue, action: Callable[[], None]) -> None:
-        self._agenda = agenda
+    def __init__(self, timers: TimerQueue, action: Callable[[], None]) -> None:
+        self._timers = timers
         self.action: Callable[[], None] | None = action
 
     def cancel(self) -> None:
         self.action = None
-        self._agenda.review()
+        self._timers.discard_cancelled()
 
 
 class TimerQueue:
     """A heap of actions ordered by time (ms), so that a tick only visits those that are due."""
 
     def __init__(self) -> None:
-        self.first = NEVER
+        self.next_deadline = NEVER
         """The time at which `run` next has work to do."""
         self._heap: list[tuple[int, int, ScheduledAction]] = []
         self._count = 0
+        """The number of actions added so far, which breaks ties in the heap."""
         self._closed = False
 
     def add(self, at: int, action: Callable[[], None]) -> ScheduledAction:
@@ -52,26 +53,26 @@ class TimerQueue:
         if not self._closed:
             self._count += 1
             heappush(self._heap, (at, self._count, timer))
-            self.first = min(self.first, at)
+            self.next_deadline = min(self.next_deadline, at)
         return timer
 
     def run(self, now: int) -> None:
         """Run the actions that are due, earliest first."""
-        while self.first <= now:
+        while self.next_deadline <= now:
             action = heappop(self._heap)[2].action
-            self.review()
+            self.discard_cancelled()
             assert action is not None
             action()
 
-    def review(self) -> None:
-        """Drop cancelled actions from the top of the heap and update `first`."""
+    def discard_cancelled(self) -> None:
+        """Drop cancelled actions from the top of the heap and update `next_deadline`."""
         heap = self._heap
         while heap and heap[0][2].action is None:
             heappop(heap)
-        self.first = heap[0][0] if heap else NEVER
+        self.next_deadline = heap[0][0] if heap else NEVER
 
     def close(self) -> None:
         """Discard all scheduled actions and ignore any that are added later."""
         self._closed = True
         self._heap.clear()
-        self.first = NEVER
+        self.next_deadline = NEVER

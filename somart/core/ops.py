@@ -299,11 +299,14 @@ def ensure(v: Value) -> None:
         raise require_failed("ensure postcondition failed")
 
 
-def refused(status: int, value: Value) -> SomaError:
+def rejected(status: int, value: Value) -> SomaError:
     """Return the error of `require … else STATUS VALUE`, which carries both to the caller."""
     error = require_failed(f"{text(value)}: constraint violated")
     error.status, error.value = status, masked(value) if type(value) is str else value
     return error
+
+
+refused = rejected  # the name that packages built before 0.6.0 call
 
 
 # --- declared types -------------------------------------------------------------------------------
@@ -465,7 +468,7 @@ def record(name: str, fields: dict[str, Value] = _NO_FIELDS, /, **more: Value) -
 
 
 def misfit() -> NoReturn:
-    """Leave a loop over typed records, because a value does not have its declared type."""
+    """Leave a loop over typed records. Only packages built before 0.6.0 call this."""
     raise TypeError
 
 

@@ -33,6 +33,7 @@ MISSING = {
     "data_commands": (
         "this package has no compiler and cannot import data: build it with `soma build --eval`"
     ),
+    "operator_commands": "this package lacks the commands for operators: rebuild it",
     "http_client": "this package has no HTTP client because its program sends no requests",
     "tokens": "this package cannot use bearer tokens because its soma.toml configures none",
     "login": "this package cannot log users in because its soma.toml names no provider",
@@ -43,9 +44,9 @@ MISSING = {
 
 
 @cache
-def load(part: str) -> Any:
+def load(part: str, module: str = "entry") -> Any:
     """Return the entry module of a part. Raises SomaError if this package lacks the part."""
-    error_message, entry = MISSING[part], f"{RUNTIME}.{part}.entry"
+    error_message, entry = MISSING[part], f"{RUNTIME}.{part}.{module}"
     try:
         return import_module(entry)
     except ModuleNotFoundError as error:

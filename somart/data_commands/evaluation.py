@@ -92,7 +92,8 @@ async def evaluate(app: App, command: Command, log: Callable[[str], None]) -> Do
     try:
         response = await _run(app, request, by)
         rows = response["rows"]
-        outcome = f"wrote {rows} row{'s' * (rows != 1)}" if request.write else "succeeded"
+        noun = "row" if rows == 1 else "rows"
+        outcome = f"wrote {rows} {noun}" if request.write else "succeeded"
         result = Status(json.dumps(response))
     except SomaError as error:
         result = Done(f"{error}{_hint(app, request, error)}"[: limits.STORED_ERROR], True)

@@ -21,8 +21,7 @@ from ..core.errors import TOO_LARGE, SomaError, invalid_value
 from ..core.executor.awaited_jobs import missing_job_warnings
 from ..core.executor.imported_ids import reserve_ids
 from ..core.executor.transaction_loop import memory_only
-from ..core.model.program_spec import IN_VALUES
-from ..core.model.stored_types import StoredTypes
+from ..core.model.stored_types import IN_VALUES, StoredTypes
 from ..core.protocols.id_ranges import RESTORED_LAST
 from ..core.protocols.wire.messages import Command, Status
 from ..core.storage.interface import KeyRange, TableHandle
@@ -35,6 +34,7 @@ from ..core.txn.transaction import CURRENT, Mark, Transaction, fetched, prefetch
 from ..core.values import Value, equal, text
 from ..core.values.row_digest import row_digest
 from ..core.values.string_format import excerpt
+from .rehearsal_remains import RehearsalRemains
 from .staged_changes import OUTAGES, STAGED, Deletion, StagedChanges, Write
 
 if TYPE_CHECKING:
@@ -43,6 +43,10 @@ if TYPE_CHECKING:
 _DIGEST_ROWS = 4 * limits.IMPORT_ROWS
 _OVERRIDE = "--defer-rules"
 _ID = re.compile(r"(?:\D*|.*[/:])([0-9]{1,16})")
+_StepName = (
+    Literal["begin", "store", "list", "digest", "advance", "end"]
+    | Literal["remains", "discard", "keys", "stage", "mirror"]
+)
 
 
 class Target(msgspec.Struct):
@@ -65,10 +69,11 @@ class ImportRequest(msgspec.Struct):
     """The payload of the command. Each of `rows` is an encoded List of writes.
 
     "stage" adds `rows` and `deletions` to the changes of a `token`. "mirror" commits them all,
-    if their number is `after`. "keys" is "digest" with the keys of the rows.
+    if their number is `after`. "keys" is "digest" with the keys of the rows. "remains" lists the
+    jobs, runs and states, and "discard" also deletes them.
     """
 
-    step: Literal["begin", "store", "list", "digest", "keys", "stage", "mirror", "advance", "end"]
+    step: _StepName
     by: str = ""
     rows: list[str] = []
     replace: bool = False
@@ -96,6 +101,8 @@ class ImportResponse(msgspec.Struct):
     failure: str = ""
     """Why "mirror" has changed nothing."""
     is_too_large: bool = False
+    remains: list[str] = []
+    """A line for each table with jobs, runs or states."""
 
 
 async def import_rows(app: App, command: Command, log: Callable[[str], None]) -> Status:
@@ -119,6 +126,12 @@ async def import_rows(app: App, command: Command, log: Callable[[str], None]) ->
         step.stage(rows)
     elif request.step == "mirror":
         await step.mirror()
+    elif request.step in ("remains", "discard"):
+        remains = RehearsalRemains(app, request.by)
+        step.response.remains = await remains.describe()
+        if request.step == "discard":
+            log(f"audit: import by {request.by} discards all jobs, runs and states")
+            await remains.discard()
     else:
         bodies = {"list": step.list_log, "advance": step.advance}
         await step.run(request.target, bodies.get(request.step, step.digest))
@@ -150,7 +163,8 @@ class _Step:
                     self._logs.add(name)
             for machine in cell.soma_bound:
                 name = prefix + machine.decl.name
-                name += "#machine" * (name in self._targets)
+                if name in self._targets:
+                    name += "#machine"
                 self._targets[name], self._cells[name] = machine, cell
                 self._declared.append(Target(name))
 
@@ -354,7 +368,8 @@ def highest_id(key: Value, value: Value) -> int:
 
 def ids_in(key: Value) -> Iterator[int]:
     """Yield the ids in a key such as 7, "u7", "ann/7" or ("ann", 7) that a counter could reach."""
-    for part in key if type(key) is list else [key]:
+    parts = key if type(key) is list else [key]
+    for part in parts:
         if type(part) is str and (found := _ID.fullmatch(part)):
             part = int(found[1])
         if type(part) is int and part < RESTORED_LAST:

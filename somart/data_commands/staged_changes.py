@@ -59,8 +59,11 @@ class StagedChanges:
             if error.status == _DUPLICATE and visible is not None and not slot.rules.immutable:
                 await fetched(repeatable, _remove, slot, await fetched(slot.row_key, visible))
         failed = await self._write(list(failed), slot_of, write)
-        for slot, key in () if failed else deletions:
-            await fetched(slot.check_invariants, "delete" if type(key) is str else "append", key)
+        if not failed:
+            for slot, key in deletions:
+                await fetched(
+                    slot.check_invariants, "delete" if type(key) is str else "append", key
+                )
         return failed
 
     async def _write(

@@ -11,18 +11,22 @@ from collections.abc import Callable
 from dataclasses import replace
 from urllib.parse import quote
 
+import trio
+
 from ..cluster.raft.proposal import Key, TransactionId
-from ..cluster.raft.service import Done, Ready
-from ..cluster.strong.order_interface import Make, ScheduleFence
+from ..cluster.raft.service import ProposalCallback, ReadCallback
+from ..cluster.strong.order_interface import ProposalBuilder, ScheduleFence
+from ..cluster.strong.ordered_ids import Reserved
 from ..cluster.strong.tables import StrongTables
+from ..core.backends.placement import ordered_counters_of
 from ..core.backends.sqlite.engine import StandaloneEngine, wall_clock
 from ..core.backends.tables.table import Table
-from ..core.errors import type_error
+from ..core.errors import NO_QUORUM, SomaError, type_error
 from ..core.model.slot_properties import SlotRules
 from ..core.node.etcd_options import EtcdOptions
 from ..core.storage.value_codec import check_key
 from ..core.txn.program import ProgramSpec
-from .client import EtcdClient
+from .client import EtcdClient, EtcdError
 from .id_blocks import IdBlocks
 from .leases import EtcdSession
 from .mirror import EtcdMirror, size_limit_violation
@@ -33,7 +37,7 @@ SWEPT = 50
 
 
 class EtcdBackend:
-    """A `Sequencer` and `IdSource` for a node's engine. `run` must be running alongside it.
+    """The `Coordinator` of a node's engine. `run` must be running alongside it.
 
     Raises OSError if the TLS files cannot be used.
     """
@@ -51,12 +55,14 @@ class EtcdBackend:
     ) -> None:
         self._clock = clock
         self.tables = StrongTables()
-        self.blocks = IdBlocks()
+        self.blocks = IdBlocks(ordered_counters_of(spec))
         prefix = options.prefix or f"/soma/{quote(spec.manifest.name or spec.name, safe='')}/"
         self.mirror = EtcdMirror(prefix, self.tables, note)
         client = EtcdClient(options)
         self.session = EtcdSession(client, self.mirror, node_id, self.blocks, note)
-        self.order = EtcdSequencer(client, self.mirror, self.session, note, times or EtcdTimeouts())
+        self._times = times or EtcdTimeouts()
+        self.order = EtcdSequencer(client, self.mirror, self.session, note, self._times)
+        self._nursery: trio.Nursery | None = None
 
     def announce(self, bus: str, http: str, on_change: Callable[[], None]) -> None:
         """See `Coordinator.announce`."""
@@ -65,7 +71,11 @@ class EtcdBackend:
 
     async def run(self) -> None:
         """Maintain the connection to etcd until cancelled."""
-        await self.order.run()
+        try:
+            async with trio.open_nursery() as self._nursery:
+                await self.order.run()
+        finally:
+            self._nursery = None
 
     @property
     def revision(self) -> int:
@@ -123,7 +133,7 @@ class EtcdBackend:
     def open(self) -> None:
         """Do nothing: no rows are stored in the data directory."""
 
-    def absent(self) -> str:
+    def unavailable_reason(self) -> str:
         """Return "": callers wait until etcd responds."""
         return ""
 
@@ -135,7 +145,7 @@ class EtcdBackend:
         """Return False: etcd can compare revisions but not the contents of rows."""
         return False
 
-    def propose(self, make: Make, done: Done) -> None:
+    def propose(self, make: ProposalBuilder, done: ProposalCallback) -> None:
         """Submit a transaction. Raises SomaError for an invalid key or if it exceeds etcd's
         limits."""
         proposal = make(TransactionId("", 0, 0), 0)
@@ -146,7 +156,7 @@ class EtcdBackend:
             raise type_error(why)
         self.order.propose(lambda given, oldest: proposal, done)
 
-    def read(self, ready: Ready) -> None:
+    def read(self, ready: ReadCallback) -> None:
         """See `Sequencer.read`."""
         self.order.read(ready)
 
@@ -174,3 +184,25 @@ class EtcdBackend:
         """See `IdSource.used`. Requests the next block when the current one runs low."""
         if self.blocks.used(counter, value):
             self.session.wake_up()
+
+    # --- IdSequence interface ---------------------------------------------------------------------
+
+    def orders_ids(self, counter: str) -> bool:
+        """Return True: older nodes take their blocks from the same keys, so none is in the way."""
+        return True
+
+    def reserve_ids(self, counter: str, count: int, done: Reserved) -> None:
+        """See `IdSequence.reserve_ids`."""
+        if self._nursery is None:
+            done(SomaError("no quorum: this node is not connected to etcd", NO_QUORUM))
+        else:
+            self._nursery.start_soon(self._reserve_ids, counter, count, done)
+
+    async def _reserve_ids(self, counter: str, count: int, done: Reserved) -> None:
+        floor, seconds = self.blocks.floor(counter), self._times.give_up
+        try:
+            last = await self.session.counters.reserve(counter, floor, count, seconds)
+        except EtcdError as error:
+            done(SomaError(f"no quorum: etcd has reserved no id: {error}", NO_QUORUM))
+        else:
+            done(last)

@@ -2,9 +2,14 @@
 
 A node reserves blocks ahead of need, so that handlers do not wait. Ids that are unused when it
 stops are skipped, as in a cluster without etcd (design/replicas.md).
+
+The calls of strong cells reserve their own ids. For these *ordered* counters a node takes a single,
+empty block, which moves the counter past the ids of a restored data directory.
 """
 
 from __future__ import annotations
+
+from collections.abc import Collection
 
 from ..core.errors import NO_QUORUM, SomaError
 
@@ -16,7 +21,8 @@ MOST = 64_000
 class IdBlocks:
     """One node's id blocks, for all counters."""
 
-    def __init__(self) -> None:
+    def __init__(self, ordered: Collection[str] = ()) -> None:
+        self._ordered = ordered
         self._blocks: dict[str, list[tuple[int, int]]] = {}
         self._used: dict[str, int] = {}
         self._size: dict[str, int] = {}
@@ -47,16 +53,16 @@ class IdBlocks:
     @property
     def ready(self) -> bool:
         """Whether every counter has had its first block."""
-        return all(self._blocks.values())
+        return self._given >= self._blocks.keys()
 
     def counters_to_refill(self) -> list[str]:
         """Return the counters that need a new block."""
-        return [counter for counter in self._blocks if self.refill_size(counter)]
+        return [name for name in self._blocks if name not in self._given or self.refill_size(name)]
 
     def refill_size(self, counter: str) -> int:
         """Return the number of ids to request, or 0 if enough are left."""
         size = self._size[counter]
-        return 0 if self._left(counter) > size // 2 else size
+        return 0 if counter in self._ordered or self._left(counter) > size // 2 else size
 
     def _left(self, counter: str) -> int:
         used = self._used[counter]

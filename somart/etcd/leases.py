@@ -8,15 +8,15 @@ from typing import Any
 import msgspec
 import trio
 
-from .client import NOT_FOUND, EtcdClient, EtcdError, Json, from_wire, to_wire
+from .client import NOT_FOUND, EtcdClient, EtcdError, from_wire, to_wire
 from .id_blocks import IdBlocks
+from .id_counters import IdCounters
 from .mirror import LEADER, EtcdMirror
 
 TTL_SECONDS = 5
 """The lifetime of a lease after its last renewal."""
 CALL_SECONDS = 2.0
 NODES = "!node/"
-IDS = "!ids/"
 
 
 class EtcdSession:
@@ -38,6 +38,7 @@ class EtcdSession:
         self._mirror = mirror
         self._node = node
         self._ids = ids
+        self.counters = IdCounters(client, mirror)
         self._note = note
         self._ttl = ttl
         self.lease = 0
@@ -167,23 +168,9 @@ class EtcdSession:
         self.on_change()
 
     async def _allocate_ids(self, counter: str) -> None:
-        """Reserve a block of ids with a compare-and-swap on the counter's high-water mark."""
-        key = self._mirror.wire(IDS + counter)
-        response = await self._client.call_with_retries("kv/range", {"key": key}, CALL_SECONDS)
-        pairs: list[Json] = response.get("kvs", [])
-        given = int(from_wire(pairs[0]["value"])) if pairs else 0
-        at = pairs[0]["mod_revision"] if pairs else "0"
-        first = max(given, self._ids.floor(counter)) + 1
-        last = first + self._ids.refill_size(counter) - 1
-        message = {
-            "compare": [{"key": key, "target": "MOD", "result": "EQUAL", "mod_revision": at}],
-            "success": [{"request_put": {"key": key, "value": to_wire(str(last))}}],
-        }
-        taken = await self._client.call("kv/txn", message)
-        if taken.get("succeeded"):
-            self._ids.took(counter, first, last)
-        else:
-            self.wake_up()  # another node was first
+        floor, size = self._ids.floor(counter), self._ids.refill_size(counter)
+        last = await self.counters.reserve(counter, floor, size, CALL_SECONDS)
+        self._ids.took(counter, last - size + 1, last)
 
     async def _revoke_lease(self) -> None:
         """Revoke the lease, so that other nodes need not wait for it to expire."""

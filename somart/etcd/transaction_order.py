@@ -17,7 +17,7 @@ import trio
 
 from ..cluster.raft.proposal import Proposal, TransactionId
 from ..cluster.raft.replicated_state import DEPOSED, CommandOutcome
-from ..cluster.raft.service import ConsensusFailure, Done, Ready
+from ..cluster.raft.service import ConsensusFailure, ProposalCallback, ReadCallback
 from ..core.node.etcd_options import Endpoint
 from .client import (
     DENIED,
@@ -60,7 +60,7 @@ class EtcdTimeouts:
 @dataclass(slots=True)
 class _PendingTxn:
     plan: TxnPlan
-    done: Done
+    done: ProposalCallback
     record: str
     sent: bool = False
     """Whether an attempt got no response, so that it may have been applied or may still be."""
@@ -95,7 +95,7 @@ class EtcdSequencer:
             self._give.send_nowait(TxnChannel(str(index)))
         self._pending = 0
         self._number = 0
-        self._readers: list[tuple[Ready, float]] = []
+        self._readers: list[tuple[ReadCallback, float]] = []
         self._requested = trio.Event()
         self._waiting: list[tuple[int, int, trio.Event]] = []
         self._count = count()
@@ -247,7 +247,7 @@ class EtcdSequencer:
 
     # --- reads -----------------------------------------------------------------------------------
 
-    def read(self, ready: Ready) -> None:
+    def read(self, ready: ReadCallback) -> None:
         """Call `ready` once everything acknowledged before this call is mirrored."""
         if self._nursery is None:
             ready(ConsensusFailure("this node has no connection to etcd yet", definite=True))
@@ -285,7 +285,7 @@ class EtcdSequencer:
             else:
                 self._nursery.start_soon(self._complete_readers, readers, revision)
 
-    def _fail_readers(self, readers: list[tuple[Ready, float]], text: str) -> None:
+    def _fail_readers(self, readers: list[tuple[ReadCallback, float]], text: str) -> None:
         now = trio.current_time() + 0.1
         self._readers[:0] = [reader for reader in readers if reader[1] > now]
         if self._readers:
@@ -294,7 +294,9 @@ class EtcdSequencer:
             if deadline <= now:
                 ready(ConsensusFailure(f"etcd is not responding: {text}", definite=True))
 
-    async def _complete_readers(self, readers: list[tuple[Ready, float]], revision: int) -> None:
+    async def _complete_readers(
+        self, readers: list[tuple[ReadCallback, float]], revision: int
+    ) -> None:
         failure: ConsensusFailure | None = ConsensusFailure(
             "the etcd watch is lagging: try again", definite=True
         )
@@ -309,7 +311,9 @@ class EtcdSequencer:
 
     # --- transactions ----------------------------------------------------------------------------
 
-    def propose(self, make: Callable[[TransactionId, int], Proposal], done: Done) -> None:
+    def propose(
+        self, make: Callable[[TransactionId, int], Proposal], done: ProposalCallback
+    ) -> None:
         """Submit a transaction, and call `done` with its outcome. Raises ConsensusFailure."""
         if self._nursery is None:
             raise ConsensusFailure("this node has no connection to etcd yet", definite=True)

@@ -10,6 +10,7 @@ from enum import Enum, auto
 from typing import TYPE_CHECKING, Any
 
 from ..core.base import limits
+from ..core.base.error_tracking import guard_sentry_events
 from ..core.base.url_credentials import redacted, without_userinfo
 from ..core.context.external_effects import begin_effect, end_request, rule_out_effect
 from ..core.std.client_sockets import reason
@@ -100,6 +101,7 @@ async def send(request: ClientRequest) -> ClientResponse:
     async with AsyncExitStack() if request.stream is None else request.stream.network_wait as wait:
         await wait.enter_async_context(waiting())
         await ready()
+        guard_sentry_events()
         import httpx
 
         timeout_ms = request.timeout_ms or default_timeout_ms()
@@ -175,6 +177,10 @@ async def _exchange(sender: httpx.AsyncClient, request: httpx.Request) -> httpx.
     """Send one request, and tell the running job whether it may have had an effect."""
     import httpx
 
+    from .request_body import RequestBody
+
+    assert isinstance(request.stream, httpx.SyncByteStream)
+    request.stream = RequestBody(request.stream)
     begin_effect()
     try:
         response = await sender.send(request, stream=True, follow_redirects=False)

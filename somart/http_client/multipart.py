@@ -24,12 +24,11 @@ def parts_of(given: Value) -> list[Part]:
     """Return the parts for a Map of fields to files or Lists of files. Raises SomaError."""
     if type(given) is not dict:
         raise type_error(f"{CALL} is a Map of fields and their files")
-    return [
-        (field, _file(field, value))
-        for field, values in given.items()
-        for value in (values if type(values) is list else [values])
-        if value is not None
-    ]
+    uploads = []
+    for field, values in given.items():
+        items = values if type(values) is list else [values]
+        uploads += [(field, _file(field, item)) for item in items if item is not None]
+    return uploads
 
 
 def _file(field: str, value: Value) -> tuple[str, bytes, str | None]:

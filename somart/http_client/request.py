@@ -15,9 +15,9 @@ from ..core.base import limits
 from ..core.base.url_credentials import redacted
 from ..core.context.external_effects import SAFE_METHODS
 from ..core.errors import type_error
-from ..core.std.argument_checks import is_function
 from ..core.txn.transaction import check_final
 from ..core.validation.codecs import current_codecs
+from ..core.values.argument_checks import is_function
 from ..core.values.byte_strings import TYPE as BINARY
 from ..core.values.json_codec import parse_if_json, to_json
 from ..core.values.media_types import is_json
@@ -166,12 +166,11 @@ def _pairs(given: Mapping[str, Any], name: str) -> list[tuple[str, str]]:
         return []
     if type(entries) is not dict:
         raise type_error(f"{CALL}: `{name}` is a Map")
-    return [
-        (key, text(value))
-        for key, values in entries.items()
-        for value in (values if type(values) is list else [values])
-        if value is not None
-    ]
+    pairs = []
+    for key, values in entries.items():
+        items = values if type(values) is list else [values]
+        pairs += [(key, text(item)) for item in items if item is not None]
+    return pairs
 
 
 def _number(given: Mapping[str, Any], name: str, usual: int, least: int) -> int:

@@ -220,7 +220,8 @@ class LoginPages:
 def _caller_of_login(identity: TokenIdentity, declared: Type) -> Caller:
     """Return the provider's user. In a session, the role `operator` opens the dashboard."""
     roles = [role for role in identity.roles if role != OPERATOR]
-    roles += [OPERATOR] * identity.is_operator
+    if identity.is_operator:
+        roles.append(OPERATOR)
     claims = dict(identity.claims or {})
     if isinstance(record := declared.base, RecordType):
         for field in record.fields.keys() - record.by_wire_name.keys():

@@ -15,11 +15,12 @@ from .database_node import DatabaseNode, DatabaseSettings
 
 if TYPE_CHECKING:
     from ..core.executor.app import App
-    from ..core.http.access_log import ServerLog
-    from ..core.http.application import NodeStatusSource, Site
+    from ..core.http.application import NodeStatusSource
     from ..core.http.auth.credentials import Credentials
     from ..core.node.database_url import DatabaseUrl
     from ..core.node.options import ServeOptions
+    from ..core.operations.access_log import ServerLog
+    from ..core.operations.site import Site
     from ..core.txn.program import ProgramSpec
     from .lease_policy import LeasePolicy
 
@@ -44,7 +45,9 @@ class DatabaseBackend:
         self._address = advertised_address(options, http_port)
         self.name = log.node = options.node_id or self._address
         self.location = ", ".join(map(str, url.all))
-        settings = DatabaseSettings(url, options.data, options.key_file, options.cache)
+        settings = DatabaseSettings(
+            url, options.data, options.key_file, options.cache, options.database_connections
+        )
         self._node = DatabaseNode(spec, settings, log.line, self.name, self._address)
         self.store, self.idempotency = self._node.store, self._node.idempotency
         self._stopped = trio.Event()

@@ -66,7 +66,10 @@ def per_process_warnings(spec: ProgramSpec, shared: Container[str]) -> Iterator[
         if database_scale(cell) is None:
             own += [f"timer `{timer.title}`" for timer in cell.soma_timers]
             own += [f"state machine '{name}'" for name in cell.soma_machines]
-            own += ["job queue"] * cell.soma_stores + ["progress streams"] * cell.soma_streams
+            if cell.soma_stores:
+                own.append("job queue")
+            if cell.soma_streams:
+                own.append("progress streams")
             if may_draw_ids and any(name not in shared for name in cell_counters(cell)):
                 own.append("next_id() counter")
             fixes.insert(0, f"add `{_SCALE}` to share the cell")

@@ -20,13 +20,13 @@ from ..core.executor.admin.error_stats import encode_report, report_of, reported
 from ..core.executor.deploy_link import Peer
 from ..core.executor.node_events import build_of
 from ..core.http.auth.credentials import Credentials, credentials_of, needs_sessions
-from ..core.http.dashboard.signed_commands import SignedCommands
 from ..core.http.idempotency import IdempotencyStore
 from ..core.jobs.job_commands import JOB_COMMANDS, run_job_command
 from ..core.node.backend_interface import StartupError, port_of
 from ..core.node.data_commands import run_data_command
 from ..core.node.listeners import listen
 from ..core.node.purge import run_purge
+from ..core.operations.dashboard.signed_commands import SignedCommands
 from ..core.protocols.cluster_phase import DISTRIBUTED, PARTITIONED, SINGLE
 from ..core.protocols.wire.messages import DATA_COMMANDS, PURGE_STEPS, Command, Done, Status
 from ..core.schema.check import identify
@@ -42,8 +42,8 @@ from .store.leadership import Leadership
 
 if TYPE_CHECKING:
     from ..core.executor.app import App
-    from ..core.http.application import Site
     from ..core.node.database_url import DatabaseUrl
+    from ..core.operations.site import Site
     from ..core.txn.program import ProgramSpec
     from .peers.forwarder import Forwarder
     from .sharded.store import ShardedStore
@@ -66,6 +66,7 @@ class DatabaseSettings(NamedTuple):
     data: Path | None
     key_file: Path | None
     cache: int
+    connections: int | None = None
 
 
 def store_of(spec: ProgramSpec, settings: DatabaseSettings) -> PostgresStore | ShardedStore:
@@ -108,8 +109,9 @@ class DatabaseNode:
         self._nursery: trio.Nursery
         self._forwarder: Forwarder | None = None
         self._contact = ""
-        for warning in rows_left_on_disk(spec, settings.data) if settings.data else ():
-            log(warning)
+        if settings.data:
+            for warning in rows_left_on_disk(spec, settings.data):
+                log(warning)
         data = settings.data if local_slots(spec) else None
         self.store = store_of(spec, settings._replace(data=data))
         self.store.notify = log
@@ -193,8 +195,10 @@ class DatabaseNode:
     async def _census(self) -> list[Peer]:
         """Raises SomaError unless this node's own heartbeats arrive, as the others' could not."""
         others = await self._leadership.others()
-        if problem := self._leadership.failure or "a shard is down" * self.store.has_failed_shard():
-            raise SomaError(problem, UNAVAILABLE)
+        if self._leadership.failure:
+            raise SomaError(self._leadership.failure, UNAVAILABLE)
+        if self.store.has_failed_shard():
+            raise SomaError("a shard is down", UNAVAILABLE)
         return [Peer(name, reported_version(report), is_alive) for name, report, is_alive in others]
 
     def _on_cluster_event(self, line: str) -> None:
@@ -203,9 +207,9 @@ class DatabaseNode:
 
     def _report(self) -> str:
         unready = self.store.local.health_problem() or self._app.loops.unready()
-        unready = (
-            unready or self._app.start_failure or "not serving" * (not self._app.deploy.is_working)
-        )
+        unready = unready or self._app.start_failure
+        if not unready and not self._app.deploy.is_working:
+            unready = "not serving"
         report = report_of(self._app, self._build, unready or None)._replace(contact=self._contact)
         if any(table.rules.encrypted for table in self.store.tables.values()):
             # An error may quote a value that must not reach the database unencrypted.
@@ -246,7 +250,7 @@ class DatabaseNode:
             nodes, lease = [self._leadership.me], None
         alive = {"address": "", "status": "alive", "ring": "ready"}
         members = [{"id": n.name, "http": n.address, "started": n.started, **alive} for n in nodes]
-        return {
+        status: dict[str, object] = {
             "node": self._leadership.me.name,
             "leader": lease and lease.holder.name,
             "term": lease and lease.term,
@@ -257,3 +261,6 @@ class DatabaseNode:
             "members": members,
             **self.store.status(),
         }
+        if data_loss := self.store.first.feed.data_loss:  # another shard would be marked stale
+            status["warnings"] = [data_loss]
+        return status

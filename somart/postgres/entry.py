@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from ..core.http.access_log import ServerLog
 from ..core.node.backend_interface import (
     DatabaseStorage,
     NodeBackend,
@@ -12,6 +11,7 @@ from ..core.node.backend_interface import (
     SupervisedWorker,
 )
 from ..core.node.options import ServeOptions
+from ..core.operations.access_log import ServerLog
 from ..core.txn.program import ProgramSpec
 from .database_backend import DatabaseBackend
 from .database_node import DatabaseNode, DatabaseSettings

@@ -45,6 +45,8 @@ class ClientOperation:
     writes: list[RecordedWrite] = field(default_factory=list)
     ids: list[tuple[str, int, Transaction]] = field(default_factory=list)
     """The results of `next_id`, as (cell, id, transaction)."""
+    ordered_counters: set[str] = field(default_factory=set)
+    """The cells whose ids it has taken from the log."""
     commits: dict[int, Transaction] = field(default_factory=dict)
     """The call's transactions, by commit ticket."""
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from ..cluster.membership.member_table import REMOVED
+from ..cluster.strong.ordered_ids import OrderedIds
 from ..core.txn.cell import Cell
 from ..core.txn.transaction import CURRENT
 from . import cluster_invariants
@@ -23,7 +24,7 @@ class ClusterWorkload(ClientWorkload):
         super()._born(machine)
         process: Any = machine.process
         for cell in all_cells(process.app.top_level):
-            _record_ids(cell)
+            _record_ids(cell, process.engine.ordered_ids)
 
     def verdict(self) -> Sequence[str]:
         """Return the remaining violations: differing members or data, lost writes, reused ids."""
@@ -43,7 +44,10 @@ class ClusterWorkload(ClientWorkload):
                 *cluster_invariants.lost_writes(members, ledger, _expelled(members)),
                 *cluster_invariants.unexpected_values(members, ledger),
             ]
-        return wrong or cluster_invariants.duplicate_ids(self.operations)
+        return wrong or [
+            *cluster_invariants.duplicate_ids(self.operations),
+            *cluster_invariants.unordered_ids(self.operations),
+        ]
 
     def _remove_departed(self) -> None:
         """Remove nodes whose departure was missed, as an operator would."""
@@ -109,7 +113,7 @@ def unconverged_nodes(members: Sequence[SimulatedMember]) -> list[str]:
     return wrong
 
 
-def _record_ids(cell: Cell) -> None:
+def _record_ids(cell: Cell, ordered_ids: OrderedIds) -> None:
     """Patch a cell's `next_id` to record its results in the running operation."""
     plain, plain_async = cell.next_id, cell.next_id_async
     name = cell.soma_path
@@ -118,6 +122,8 @@ def _record_ids(cell: Cell) -> None:
         operation = RUNNING.get()
         if operation is not None:
             operation.ids.append((home or name, number, CURRENT.get()))
+            if ordered_ids.is_ordered(f"{home or name}.#next_id"):
+                operation.ordered_counters.add(home or name)
         return number
 
     def next_id(home: str = "") -> int:

@@ -6,6 +6,7 @@ each violation.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Protocol
 
@@ -235,7 +236,7 @@ def _misplaced_keys(table: str, copies: int, processes: Sequence[ReplicaView]) -
 def _live_keys(process: ReplicaView, table: str, segment: int) -> dict[str, VersionWire]:
     """Return a segment's key versions, without tombstones, which each node discards separately."""
     items = process.replica.summary(table, segment)
-    return {key: version for key, version in items if process.replica.shows(table, key)}
+    return {key: version for key, version in items if process.replica.has_entry(table, key)}
 
 
 def is_safe_to_lose(victim: ReplicaView, others: Sequence[ReplicaView]) -> bool:
@@ -265,4 +266,32 @@ def duplicate_ids(operations: Iterable[ClientOperation]) -> list[str]:
                     f"c{other.number} on {other.node} and c{operation.number} on {operation.node}"
                 )
                 wrong.append(f"repeated id: next_id of {counter} gave {number} to {calls}")
+    return truncate_messages(wrong)
+
+
+def unordered_ids(operations: Iterable[ClientOperation]) -> list[str]:
+    """Report the ids that do not follow time, from the first that the log has provided on."""
+    drawn = [
+        (operation, counter, number)
+        for operation in operations
+        if operation.status == OK
+        for counter, number, _ in operation.ids
+    ]
+    ended = deque(sorted(drawn, key=lambda draw: draw[0].ended))
+    highest: dict[str, tuple[int, ClientOperation]] = {}
+    wrong = []
+    for operation, counter, number in sorted(drawn, key=lambda draw: draw[0].began):
+        while ended and ended[0][0].ended < operation.began:
+            earlier, its_counter, its_number = ended.popleft()
+            is_higher = its_counter not in highest or its_number > highest[its_counter][0]
+            if its_counter in earlier.ordered_counters and is_higher:
+                highest[its_counter] = its_number, earlier
+        if counter not in highest:
+            continue
+        last, earlier = highest[counter]
+        if number < last or counter not in operation.ordered_counters:
+            wrong.append(
+                f"id out of order: next_id of {counter} gave {number} to c{operation.number} on "
+                f"{operation.node}, after it gave {last} to c{earlier.number} on {earlier.node}"
+            )
     return truncate_messages(wrong)

@@ -119,11 +119,11 @@ class SimulatedMember(StandaloneProcess):
             spec,
             name,
             folder,
-            shell=self,
+            host=self,
             clock=birth.clock,
             disk=drive,
             config=birth.config,
-            witness=WriteRecorder(lambda: self.engine.shared),
+            observer=WriteRecorder(lambda: self.engine.shared),
             cache=NO_CACHE if crc32(name.encode()) % 2 else limits.CACHE_BYTES,
         )
         self.commits = self.engine.local.commits
@@ -153,11 +153,11 @@ class SimulatedMember(StandaloneProcess):
     def changed(self, change: Change) -> None:
         """Do nothing: simulated machines never share an id."""
 
-    def missed(self, peer: Hello) -> str:
+    def on_lost_member_claim(self, peer: Hello) -> str:
         """Return no objection: a wiped machine has seeds, so it never founds a cluster."""
         return ""
 
-    def is_called_on(self) -> bool:
+    def has_pending_handshake(self) -> bool:
         """Return False: handshakes take no virtual time."""
         return False
 
@@ -181,8 +181,8 @@ class SimulatedMember(StandaloneProcess):
     def due(self) -> int | None:
         return self.driver.next_wakeup()
 
-    def leave(self, for_good: bool = False) -> None:
-        self.driver.leave(for_good)
+    def leave(self, permanently: bool = False) -> None:
+        self.driver.leave(permanently)
 
     def decommission_blocker(self) -> str:
         return decommission_blocker(self.core)
@@ -191,7 +191,7 @@ class SimulatedMember(StandaloneProcess):
         departure, voting = DepartureDrain(self.core), self.driver.voting
         if voting is not None:
             voting.resign()
-        return lambda: not departure.waiting_for() and not (voting and voting.counts)
+        return lambda: not departure.waiting_for() and not (voting and voting.may_be_needed)
 
     def take(self) -> Iterable[Output]:
         outputs = self.driver.take()

@@ -90,7 +90,7 @@ class SimulatedProcess(Protocol):
     def due(self) -> int | None:
         """Return the monotonic time at which `tick` should next be called."""
 
-    def leave(self, for_good: bool = False) -> None:
+    def leave(self, permanently: bool = False) -> None:
         """Prepare to stop, which may include notifying peers."""
 
     def decommission_blocker(self) -> str:
@@ -309,13 +309,13 @@ class Machine:
         """Kill the process. `silent` simulates a power failure, which closes no connections."""
         self._terminate("crash", silent)
 
-    def leave(self, for_good: bool = False) -> None:
+    def leave(self, permanently: bool = False) -> None:
         """Have the node announce its departure, and stop it `LEAVING_MS` later."""
         if self.process is None:
             return
-        self.world.note(self.name, "leave", "permanently" if for_good else "")
-        self.enlisted = not for_good
-        self.do(lambda process: process.leave(for_good))
+        self.world.note(self.name, "leave", "permanently" if permanently else "")
+        self.enlisted = not permanently
+        self.do(lambda process: process.leave(permanently))
         incarnation = self.incarnation
         self.world.after(LEAVING_MS, partial(self._left, incarnation))
 
@@ -341,7 +341,7 @@ class Machine:
         if self._paused:
             self._held.append(lambda: self._await_handoff(epoch, done, until))
         elif not self.busy and done():
-            self.leave(for_good=True)
+            self.leave(permanently=True)
         elif self.world.now >= until:
             self.leave()
         else:

@@ -90,7 +90,7 @@ class StandaloneProcess:
     def due(self) -> int | None:
         return None
 
-    def leave(self, for_good: bool = False) -> None:
+    def leave(self, permanently: bool = False) -> None:
         pass
 
     def decommission_blocker(self) -> str:

@@ -21,8 +21,9 @@ from .bus_host import BusHost, OperatorServices
 
 if TYPE_CHECKING:
     from ..core.executor.app import App
-    from ..core.http.application import NodeStatusSource, Site
+    from ..core.http.application import NodeStatusSource
     from ..core.node.backend_interface import NodeContext
+    from ..core.operations.site import Site
 
 
 async def load_data(engine: StandaloneEngine) -> None:

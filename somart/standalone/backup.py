@@ -1,8 +1,4 @@
-"""The backup file format: a snapshot of a running node.
-
-A backup is a JSON Lines file: a header (program, revision, slot types, tables), one line per row,
-and a trailer with the row count and a SHA-256 of all preceding lines, which detects truncation and
-corruption.
+"""The backup of a running node: a snapshot of its engine (format: `core/backends/backup_file.py`).
 
 In-memory entries are immutable, so a shallow copy is a snapshot of one revision and can be written
 while the node keeps serving. Disk tables are read page by page, with concurrent changes tracked.
@@ -12,12 +8,12 @@ entries that this node does not own are fetched from their owners.
 
 from __future__ import annotations
 
-import hashlib
-import json
 from base64 import b64encode
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
+from ..core.backends.backup_file import BackupError as BackupError
+from ..core.backends.backup_file import file_chunks
 from ..core.backends.program_facts import facts_of
 from ..core.backends.version_rows import GONE
 from ..core.bus.program_fingerprint import digests_of
@@ -28,15 +24,7 @@ if TYPE_CHECKING:
     from ..core.backends.sqlite.engine import StandaloneEngine
     from ..core.txn.program import ProgramSpec
 
-FORMAT = 1
-CHUNK_BYTES = 32 * 1024
-"""The size of a chunk. Producing one blocks the node for a few milliseconds."""
-
 COUNTER = ".#next_id"
-
-
-class BackupError(Exception):
-    """The backup is incomplete or cannot be restored to the target. The message is for the user."""
 
 
 class BackupSnapshot:
@@ -83,10 +71,7 @@ class BackupSnapshot:
         }
 
     def chunks(self) -> Iterator[bytes]:
-        """Yield the file in chunks of about CHUNK_BYTES.
-
-        Raises SomaError if a value cannot be stored.
-        """
+        """Yield the file in chunks. Raises SomaError if a value cannot be stored."""
         tables = [
             [c.table.name, c.table.log, c.table.textual, bool(c.versions is not None or c.fetched)]
             for c in self.parts
@@ -116,25 +101,6 @@ async def standalone_backup(
     copy = BackupSnapshot(spec, engine, node)
     await engine.wait_durable(copy.ticket)
     return copy.chunks()
-
-
-def file_chunks(header: Mapping[str, Any], rows: Iterable[list[Any]]) -> Iterator[bytes]:
-    """Yield the file with this header and these rows, in chunks of about CHUNK_BYTES."""
-    digest = hashlib.sha256()
-    count, buffer = 0, bytearray(_json_line({"soma_backup": FORMAT, **header}))
-    for row in rows:
-        buffer += _json_line(row)
-        count += 1
-        if len(buffer) >= CHUNK_BYTES:
-            digest.update(buffer)
-            yield bytes(buffer)
-            buffer.clear()
-    digest.update(buffer)
-    yield bytes(buffer + _json_line({"rows": count, "sha256": digest.hexdigest()}))
-
-
-def _json_line(what: Any) -> bytes:
-    return json.dumps(what, separators=(",", ":")).encode() + b"\n"
 
 
 def _encode_value(value: str | bytes) -> str | list[str]:

@@ -1,12 +1,12 @@
 """Point-in-time copies of a node's tables for a backup, and the empty tables of a restore.
 
-The file format is in `standalone/backup.py`.
+The file format is in `core/backends/backup_file.py`.
 """
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from heapq import merge
 from itertools import chain
@@ -59,6 +59,8 @@ class TableBackup:
     """For a disk table, its entries, read page by page."""
     fetched: dict[str, VersionInfo] = field(default_factory=dict)
     """Versions fetched from other nodes, which override the local ones."""
+    live_keys: Container[Key] | None = None
+    """For a sharded slot, its keys in the whole cluster. Local copies of others are outdated."""
 
     def version_info(self, key: str) -> VersionInfo | None:
         """Return the newest known version of a key."""
@@ -72,14 +74,16 @@ class TableBackup:
             in_order = ((key, self.entries[key]) for key in sorted(self.entries))
             rows = merge(own, in_order, key=itemgetter(0))
         for key, entry in rows:
-            yield key, entry, self.version_info(key)
+            if self.live_keys is None or key in self.live_keys:
+                yield key, entry, self.version_info(key)
 
     def absent(self) -> Iterator[tuple[str, VersionInfo]]:
         """Yield the tombstones: keys that have a version but no entry."""
-        for key, held in () if self.versions is None else self.versions.items():
-            has_entry = key in self.entries if self.rows is None else held.present
-            if not has_entry and key not in self.fetched:
-                yield key, held
+        if self.versions is not None:
+            for key, held in self.versions.items():
+                has_entry = key in self.entries if self.rows is None else held.present
+                if not has_entry and key not in self.fetched:
+                    yield key, held
         yield from ((key, held) for key, held in self.fetched.items() if not held.present)
 
 

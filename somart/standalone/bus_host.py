@@ -28,9 +28,9 @@ if TYPE_CHECKING:
     import trio
 
     from ..core.executor.app import App
-    from ..core.http.application import Site
-    from ..core.http.dashboard.routes import Dashboard
     from ..core.node.backend_interface import NodeContext
+    from ..core.operations.dashboard.routes import Dashboard
+    from ..core.operations.site import Site
 
 _TO_BE_JOINED = (
     "before other machines can join, give all nodes --cluster-secret-file FILE, or --tls-cert, "

@@ -1,4 +1,4 @@
-"""What the core uses to store data in a directory: a `NodeBackend`, or only its engine."""
+"""What the core uses to store data in a directory: a `NodeBackend`, its engine, or a restore."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from ..core.backends.sqlite.engine import StandaloneEngine
 
 if TYPE_CHECKING:
+    from ..core.backends.backup_file import Meter, RestoreSummary
     from ..core.node.backend_interface import NodeBackend, NodeContext
 
 
@@ -21,3 +22,10 @@ def open_backend(context: NodeContext) -> NodeBackend:
     from .backend import StandaloneBackend  # lazy: `open_app` needs no server
 
     return StandaloneBackend(context)
+
+
+def restore_directory(file: Path, data: Path, verifying: Meter, writing: Meter) -> RestoreSummary:
+    """Restore a backup into an empty data directory. Raises BackupError, SomaError or OSError."""
+    from .restore import restore  # lazy: only an operator's command needs it
+
+    return restore(file, data, verifying=verifying, writing=writing)

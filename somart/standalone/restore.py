@@ -1,4 +1,4 @@
-"""Reads a backup file, and restores a data directory from it.
+"""Restores a data directory from a backup file.
 
 A restore bootstraps a new cluster. The directory has no node id and no Raft log; the first node to
 open it adopts the data, and any number of others can join.
@@ -6,16 +6,15 @@ open it adopts the data, and any number of others can join.
 
 from __future__ import annotations
 
-import hashlib
 import json
 import random
 import shutil
 from base64 import b64decode
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from ..core.backends.backup_file import BackupError, BackupReader, Meter, RestoreSummary, verify
 from ..core.backends.sqlite.database import DATABASE, RESTORING, Changes, Database
 from ..core.backends.sqlite.engine import wall_clock
 from ..core.backends.version_rows import (
@@ -31,113 +30,17 @@ from ..core.base.timer_ticks import BACKUP_TIME, RESTORED_TICKS
 from ..core.protocols.id_ranges import REGION_FIRST, first_id_after_restore, region_after_restore
 from ..core.protocols.id_ranges import TABLE as ID_TABLE
 from ..core.protocols.key_versions import decode_version
-from .backup import COUNTER, FORMAT, BackupError
+from .backup import COUNTER
 from .backup_tables import create_tables
 
 BATCH_ROWS = 5_000
 """The number of rows restored per transaction."""
-
-Meter = Callable[[Iterable[bytes]], Iterable[bytes]]
-"""Passes on the lines of a backup as they are read, so that a command can count them."""
 
 NEXT_ID = "next_id"
 _IDS, _TICKS = f"{SYSTEM}{ID_TABLE}", f"{SYSTEM}{RESTORED_TICKS}"
 _STRONG = f"{SYSTEM}{RESTORED_STRONG}"
 _EMPTY = ("lost+found", RESTORING)
 """Files allowed in a restore target. A new volume comes with `lost+found`."""
-
-
-@dataclass(frozen=True, slots=True)
-class RestoreSummary:
-    """A summary of a backup's contents."""
-
-    program: str
-    node: str
-    revision: int
-    rows: int
-    sealed: bool
-    """Whether some values are encrypted with the key of the source node."""
-    stale: bool = False
-    """True if no quorum confirmed that the node had all acknowledged writes to strong memory."""
-    lacks_strong: bool = False
-    """True if the node had strong memory in etcd, which a backup does not contain."""
-
-
-class BackupReader:
-    """An iterator that validates a backup's lines as it reads them. Raises BackupError."""
-
-    def __init__(self, lines: Iterable[bytes], name: str) -> None:
-        self._lines = iter(lines)
-        self._name = name
-        self._digest = hashlib.sha256()
-        self.header: Mapping[str, Any] = self._read_header()
-        self.rows = 0
-
-    def _read_header(self) -> Mapping[str, Any]:
-        first = next(self._lines, b"")
-        self._digest.update(first)
-        try:
-            found = json.loads(first)
-        except ValueError:
-            found = None
-        if not isinstance(found, dict) or "soma_backup" not in found:
-            raise BackupError(f"'{self._name}' is not a Soma backup")
-        if found["soma_backup"] != FORMAT:
-            raise BackupError(
-                f"'{self._name}' has format {found['soma_backup']}, but this version reads format "
-                f"{FORMAT}"
-            )
-        return found
-
-    def __iter__(self) -> Iterator[list[Any]]:
-        """Yield the rows, holding back the last one until the checksum has been verified."""
-        held: list[Any] | None = None
-        for line in self._lines:
-            try:
-                found = json.loads(line)
-            except ValueError:
-                if not line.endswith(b"\n"):
-                    break
-                raise self._corruption_error() from None
-            if isinstance(found, dict):
-                self._finish(found)
-                if held is not None:
-                    yield held
-                return
-            self._digest.update(line)
-            self.rows += 1
-            if held is not None:
-                yield held
-            held = found
-        raise BackupError(f"'{self._name}' is truncated: its last line is missing")
-
-    def _finish(self, trailer: Mapping[str, Any]) -> None:
-        if trailer != {"rows": self.rows, "sha256": self._digest.hexdigest()}:
-            raise self._corruption_error()
-        if next(self._lines, None) is not None:
-            raise self._corruption_error()
-
-    def _corruption_error(self) -> BackupError:
-        return BackupError(f"'{self._name}' is damaged: checksum mismatch")
-
-
-def verify(file: Path, meter: Meter = iter) -> RestoreSummary:
-    """Read and verify a whole backup. Raises BackupError if it is invalid, or OSError."""
-    with file.open("rb") as lines:
-        reader = BackupReader(meter(lines), str(file))
-        for _ in reader:
-            continue
-    header = reader.header
-    sealed = header["proof"] is not None
-    return RestoreSummary(
-        header["program"],
-        header["node"],
-        header["revision"],
-        reader.rows,
-        sealed,
-        header.get("stale", False),
-        bool(header.get("in_etcd")),
-    )
 
 
 def restore(

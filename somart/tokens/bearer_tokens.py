@@ -315,8 +315,10 @@ def _identity(
     user = claim_at(claims, user_claim)
     if type(user) is not str or not user:
         raise jwt.MissingRequiredClaimError(user_claim)
-    values = (claim_at(claims, name) for name in roles_claims)
-    roles = (role for one in values for role in (one.split() if type(one) is str else listed(one)))
+    roles: list[object] = []
+    for name in roles_claims:
+        claim = claim_at(claims, name)
+        roles += claim.split() if type(claim) is str else listed(claim)
     return TokenIdentity(
         user,
         tuple(role for role in roles if type(role) is str),

@@ -215,7 +215,8 @@ def _signing_keys(entry: dict[str, Any], accepted: Sequence[str]) -> Iterator[_K
     if ALGORITHMS.get(algorithm) == kind:
         with suppress(jwt.PyJWTError, ValueError, TypeError):
             key = jwt.PyJWK(entry, "EdDSA" if is_edwards else algorithm).key
-            for name in fitting if is_edwards else [algorithm]:
+            algorithms = fitting if is_edwards else [algorithm]
+            for name in algorithms:
                 yield _Key(entry.get("kid"), name, key, str(entry.get("issuer", "")))
 
 

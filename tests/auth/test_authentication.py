@@ -16,8 +16,8 @@ from somac.manifest import AuthSection, Manifest, ServeSection, WebhookSection
 from somart.asgi.messages import client_address, request_of
 from somart.core.http.auth.api_keys import new_key
 from somart.core.http.auth.secrets import MissingSecret
-from somart.core.http.dashboard.page import dashboard_page
 from somart.core.http.message import Request
+from somart.core.operations.dashboard.page import dashboard_page
 
 SHOP = """
 cell Shop {

@@ -150,7 +150,7 @@ def test_a_download_that_only_enqueues_still_ends_with_its_rights(effect, is_che
         await served.site.respond(Request("POST", "/hide"), False)
         return [before, await access.holds(at_once=True)]
 
-    assert trio.run(permissions) == [True, False] * is_checked
+    assert trio.run(permissions) == ([True, False] if is_checked else [])
 
 
 @pytest.mark.parametrize(("site", "status"), [("none", 200), ("cross-site", 401)])

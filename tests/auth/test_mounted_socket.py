@@ -94,4 +94,4 @@ def test_a_client_that_receives_events_is_told_of_a_gap(
             await asgi({"type": "websocket", "path": "/", "headers": []}, receive, send)
 
     anyio.run(connect)
-    assert [one["text"] for one in sent[1:-1]] == ['{"event":"gap","data":{}}'] * is_told
+    assert [one["text"] for one in sent[1:-1]] == (['{"event":"gap","data":{}}'] if is_told else [])

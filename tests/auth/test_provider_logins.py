@@ -73,9 +73,7 @@ class Provider(HTTPServer):
             end = await get(served, f"/auth/corp/callback?{callback}", cookies_of(start))
             return end.status, {"Cookie": cookies_of(end)}
 
-        served.site.pages.logins._flows["corp"]._provider.keys._fetched = -float(
-            "inf"
-        )  # a new clock
+        served.site._logins._flows["corp"]._provider.keys._fetched = -float("inf")  # a new clock
         return trio.run(flow)
 
 

@@ -13,7 +13,7 @@ from somac.cli import run_command
 from somac.load import load_text
 from somac.manifest import Manifest, ServeSection
 from somart.core.base.editions import LATEST
-from somart.core.http.access_log import ServerLog
+from somart.core.operations.access_log import ServerLog
 
 SHOP = """
 cell Shop {

@@ -74,7 +74,7 @@ def on_postgres(url: str | Sequence[str], count: int = 2) -> Host:
 async def embedded(spec: ProgramSpec) -> AsyncIterator[Sequence[App]]:
     """A group of one, driven without a bus."""
     clock, host = SystemClock(), Bystander()
-    engine = ClusterEngine(spec, "n0", shell=host, clock=clock)
+    engine = ClusterEngine(spec, "n0", host=host, clock=clock)
     with App(spec, engine) as app:
         setting = NodeSettings(NodeAddresses("", ""), (), CONFIG, clock, random.Random(1))
         driver = NodeComponents(spec, engine, app.events, setting, host).driver

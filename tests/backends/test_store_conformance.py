@@ -211,7 +211,7 @@ async def ranges_counts_and_queries_see_own_writes(backend):
 
 
 def within(rows, wanted):
-    after, before, limit, last = wanted
+    after, before, limit, last, _ = wanted
     rows = [one for one in rows if (after or "") < one[0] and (before is None or one[0] < before)]
     return rows[-limit:] if last and limit else rows[:limit]
 
@@ -374,8 +374,9 @@ def test_the_backend_conforms_to_the_store_interface(name, request, monkeypatch)
 
     def with_indexes(slot, machine):
         set_up(slot, machine)
-        for index in INDEXES if slot.name == "rows" else ():
-            slot.declare(index.spec)
+        if slot.name == "rows":
+            for index in INDEXES:
+                slot.declare(index.spec)
 
     monkeypatch.setattr(Slot, "index", with_indexes)
     host, scale = host_of(name, request), BACKENDS[name][1]

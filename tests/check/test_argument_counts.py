@@ -77,6 +77,8 @@ FULL = {
     "with_error": ({"fields": {"a": {"name": "a"}}, "errors": []}, "taken", {"name": "a"}),
     "decimal": ("1.25", 1, "down"),
     "format_number": (1234.5, 2, ","),
+    "collation_key": ("\u00c9",),
+    "text_search": (ROWS, "1", "a", "b"),
     "normalize": ("\u00e9", "NFD"),
     "stream_csv": ([], "a.csv"),
     "stream_jsonl": ([], "a.jsonl"),
@@ -99,7 +101,18 @@ FULL = {
     "read_files": (".", 1),
     "par_read_files": (".", 1),
 }
-ANY_NUMBER = {"sort_by", "print", "list", "push", "without", "agg", "select", "sse", "delegate"}
+ANY_NUMBER = {
+    "sort_by",
+    "text_search",
+    "print",
+    "list",
+    "push",
+    "without",
+    "agg",
+    "select",
+    "sse",
+    "delegate",
+}
 DRAWN = {"random", "uuid", "now", "now_ms", "today"}  # nondeterministic
 NETWORK = {
     "http_get",
@@ -117,7 +130,7 @@ LIBRARY = {
     if builtin.supported
     and builtin.convention != "context"
     and not builtin.effects & Effect.SESSION
-    and name not in NETWORK | DRAWN | {"issue_token", "new_form"}  # they need an app
+    and name not in NETWORK | DRAWN | {"hand_over", "issue_token", "new_form"}  # they need an app
 }
 
 

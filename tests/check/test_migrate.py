@@ -241,7 +241,8 @@ def test_migrate_text_output(tmp_path: Path, capsys: pytest.CaptureFixture[str])
 @pytest.mark.parametrize(
     ("change", "last"),
     [
-        (("", ""), "compatible: nodes can be upgraded one by one"),
+        (("tolerance: 1", "tolerance:  1"), "compatible: nodes can be upgraded one by one"),
+        (("", ""), "  = hint: check this before the deploy; pass the deployed revision as OLD"),
         (("tolerance: 1", "tolerance: 2"), "compatible, but no rolling upgrade"),
     ],
 )

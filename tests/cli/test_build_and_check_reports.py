@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from somac.cli import run_command
-from somac.cli.http_commands import page_url
 from somart.core.protocols.wire.cluster_options import address_of
+from somart.operator_commands.http_commands import page_url
 
 TOML = '[package]\nname = "app"\nedition = "2028"\n'
 RULES = """cell A {

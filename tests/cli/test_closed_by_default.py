@@ -32,7 +32,7 @@ def project(tmp_path, monkeypatch):
     Path("lib/tokens.cell").write_text("cell Tokens { on token_for() { 1 } }")
 
     def write(members, edition, more=""):
-        imports = "use lib::tokens\n" * ("Tokens" in members)
+        imports = "use lib::tokens\n" if "Tokens" in members else ""
         Path("app.cell").write_text(f"{imports}cell A {{\n    {members}\n}}\n{more}")
         Path("soma.toml").write_text(f'[package]\nname = "app"\nedition = "{edition}"\n')
 

@@ -13,11 +13,12 @@ from typing import Any
 import forked
 import pytest
 
-from somac.cli import bus_client, run_command
-from somac.cli.cluster import health_summary
-from somac.cli.process_setup import BROKEN_PIPE
+from somac.cli import run_command
 from somart.core.protocols.wire.handshake import Hello
 from somart.core.protocols.wire.messages import Traffic
+from somart.operator_commands import bus_client
+from somart.operator_commands.cluster import health_summary
+from somart.operator_commands.terminal import BROKEN_PIPE
 
 PROGRAM = "cell Hello { on greet() { 1 } }"
 

@@ -22,7 +22,7 @@ LIBRARY = "cell Rates { on rate() { 21 } }\n"
 STARTING = """
 import sys, somart.core.node.process
 from somac.cli import run_command
-from somart.core.http.application import Site
+from somart.core.operations.site import Site
 
 def opened(site):
     print(*sys.modules, flush=True)

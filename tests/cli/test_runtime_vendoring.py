@@ -100,7 +100,8 @@ def test_a_program_that_uses_everything_lacks_only_the_toolchain():
     whole = folders_of(vendor_runtime([""], whole=True).files)
     assert whole == {path.parent.name for path in RUNTIME.glob("*/__init__.py")} - TOOLS
     assert folders_of(vendor_runtime([VARIANTS["everything"]]).files) == whole - {"data_commands"}
-    assert folders_of(vendor_runtime([""]).files) == {"asgi", "core", "standalone"}
+    smallest = folders_of(vendor_runtime([""]).files)
+    assert smallest == {"asgi", "core", "operator_commands", "standalone"}
 
 
 @pytest.mark.parametrize("backend", [None, *BACKENDS])

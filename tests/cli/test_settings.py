@@ -297,9 +297,10 @@ def test_deployment_files_and_documentation_list_them():
         for one in (facts, on_postgres(facts, program))
     ]
     page = program_page(program, "Shop").markdown
+    without_settings = re.compile(r"\.dockerignore|-backup\.|-rules\.")  # none runs the program
     for text in (
         page,
-        *(text for files in texts for name, text in files if name != ".dockerignore"),
+        *(text for files in texts for name, text in files if not without_settings.search(name)),
     ):
         assert "PAY_KEY: String [min_length(8)] (required, secret)" in text
         assert "FEE: Int [ge(0)] (default 30)" in text

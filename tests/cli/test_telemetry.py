@@ -181,6 +181,10 @@ def test_spans_follow_the_http_conventions(collector, tmp_path, monkeypatch) -> 
     assert attributes_of(fine)["url.scheme"] == "http"
     assert [attributes_of(span).get("error.type") for span in (fine, broken)] == [None, "500"]
     assert [bool(span.status.code) for span in (client, fine, broken)] == [True, False, True]
+    assert [[event.name for event in span.events] for span in (fine, broken)] == [[], ["exception"]]
+    exception = attributes_of(broken.events[0])
+    assert exception["exception.message"] == "division by zero"
+    assert 'shop.cell", line 4, in broken' in exception["exception.stacktrace"]
 
 
 @pytest.mark.slow

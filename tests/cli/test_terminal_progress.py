@@ -14,7 +14,8 @@ import pytest
 from servers import Server
 from test_operator_access import bus_of
 
-from somac.cli import run_command, status_line, terminal
+from somac.cli import run_command
+from somart.operator_commands import status_line, terminal
 
 IMPORT = """
 cell Rows {

@@ -55,9 +55,9 @@ def test_results_are_cached_until_an_input_changes(program, runs, capsys) -> Non
 
 def test_summary_options_share_one_cache_entry(program, runs, capsys) -> None:
     program.write_text(PROGRAM.replace("a -> b", "a -> b -> c"), "utf-8")
-    assert verify_files(["app.cell"], Wanted(explain=1)) == 0
+    assert verify_files(["app.cell"], Wanted(explain=1, thorough=True)) == 0
     assert verify_files(["app.cell"], Wanted(explain=1, strict=True)) == 1
-    assert verify_files(["app.cell"], Wanted(explain=9)) == 1
+    assert verify_files(["app.cell"], Wanted(explain=9, thorough=True)) == 1
     assert len(runs) == 1
     assert "--explain 9: no such problem" in capsys.readouterr().err
 

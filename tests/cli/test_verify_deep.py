@@ -52,11 +52,11 @@ def test_it_reports_progress_and_ctrl_c_prints_partial_results(tmp_path: Path) -
     assert not cached  # a partial result must not be cached
 
 
-def broken(most: int, pace: ExplorationMonitor) -> list[int]:
+def broken(most: int, monitor: ExplorationMonitor) -> list[int]:
     """Return the step counts of the rule's counterexamples."""
     program = load_text(COUNTER % (most, most)).program
     assert program is not None
-    found = explore(program, Manifest(), SearchBudget(5, pace=pace)).findings
+    found = explore(program, Manifest(), SearchBudget(5, monitor=monitor)).findings
     return [len(one.calls) for one in found if one.status == "fail"]
 
 
@@ -68,16 +68,16 @@ def test_at_the_memory_limit_it_switches_to_random_search() -> None:
 
 
 def test_interrupted_exploration_returns_partial_results() -> None:
-    pace = ExplorationMonitor(stopped=True)
-    assert broken(0, pace) == [1]
-    assert broken(30, pace) == []
-    assert pace.states < 10
+    monitor = ExplorationMonitor(stopped=True)
+    assert broken(0, monitor) == [1]
+    assert broken(30, monitor) == []
+    assert monitor.states < 10
 
 
 def test_a_deep_run_ends_when_every_property_is_violated() -> None:
     program = load_text(COUNTER % (1, 1)).program
     assert program is not None
-    pace = ExplorationMonitor()
-    night = SearchBudget(8 * 3600, states=100_000, depth=100_000, pace=pace, thorough=True)
+    monitor = ExplorationMonitor()
+    night = SearchBudget(8 * 3600, states=100_000, depth=100_000, monitor=monitor, is_deep=True)
     assert [one.status for one in explore(program, Manifest(), night).findings] == ["fail"]
-    assert pace.states < 1_000
+    assert monitor.states < 1_000

@@ -35,17 +35,20 @@ TRIPS = """cell Trips {
 """
 
 
-@pytest.fixture(scope="module")
-def server(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("trips")
+def serving(folder, source):
     key = write_program(folder)
     (folder / "soma.toml").write_text(MANIFEST.replace("[auth]", 'edition = "2028"\n[auth]'))
-    (folder / "trips.cell").write_text(TRIPS)
-    command = [sys.executable, "-m", "somac", "serve", "trips.cell", "--dashboard-everywhere"]
+    (folder / "app.cell").write_text(source)
+    command = [sys.executable, "-m", "somac", "serve", "app.cell", "--dashboard-behind-proxy"]
     running = Server(command, folder, folder / "data")
     running.key = key
     yield running
     running.stop()
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory):
+    yield from serving(tmp_path_factory.mktemp("trips"), TRIPS)
 
 
 def post(server, path, **body):
@@ -141,3 +144,72 @@ def test_the_timeline_offers_retry_and_abort(server):
         expect(steps).to_contain_text(
             ["paying", "booking", "aborted by ann", "refunding", "failed"]
         )
+
+
+TEAMS = """cell Teams [user] {
+    memory {
+        owners: Map<Int, String> [persistent]
+        notes: Map<Int, String> [persistent, public]
+        go: Map<Int, Bool> [persistent, public]
+    }
+    policy "owners" for owner in owners { owner == caller.user || contains(caller.roles, "admin") }
+    workflow review(id: Int) [rows(owners)] {
+        step waiting: until go.has(id)
+        notes.set(id, owners[id] ?? "hidden")
+    }
+    on begin(req: Request, id: Int) [POST "/reviews/{id}"] {
+        owners.set(id, req.user)
+        review(id)
+    }
+    on transfer(id: Int) [POST "/transfers/{id}", bypass_policies] {
+        owners.set(id, "bob")
+        go.set(id, true)
+    }
+}
+"""
+
+
+@pytest.fixture(scope="module")
+def teams(tmp_path_factory):
+    yield from serving(tmp_path_factory.mktemp("teams"), TEAMS)
+
+
+def without_access(teams, number):
+    for path in ("reviews", "transfers"):
+        assert post(teams, f"/{path}/{number}").is_success
+    wait_until(lambda: run_of(teams, number)["run"]["parked"], "the run is parked")
+    return run_of(teams, number)
+
+
+def test_an_operator_hands_over_a_run_that_has_lost_access(teams):
+    def hand_over(**user):
+        target = {"cell": "Teams", "workflow": "review", "run": 1}
+        return post(teams, "/__soma/act", do="hand over run", **target, **user)
+
+    shown = "\n".join(entity_lines(without_access(teams, 1)))
+    assert "acts as ann" in shown
+    assert "parked: the run's user has lost access to its row: hand the run over" in shown
+    assert hand_over().status_code == 400
+    assert "List of Strings" in hand_over(user="eve", roles="admin").text
+    assert hand_over(user="eve").status_code == 403
+    assert hand_over(user="eve", roles=["admin"]).json() == {"done": "1 now acts as eve."}
+    wait_until(lambda: run_of(teams, 1)["state"] == "done", "the run ends")
+    shown = "\n".join(entity_lines(run_of(teams, 1)))
+    assert "handed over to eve by ann" in shown
+    assert "hidden" not in shown
+    assert hand_over(user="bob").status_code == 409
+
+
+@NEEDED
+def test_the_timeline_offers_a_hand_over(teams):
+    without_access(teams, 2)
+    expect.set_options(timeout=30_000)
+    with opened_browser() as browser:
+        page = browser.new_page()
+        page.on("dialog", lambda dialog: dialog.accept('{"user": "bob"}'))
+        page.goto(f"{teams.url}/__soma/")
+        page.locator("#todo").get_by_role("button", name="2", exact=True).click()
+        page.get_by_text("Operator actions").click()
+        page.fill("#key", teams.key)
+        page.get_by_role("button", name="Hand over").click()
+        expect(page.get_by_role("list", name="Timeline")).to_contain_text("handed over to bob")

@@ -17,10 +17,11 @@ from processes import Cluster, Node, build, until
 
 from somac.cli import run_command
 from somart import App, Cell, ManifestSpec, ProgramSpec, Prop, SlotDecl, Value, handler
+from somart.core.backends.backup_file import BackupError, verify
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.errors import SomaError
-from somart.standalone.backup import BackupError, BackupSnapshot
-from somart.standalone.restore import restore, verify
+from somart.standalone.backup import BackupSnapshot
+from somart.standalone.restore import restore
 
 ACCOUNTS = 20
 OPENING = 100

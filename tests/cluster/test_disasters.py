@@ -7,6 +7,7 @@ import shlex
 import subprocess
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 import forked
@@ -87,6 +88,40 @@ def test_one_node_recovers_after_losing_the_majority(cluster: MakeCluster) -> No
     one.start()
     one.wait_ready()
     assert one.get("/look/new")["result"] == 1
+
+
+def test_a_node_without_a_majority_names_the_members_and_the_remedies(cluster: MakeCluster) -> None:
+    nodes = cluster("strong")
+    first, second = nodes.of(2)
+    nodes.all_vote()
+    command = f"soma cluster recover localhost:{first.port}"
+    hint = (
+        f"no majority without 'n2' (localhost:{second.port}): restart it with its data directory, "
+        f"or, if it is gone for good, run `{command}`"
+    )
+
+    def is_reported() -> bool:
+        with suppress(OSError):  # it is starting
+            return hint in str(first.request("GET", "/__soma/ready").body)
+        return False
+
+    assert second.stop() == 0
+    until(is_reported, "n1 misses n2")
+    until(lambda: hint in first.log, "n1 logs it")
+    assert first.stop() == 0
+    first.start()
+    until(is_reported, "n1 misses n2 after a restart")
+    assert "--join" not in first.log
+    second.start()
+    first.wait_ready()
+    nodes.all_vote()
+
+    second.kill()
+    until(lambda: first.observe_change()["n2"] != "alive" and is_reported(), "n1 misses n2 again")
+    assert "repeat the command with --lost n2" in somac(command).stderr
+    assert somac(f"{command} --lost n2").returncode == 0
+    until(lambda: "starting a new cluster with" in first.log, "n1 restarts")
+    first.wait_ready()
 
 
 def test_a_damaged_node_is_rebuilt_by_the_others(cluster: MakeCluster) -> None:

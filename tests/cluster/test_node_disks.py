@@ -5,10 +5,12 @@ from __future__ import annotations
 import subprocess
 from collections.abc import Iterator
 from contextlib import suppress
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
 import pytest
+from machines import full
 from processes import Cluster, Node, build, until
 
 pytestmark = pytest.mark.slow
@@ -119,3 +121,36 @@ def test_a_member_that_finds_its_disk_full_waits_for_space(
         node.wait_ready()
         assert node.request("POST", "/count/all").body == {"result": 2}
         assert node.stop() == 0
+
+
+TICKING = """cell Clock {
+    memory { ticks: Map<Int, Int> [persistent] }
+    scale { replicas: 3, consistency: strong, tolerance: 1 }
+    on count() { ticks.len }
+    every 100ms { ticks.set(next_id(), 1) }
+}
+"""
+
+
+@pytest.mark.may_skip
+def test_a_full_disk_is_reported_and_does_not_make_a_timer_spin(tmp_path, small_disk):
+    def failures():
+        lines = (line for line in node.log.splitlines() if "tick error" in line)
+        return [datetime.fromisoformat(line.split()[0]) for line in lines]
+
+    def is_full():
+        return "soma_disk_full 1" in node.request("GET", "/__soma/metrics").body
+
+    with Cluster(build(TICKING, tmp_path / "built"), tmp_path) as cluster:
+        node = cluster.add()
+        node.folder.mkdir()
+        (small_disk / "data").mkdir()
+        (node.folder / "data").symlink_to(small_disk / "data")
+        node.start()
+        node.wait_ready()
+        assert not is_full()
+        with full(small_disk):
+            until(lambda: len(failures()) >= 8, "the timer fails")
+            assert (failures()[7] - failures()[0]).total_seconds() > 1
+            assert is_full()
+        until(lambda: not is_full(), "the node has space again")

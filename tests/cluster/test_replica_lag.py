@@ -41,7 +41,8 @@ def live_an_hour_ago(source: Path, data: Path) -> None:
     assert unit is not None
     with App(compile_in_memory(unit), StandaloneEngine(data, clock=lambda: now[0])) as app:
         for key in ("1", "2", "3", "4", "5", "4711"):
-            for state in ("open",) if key == "4711" else ("open", "done"):
+            states = ("open",) if key == "4711" else ("open", "done")
+            for state in states:
                 now[0] += 2_000
                 app.call("Notes", "move", [key, state])
 

@@ -64,11 +64,11 @@ def new(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return build(NEW, tmp_path_factory.mktemp("new"))
 
 
-@pytest.fixture(scope="module")
-def released(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """`OLD` as the previous release built it, with that release's runtime."""
-    folder = tmp_path_factory.mktemp("released")
-    archive = Path(__file__).parents[1] / "released" / "v0.2.0" / "package.tar.xz"
+def released(version: str, tmp_path: Path) -> Path:
+    """Unpack `OLD` as a release built it, with that release's runtime."""
+    folder = tmp_path / "released"
+    folder.mkdir()
+    archive = Path(__file__).parents[1] / "released" / version / "package.tar.xz"
     subprocess.run(["tar", "-xJf", archive, "-C", folder], check=True)
     return folder
 
@@ -140,15 +140,17 @@ def own(node: Node, name: str, owner: str) -> None:
     ("first", "backend"),
     [
         ("old", "raft"),
-        ("released", "raft"),
-        pytest.param("released", "postgres", marks=needs_postgres),
+        ("v0.2.0", "raft"),
+        ("v0.5.0", "raft"),
+        pytest.param("v0.5.0", "postgres", marks=needs_postgres),
     ],
 )
 def test_a_rolling_upgrade_under_load_loses_no_write(
     first: str, backend: str, new: Path, tmp_path: Path, request: pytest.FixtureRequest
 ) -> None:
     database = request.getfixturevalue("database_url") if backend == "postgres" else ""
-    with Cluster(request.getfixturevalue(first), tmp_path) as cluster:
+    package = request.getfixturevalue("old") if first == "old" else released(first, tmp_path)
+    with Cluster(package, tmp_path) as cluster:
         nodes = start_three(cluster, database)
         with Adders(nodes) as adders:
             until(lambda: min(adders.added) > 5, "all clients are served")
@@ -177,6 +179,27 @@ def test_a_rolling_upgrade_under_load_loses_no_write(
                 lambda node=node: node.get("/noted") == {"result": sum(adders.added)},
                 "all is noted",
             )
+
+
+@pytest.mark.slow
+@needs_postgres
+def test_the_database_of_0_2_opens_once_its_nodes_have_stopped(
+    new: Path, tmp_path: Path, database_url: str
+) -> None:
+    with Cluster(released("v0.2.0", tmp_path), tmp_path) as cluster:
+        nodes = start_three(cluster, database_url)
+        with Adders(nodes) as adders:
+            until(lambda: min(adders.added) > 5, "all clients are served")
+        upgraded = cluster.add(options=("--database", database_url))
+        upgraded.package = new
+        upgraded.start()
+        assert upgraded.process.wait(60) == 1
+        assert "the database is in use by Soma 0.2" in upgraded.log
+        assert [node.stop() for node in nodes[:3]] == [0, 0, 0]
+        upgraded.start()
+        upgraded.wait_ready()
+        for node, added in zip(nodes[:3], adders.added, strict=True):
+            assert upgraded.get(f"/get/{node.name}") == {"result": added}
 
 
 @pytest.mark.slow

@@ -50,7 +50,7 @@ class Node:
     """An engine that takes rows as if the log had brought them."""
 
     def __init__(self, spec: ProgramSpec, data: Path | None) -> None:
-        self.engine = ClusterEngine(spec, "n1", data, shell=Bystander())
+        self.engine = ClusterEngine(spec, "n1", data, host=Bystander())
         self.app = App(spec, self.engine)
         self.engine.log.service = cast(ConsensusService, object())  # rows come from a group only
 

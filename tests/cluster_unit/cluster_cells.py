@@ -13,7 +13,7 @@ from somart.cluster.engine import ClusterEngine
 from somart.cluster.eventual.replica_state import SystemRows
 from somart.core.backends.sqlite.disk_writer import Disk
 from somart.core.base import limits
-from somart.core.model.program_spec import Arrow, Prop, ScaleSpec
+from somart.core.model.program_spec import Prop, ScaleSpec, TransitionSpec
 from somart.core.protocols.wire.messages import Write
 from somart.core.values import Value
 
@@ -47,7 +47,7 @@ class Shop(Cell):
     )
     mine: Any = SlotDecl("mine", "Map<String, Int>", (Prop("persistent"),))
     order: Any = MachineDecl(
-        "order", "new", (Arrow("new", "paid"), Arrow("paid", "sent")), shared=True
+        "order", "new", (TransitionSpec("new", "paid"), TransitionSpec("paid", "sent")), shared=True
     )
 
     @handler("put", "slot", "key", "value")
@@ -129,7 +129,7 @@ class Node:
     ) -> None:
         self.clock = clock or ManualClock()
         self.engine = ClusterEngine(
-            SHOP, name, folder, clock=self.clock, cache=cache, disk=disk, shell=Bystander()
+            SHOP, name, folder, clock=self.clock, cache=cache, disk=disk, host=Bystander()
         )
         self.batches: list[list[Write]] = []
         self.reads = None
@@ -150,7 +150,7 @@ class Node:
             for segment in self.replica.segments(table):
                 keys = self.replica.keys_of(table, segment)
                 result = other.replica.merge(self.replica.writes_of(table, keys))
-                assert not result.refused
+                assert not result.rejection
         other.engine.flush()
 
     def same_as(self, other: Node) -> bool:

@@ -77,7 +77,7 @@ class Host:
             Path("data"),
             clock=self.clock,
             disk=LocalDisk(lambda folder, key_file: self.disk.open()),
-            shell=Bystander(),
+            host=Bystander(),
         )
         self.app = App(net.spec, self.engine)
         rng = Random(net.rng.getrandbits(64))
@@ -106,7 +106,7 @@ class Host:
     def changed(self, change) -> None:
         return
 
-    def is_called_on(self) -> bool:
+    def has_pending_handshake(self) -> bool:
         return False
 
     def wake(self) -> None:
@@ -284,7 +284,7 @@ class CoreNetwork:
         return all(
             len(host.links) == len(self.living) - 1
             and host.core.membership.me.ring == "ready"
-            and host.core.fetching.complete
+            and host.core.fetcher.complete
             and len(host.core.context.ready_ring.ids) == len(self.living)
             for host in self.living
         )

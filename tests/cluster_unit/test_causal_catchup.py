@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.cluster.replication.batch_inbox import EVERY
+from somart.cluster.replication.batch_inbox import ALL_BATCHES
 from somart.cluster.replication.causal_catchup import CausalCoverage, PeerCoverage
 
 TABLE = "Wall.posts"
@@ -25,7 +25,7 @@ def never(origin: str) -> int:
 
 
 def of(evidence: CausalCoverage, everybody: bool = False, gone: str = "") -> dict[str, int] | None:
-    return evidence.seen(OWNED, {}, everybody, lambda origin: EVERY if origin == gone else 0)
+    return evidence.seen(OWNED, {}, everybody, lambda origin: ALL_BATCHES if origin == gone else 0)
 
 
 def newcomer(seen: Mapping[str, int] | None = None) -> CausalCoverage:
@@ -58,7 +58,7 @@ def test_a_node_does_not_vouch_for_data_it_may_have_dropped() -> None:
 def test_a_node_partitioned_during_a_fetch_vouches_for_nothing() -> None:
     evidence = newcomer()
     evidence.add_peer_coverage(PeerCoverage({"w": 4}, DROPPED), {TABLE: [1, 2]})
-    evidence.add_peer_coverage(PeerCoverage({"w": 9}, {}, through=False), {})
+    evidence.add_peer_coverage(PeerCoverage({"w": 9}, {}, fully_fetched=False), {})
     assert of(evidence) == {"w": 4}
 
 
@@ -69,7 +69,7 @@ def test_lost_batches_are_skipped_after_all_members_were_queried() -> None:
     assert of(evidence, everybody=False, gone="w") == {"w": 4}
     assert of(evidence, everybody=True) == {"w": 4}
     assert of(evidence, everybody=True, gone="w") == {"w": 6}
-    assert evidence.seen(OWNED, {"w": 8}, True, lambda origin: EVERY) == {"w": 8}
+    assert evidence.seen(OWNED, {"w": 8}, True, lambda origin: ALL_BATCHES) == {"w": 8}
 
 
 def test_batches_truncated_from_the_journal_count_as_lost() -> None:

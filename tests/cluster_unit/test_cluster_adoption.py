@@ -85,7 +85,7 @@ def test_standalone_rows_are_imported_with_old_versions(tmp_path: Path) -> None:
         assert one.call("get", "notes", "a") == "of the cluster"
         assert one.call("get", "notes", "b") == "standalone b"
         assert one.call("trail_", 0) == [f"line {index}" for index in range(30)]
-    node.engine.shared.ids.found()
+    node.engine.shared.ids.init_as_founder()
     assert node.call("fresh") == 4
     node.close()
 
@@ -108,7 +108,7 @@ def test_importing_is_idempotent(tmp_path: Path) -> None:
 def test_a_clustered_directory_can_be_used_without_a_cluster(tmp_path: Path) -> None:
     fill(tmp_path)
     node, other = Node("a", tmp_path), Node("b")
-    node.engine.shared.ids.found()
+    node.engine.shared.ids.init_as_founder()
     assert node.call("fresh") == 4
     node.call("say", "in the cluster")
     node.call("put", "notes", "c", "in the cluster")
@@ -183,7 +183,7 @@ def test_encrypted_rows_are_adopted_and_stay_encrypted(tmp_path: Path) -> None:
     with App(spec, StandaloneEngine(tmp_path, clock=clock.wall)) as app:
         app.call("Vault", "fill", ["secret words"])
     for _ in range(2):
-        engine = ClusterEngine(spec, "a", tmp_path, clock=clock, shell=Bystander())
+        engine = ClusterEngine(spec, "a", tmp_path, clock=clock, host=Bystander())
         with App(spec, engine) as app:
             assert app.call("Vault", "read") == ["secret words", "secret words"]
             (write,) = engine.shared.replica.writes_of("Vault.notes", ["k"])

@@ -111,7 +111,9 @@ def test_only_a_wiped_bootstrap_node_with_the_same_id_is_recognized() -> None:
     missed: list[str] = []
 
     def founder(id: str, **more: object) -> Membership:
-        return node(id, missed=lambda peer: missed.append(peer.id) or "it comes", **more)
+        return node(
+            id, on_lost_member_claim=lambda peer: missed.append(peer.id) or "it comes", **more
+        )
 
     assert shake(member, founder("n1")) == "it comes"
     assert missed == ["n2"]

@@ -71,7 +71,7 @@ class Solo:
         self.clock = ManualClock()
         self.shell = Bystander()
         self.engine = ClusterEngine(
-            ProgramSpec("bank", (Bank,)), "a", data, clock=self.clock, shell=self.shell
+            ProgramSpec("bank", (Bank,)), "a", data, clock=self.clock, host=self.shell
         )
         self.app = App(ProgramSpec("bank", (Bank,)), self.engine)
         state = ReplicatedState(self.engine.log.tables)
@@ -132,7 +132,8 @@ def solo(body: Callable[[Solo], Awaitable[None]], data: Path | None = None) -> N
                     await trio.lowlevel.checkpoint()
                 await body(node)
 
-    for bypasses in (False,) if data else (False, True):
+    modes = (False,) if data else (False, True)
+    for bypasses in modes:
         trio.run(main, bypasses)
 
 
@@ -202,7 +203,7 @@ def test_events_are_delivered_locally_and_through_the_log_elsewhere() -> None:
             assert [(await feed.receive()).name for _ in range(2)] == ["written", "only read"]
         assert links.offered == ["written", "only read"]
         # Other nodes are sent only the events that are not in the log.
-        assert nodes.offered == ["written"] * node.engine.bypass.is_open + ["only read"]
+        assert nodes.offered == (["written"] if node.engine.bypass.is_open else []) + ["only read"]
 
     solo(body)
 
@@ -251,11 +252,11 @@ def test_expired_entries_are_hidden_until_the_leader_deletes_them() -> None:
         table.expire(node.clock.now)
         assert table.has("x")  # no clock decides on its own
         assert await node.call("get", "brief", "x") is None
-        revision = node.engine.order.revision
+        revision = node.engine.sequencer.revision
         assert table.has("x")  # a reader writes nothing
         await node.engine.wait_durable(node.engine.sweep_on())
         assert not table.has("x")
-        assert node.engine.order.revision == revision + (not node.engine.bypass.is_open)
+        assert node.engine.sequencer.revision == revision + (not node.engine.bypass.is_open)
 
     solo(body)
 
@@ -330,12 +331,12 @@ def test_bootstrap_waits_until_the_disk_is_idle(tmp_path: Path, monkeypatch) -> 
 
     async def main() -> None:
         spec, clock, host = ProgramSpec("bank", (Bank,)), ManualClock(), Bystander()
-        engine = ClusterEngine(spec, "a", tmp_path, shell=host, clock=clock)
+        engine = ClusterEngine(spec, "a", tmp_path, host=host, clock=clock)
         with App(spec, engine) as app:
             setting = NodeSettings(NodeAddresses("", ""), (), ClusterConfig(), clock, Random(1))
             node = NodeComponents(spec, engine, app.events, setting, host)
             node.start()
-            while node.core.beginning.founding:
+            while node.core.startup_gate.founding:
                 clock.now += 100
                 node.core.tick()
             free, write = threading.Event(), engine.local.write

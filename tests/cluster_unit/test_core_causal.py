@@ -177,7 +177,7 @@ def test_a_joining_node_serves_when_it_has_caught_up_and_not_before() -> None:
     net.watch = lambda a, b, message: True
     net.until(lambda: net.formed() and net.same())
     assert late.core.reads.serves("Shop.notes", 0)
-    assert late.core.seen.covers(net.hosts["n1"].core.causality.has())
+    assert late.core.seen.covers(net.hosts["n1"].core.causality.received())
     net.hosts["n2"].call("put", "notes", "more", "x")
     net.run(50)
     assert late.value("notes", "more") == "x"

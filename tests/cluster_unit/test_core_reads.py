@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import pytest
+from cluster_cells import Shop
 from core_network import CoreNetwork, Host, cluster
 
-from somart import SomaError
+from somart import Cell, ProgramSpec, SomaError
+from somart.core.model.program_spec import ScaleSpec
 from somart.core.protocols.ring_hash import segment_of
 from somart.core.protocols.wire.messages import GetReply, Message, Values, VersionWire, Write
 
@@ -78,7 +80,7 @@ def test_a_node_reads_its_own_writes() -> None:
     host = net.hosts[stranger(net, "new")]
     net.watch = lambda one, other, message: False  # nothing arrives anywhere
     host.call("put", "stock", "new", 1)
-    assert host.core.reads.settled(STOCK, "new") is False
+    assert host.core.reads.can_read_locally(STOCK, "new") is False
     net.watch = lambda one, other, message: True
     answers = host.ask(lambda done: host.core.reads.get(STOCK, "new", done))
     net.run(100)
@@ -186,6 +188,59 @@ def test_scans_omit_rows_that_one_owner_has_deleted(stale: int) -> None:
         assert count(net, host.id) == 7
 
 
+@pytest.mark.parametrize("down", [0, 1])
+def test_scans_omit_a_deleted_key_that_awaits_handoff(down: int) -> None:
+    """The writer keeps its copy while an owner is down, and is not told of the deletion."""
+    net = stocked(3, 2)
+    writer = net.hosts[stranger(net, "new")]
+    net.hosts[owners(net, "new")[down]].crash()
+    writer.call("put", "stock", "new", 1)
+    assert keys(net, writer.id) == ["item0", "item1", "new"]
+    net.hosts[owners(net, "new")[1 - down]].call("cut", "stock", "new")
+    net.run(300)
+    assert writer.value("stock", "new") == 1
+    assert keys(net, writer.id) == sorted(values(net, writer.id)) == ["item0", "item1"]
+    assert count(net, writer.id) == 2
+
+
+def test_a_joining_node_omits_a_key_that_was_deleted_after_it_wrote_it() -> None:
+    net = cluster(2)
+    net.watch = lambda sender, other, message: not (
+        type(message).__name__.startswith("Sync")
+        or (type(message).__name__ == "Batch" and other == "n3")
+    )
+    late = net.add("n3", "n1")
+    net.run(3_000)
+    late.call("put", "notes", "new", "text")
+    net.run(300)
+    net.hosts["n1"].call("cut", "notes", "new")
+    net.run(300)
+    assert late.value("notes", "new") == "text"
+    answers = late.ask(lambda done: late.core.reads.entries("Shop.notes", False, done))
+    net.run(200)
+    assert answers == [[]]
+
+
+@pytest.mark.parametrize("deleter", range(3))
+def test_scans_find_a_tombstone_that_only_one_of_three_owners_has(deleter: int) -> None:
+    """One owner has the key, and the third has never heard of it."""
+    scale = ScaleSpec(replicas=3, shard="stock", consistency="eventual", tolerance=2)
+    parts = {name: Shop.__dict__[name] for name in ("soma_name", "stock", "put")}
+    shop = type("Shop", (Cell,), {**parts, "soma_scale": scale})
+    net = cluster(3, spec=ProgramSpec("shop", (shop,)))
+    net.watch = lambda sender, other, message: type(message).__name__ not in (
+        "Batch",
+        "SyncRequest",
+    )
+    net.living[deleter - 1].call("put", "stock", "new", 1)
+    net.run(300)
+    replica = net.living[deleter].engine.shared.replica
+    replica.merge([Write(STOCK, "new", VersionWire((*replica.tick(),), None), None, "")])
+    for host in net.living:
+        assert keys(net, host.id) == []
+        assert count(net, host.id) == 0
+
+
 @pytest.mark.slow
 def test_scans_merge_the_increments_of_owners() -> None:
     net = stocked(4, 8)
@@ -211,11 +266,11 @@ def test_scans_also_compare_two_full_replicas() -> None:
     net.run(1_000)
     net.watch = lambda one, other, message: type(message).__name__ != "Batch"
     net.hosts["n2"].call("put", "stock", "new", 2)
-    assert not net.hosts["n1"].core.reads.whole(STOCK)
+    assert not net.hosts["n1"].core.reads.has_whole_table(STOCK)
     assert keys(net, "n1") == ["new", "old"]
     assert count(net, "n1") == 2
     net.hosts["n2"].crash()
-    assert net.hosts["n1"].core.reads.whole(STOCK)
+    assert net.hosts["n1"].core.reads.has_whole_table(STOCK)
 
 
 @pytest.mark.slow
@@ -280,8 +335,8 @@ def test_a_joining_node_reads_from_the_previous_owners() -> None:
     late = net.add("n3", "n1")
     net.run(3_000)
     assert late.core.membership.me.ring == "joining"
-    assert late.core.reads.settled("Shop.notes", "k1") is False
-    assert not late.core.reads.whole("Shop.notes")
+    assert late.core.reads.can_read_locally("Shop.notes", "k1") is False
+    assert not late.core.reads.has_whole_table("Shop.notes")
     answers = late.ask(lambda done: late.core.reads.get("Shop.notes", "k1", done))
     counts = late.ask(lambda done: late.core.reads.count("Shop.notes", done))
     net.run(200)
@@ -289,7 +344,7 @@ def test_a_joining_node_reads_from_the_previous_owners() -> None:
     assert counts == [10]
     net.watch = lambda one, other, message: True
     net.until(net.formed)
-    assert late.core.reads.whole("Shop.notes")
+    assert late.core.reads.has_whole_table("Shop.notes")
     assert late.value("notes", "k1") == "1"
 
 
@@ -340,7 +395,7 @@ def test_anti_entropy_does_not_spread_writes_that_failed_to_persist() -> None:
     first, second = owners(net, key)
     host = net.hosts[first]
     unstored_deletion(net, host, key)
-    host.do(lambda core: core.compare(second))
+    host.do(lambda core: core.start_sync(second))
     net.run(200)  # all that remains is to send the entry
     the_disk_refuses(net, host)
     assert net.hosts[second].value("stock", key) == 3

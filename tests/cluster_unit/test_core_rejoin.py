@@ -50,7 +50,7 @@ def expel(net: CoreNetwork, host: Host) -> None:
     """Lets so much time pass that a host, which is away, leaves the ring."""
     one = net.hosts["n1"]
     net.until(lambda: host.id not in one.core.context.ring.ids, 300_000)
-    net.until(lambda: all(living.core.fetching.complete for living in net.living))
+    net.until(lambda: all(living.core.fetcher.complete for living in net.living))
 
 
 def forgotten(net: CoreNetwork, table: str, keys: list[str]) -> bool:
@@ -192,7 +192,7 @@ def test_segments_are_recovered_when_their_removed_owners_rejoin(
         one.call("put", "stock", key, 8)
         one.call("cut", "stock", key)
         net.until(
-            lambda: all(h.core.collecting.latest(STOCK, segment) for h in net.living), 300_000
+            lambda: all(h.core.tombstone_gc.gc_horizon(STOCK, segment) for h in net.living), 300_000
         )
         net.run(1_000)
         one.crash()
@@ -203,7 +203,7 @@ def test_segments_are_recovered_when_their_removed_owners_rejoin(
     expected = None if deleted_meanwhile else 7
     assert [host.value("stock", key) for host in gone] == [expected] * 2
     for host in gone:  # they know of the deletion from those of whom they have fetched
-        assert (host.core.collecting.latest(STOCK, segment) > 0) is deleted_meanwhile
+        assert (host.core.tombstone_gc.gc_horizon(STOCK, segment) > 0) is deleted_meanwhile
 
 
 @pytest.mark.slow
@@ -222,8 +222,8 @@ def test_writes_truncated_from_the_journal_are_not_lost() -> None:
         assert [host.value("notes", f"own{n}") for n in range(40)] == ["kept"] * 40
         assert host.value("prices", "sum") == 40
         assert host.value("notes", "k1") is None
-    assert three.core.journal.lost_from is not None
-    net.until(lambda: three.core.journal.lost_from is None, 200_000)
+    assert three.core.journal.evicted_since is not None
+    net.until(lambda: three.core.journal.evicted_since is None, 200_000)
 
 
 @pytest.mark.slow

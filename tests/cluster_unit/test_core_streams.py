@@ -65,7 +65,7 @@ def test_nodes_converge_under_loss_repetition_reordering_and_crashes(seed: int) 
 def test_a_batch_that_is_lost_is_resent_though_the_one_before_it_is_acknowledged() -> None:
     net = cluster(2)
     one, two = net.living
-    one.core.compare = two.core.compare = lambda peer: None  # type: ignore[method-assign]
+    one.core.start_sync = two.core.start_sync = lambda peer: None  # type: ignore[method-assign]
     lost: list[int] = []
 
     def watch(a: str, b: str, message: Message) -> bool:

@@ -20,7 +20,7 @@ NOTES = "Shop.notes"
 def plant(host: Host, writes: list[Write]) -> None:
     """Writes that come from nowhere: no batch will carry them."""
     result = host.engine.shared.replica.merge(writes)
-    assert not result.refused
+    assert not result.rejection
     host.engine.flush()
 
 
@@ -53,7 +53,7 @@ def test_sync_is_bidirectional_and_the_newer_entry_wins() -> None:
     one, two = net.living
     plant(one, [write("a", 10), write("both", 10, "old"), write("gone", 20, None)])
     plant(two, [write("b", 10), write("both", 11, "new"), write("gone", 10, "there")])
-    one.do(lambda core: core.compare("n2"))
+    one.do(lambda core: core.start_sync("n2"))
     net.run(200)
     assert net.same()
     assert one.held("notes") == {"a": "v", "b": "v", "both": "new"}
@@ -67,7 +67,7 @@ def test_equal_nodes_exchange_two_messages() -> None:
         plant(host, [write(f"k{n}", n + 1) for n in range(200)])
     net.bytes.clear()
     net.sent.clear()
-    net.hosts["n1"].do(lambda core: core.compare("n2"))
+    net.hosts["n1"].do(lambda core: core.start_sync("n2"))
     net.run(200)
     assert {name: n for name, n in net.sent.items() if name.startswith("Sync")} == {
         "SyncRequest": 1,
@@ -87,7 +87,7 @@ def test_the_traffic_of_ten_differences_among_100000_keys_is_small() -> None:
         net.hosts["n1"], [write(f"key{n:06}", 200_000 + n, "new") for n in range(0, 50_000, 5_000)]
     )
     net.bytes.clear()
-    net.hosts["n2"].do(lambda core: core.compare("n1"))
+    net.hosts["n2"].do(lambda core: core.start_sync("n1"))
     net.run(500)
     assert net.same()
     # Ten segments of some 24 keys with versions, the digests of ten groups, ten entries.
@@ -106,7 +106,7 @@ def test_sync_is_paginated() -> None:
         return True
 
     net.watch = watch
-    net.hosts["n1"].do(lambda core: core.compare("n2"))
+    net.hosts["n1"].do(lambda core: core.start_sync("n2"))
     net.run(5_000)
     assert net.same()
     assert len(net.hosts["n1"].held("notes")) == 300
@@ -126,13 +126,13 @@ def test_anti_entropy_survives_lost_messages_and_ends_when_the_peer_is_silent() 
         return True
 
     net.watch = watch
-    net.hosts["n1"].do(lambda core: core.compare("n2"))
+    net.hosts["n1"].do(lambda core: core.start_sync("n2"))
     net.run(30_000)
     assert net.same()
     net.watch = lambda one, other, message: not type(message).__name__.startswith("Sync")
     net.run(60_000)
-    net.hosts["n1"].do(lambda core: core.compare("n2"))
-    (comparison,) = net.hosts["n1"].core.comparisons.open.values()
+    net.hosts["n1"].do(lambda core: core.start_sync("n2"))
+    (comparison,) = net.hosts["n1"].core.sync_sessions.by_peer.values()
     ends: list[bool] = []
     comparison._on_end = ends.append
     net.run(60_000)
@@ -146,7 +146,7 @@ def test_an_acknowledgement_of_entries_waits_for_the_disk() -> None:
     said: list[str] = []
     net.watch = lambda a, b, message: said.append(type(message).__name__) is None
     two._flush = lambda life: None  # type: ignore[method-assign]  # the disk stands still
-    one.do(lambda core: core.compare("n2"))
+    one.do(lambda core: core.start_sync("n2"))
     net.run(3_000)
     assert two.value("notes", "k") == "v"
     assert "SyncDone" not in said

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from somart import SomaError
 from somart.cluster.eventual.replica_state import SystemRows
-from somart.cluster.ids.id_allocator import REGION, IdAllocator
+from somart.cluster.ids.id_allocator import REGION_SIZE, IdAllocator
 from somart.cluster.timer_queue import WakeupFlag
 from somart.core.protocols.id_ranges import (
     LAST_ID,
@@ -85,14 +85,14 @@ class Around:
     def __init__(self, me: str) -> None:
         self.me = me
         self.rng = Lowest()
-        self.bell = WakeupFlag()
+        self.wakeup_flag = WakeupFlag()
         self.recently_started = False
 
     def others(self) -> list[str]:
         return []
 
     def wake(self) -> None:
-        self.bell.rung = True
+        self.wakeup_flag.is_set = True
 
 
 class Lowest(Random):
@@ -123,16 +123,16 @@ class Peer:
         self.ids.restore(self.paper.rows, {COUNTER: self.last}, self.boot, alone=False)
 
     def next_id(self) -> int:
-        self.last = self.ids.after(COUNTER, self.last)
+        self.last = self.ids.next_id(COUNTER, self.last)
         self.paper.commit(self.last)
-        self.ids.used(COUNTER, self.last)
+        self.ids.mark_used(COUNTER, self.last)
         return self.last
 
     def handler(self, rng: Random, meanwhile: Callable[[], None]) -> list[int]:
         """A handler that takes some ids while messages arrive, and fails at times."""
         last, found = self.last, []
         for _ in range(rng.randrange(1, 8)):
-            last = self.ids.after(COUNTER, last)
+            last = self.ids.next_id(COUNTER, last)
             found.append(last)
             if rng.random() < 0.3:
                 meanwhile()
@@ -140,7 +140,7 @@ class Peer:
             return []
         self.last = last
         self.paper.commit(last)
-        self.ids.used(COUNTER, last)
+        self.ids.mark_used(COUNTER, last)
         return found
 
 
@@ -152,13 +152,13 @@ class Net:
         self.rng = rng
         self.peers = {name: Peer(name, self.clock) for name in "abcdefg"[:count]}
         self.wire: list[tuple[str, str, Message]] = []
-        self.peers["a"].ids.found()
+        self.peers["a"].ids.init_as_founder()
         self.peers["a"].paper.flush()
         self.link_all()
 
     def link_all(self) -> None:
         for peer in self.peers.values():
-            peer.ids.peers([other for other in self.peers if other != peer.name])
+            peer.ids.set_peers([other for other in self.peers if other != peer.name])
 
     def collect(self) -> None:
         for peer in self.peers.values():
@@ -232,11 +232,11 @@ def test_a_restored_cluster_allocates_from_its_new_frontier() -> None:
         if turn == 4:  # the keeper restarts, and asks the others how far it was
             net.settle()
             a.start()
-            a.ids.doubt()
+            a.ids.skip_possibly_used_ids()
             net.link_all()
     assert len(set(found)) == len(found)
     assert first <= min(found) <= max(found) < first + 1_000_000
-    a.ids.transfer_leadership(["b"])
+    a.ids.transfer_allocator_role(["b"])
     net.settle()
     assert b.ids.highest(COUNTER) >= max(found)
     assert RESTORED_LAST < [c.next_id() for _ in range(600)][-1] <= LAST_ID, "cut off: its region"
@@ -295,10 +295,10 @@ def test_nested_id_regions_do_not_overlap() -> None:
     spans: list[tuple[int, int]] = []
     clock = ManualClock()
     giver = Peer("a", clock)
-    giver.ids.found()
+    giver.ids.init_as_founder()
     for index in range(60):
         taker = Peer(f"n{index}", clock)
-        taker.ids.peers(["giver"])
+        taker.ids.set_peers(["giver"])
         for output in taker.ids.take():
             assert isinstance(output, Send)
             giver.ids.receive(taker.name, output.message)
@@ -315,7 +315,7 @@ def test_nested_id_regions_do_not_overlap() -> None:
         if index % 2:
             giver = taker
     assert len(spans) > 25
-    assert spans[0] == (LAST_ID - REGION + 1, LAST_ID)
+    assert spans[0] == (LAST_ID - REGION_SIZE + 1, LAST_ID)
 
 
 def test_a_running_handler_continues_after_its_allocated_ids() -> None:
@@ -325,7 +325,7 @@ def test_a_running_handler_continues_after_its_allocated_ids() -> None:
     taken = [b.next_id(), b.next_id()]
     last = b.last
     for _ in range(30):  # through the block into the region, then the frontier responds
-        last = b.ids.after(COUNTER, last)
+        last = b.ids.next_id(COUNTER, last)
         taken.append(last)
         if last >= REGION_FIRST:
             net.settle()
@@ -338,7 +338,7 @@ def test_a_decommissioned_node_hands_over_the_id_allocator() -> None:
     net.settle()
     a, b, c = net.peers.values()
     first = [peer.next_id() for peer in (a, b, c)]
-    a.ids.transfer_leadership(["c", "b", "unlinked"])
+    a.ids.transfer_allocator_role(["c", "b", "unlinked"])
     net.settle()
     del net.peers["a"]
     net.link_all()
@@ -412,7 +412,7 @@ def test_no_id_is_allocated_twice(seed: int, count: int) -> None:
         elif step == 6:
             peer.start()
             pending[peer.name] = []
-            peer.ids.peers([other for other in net.peers if other != peer.name])
+            peer.ids.set_peers([other for other in net.peers if other != peer.name])
         elif step == 7:
             net.clock.now += rng.randrange(5_000)
             peer.ids.tick()
@@ -424,10 +424,10 @@ def test_no_id_is_allocated_twice(seed: int, count: int) -> None:
 @pytest.mark.slow
 def test_ids_continue_after_a_restart(tmp_path: Path) -> None:
     node = Node("a", tmp_path)
-    node.engine.shared.ids.found()
+    node.engine.shared.ids.init_as_founder()
     assert [node.call("fresh") for _ in range(70)] == list(range(1, 71))
     node.close()
     again = Node("a", tmp_path)
-    again.engine.shared.ids.found()
+    again.engine.shared.ids.init_as_founder()
     assert again.call("fresh") == 71
     again.close()

@@ -63,9 +63,9 @@ def outcomes(app: App) -> Iterator[Any]:
 
 
 def on_node(spec: ProgramSpec) -> App:
-    engine = ClusterEngine(spec, "a", clock=ManualClock(), shell=Bystander())
+    engine = ClusterEngine(spec, "a", clock=ManualClock(), host=Bystander())
     app = App(spec, engine)
-    engine.shared.ids.found()
+    engine.shared.ids.init_as_founder()
     return app
 
 
@@ -78,7 +78,7 @@ def test_increments_match_read_modify_write(spec: ProgramSpec, tmp_path: Path) -
 
 def two_nodes(spec: ProgramSpec) -> tuple[list[ClusterEngine], list[App]]:
     clock = ManualClock()
-    engines = [ClusterEngine(spec, name, clock=clock, shell=Bystander()) for name in "ab"]
+    engines = [ClusterEngine(spec, name, clock=clock, host=Bystander()) for name in "ab"]
     return engines, [App(spec, engine) for engine in engines]
 
 

@@ -89,9 +89,9 @@ def test_a_new_schedule_begins_with_a_tick_that_runs_nothing() -> None:
     node = Node()
     block = timer("every", "strong", 60_000)
     node.clock.now += 320
-    assert node.gate.judge(block, None) == (False, ("Made._every_1", 1_000_320, 4, 0), 500)
+    assert node.gate.judge(block, None)[:3] == (False, ("Made._every_1", 1_000_320, 4, 0), 500)
     node.ticks["Made._every_1"] = (1_000_320, 4)
-    assert node.gate.judge(block, None) == (False, None, 1_020_000 - 1_000_320)
+    assert node.gate.judge(block, None)[:3] == (False, None, 1_020_000 - 1_000_320)
     node.clock.now = 1_020_001
     assert node.gate.judge(block, None).run
 

@@ -113,4 +113,6 @@ def test_a_peer_must_agree_on_what_is_shared(
 ):
     me = Hello("node", "a", digests=digests_of(program(shares)), features=FEATURES)
     peer = Hello("node", "b", digests=digests_of(program(peer_shares)), features=features)
-    assert bool(SharingGuard(program(shares), me, formerly_own).objection(peer)) == is_rejected
+    assert (
+        bool(SharingGuard(program(shares), me, formerly_own).rejection_reason(peer)) == is_rejected
+    )

@@ -226,7 +226,8 @@ def test_partitions_are_detected_and_heal(size: int, split: int) -> None:
     net.heal()
     assert net.run(20_000, until=net.formed) < 10_000
     for place in net.running:
-        gone = sorted(far.id for far in (other if place in one else one))
+        far_side = other if place in one else one
+        gone = sorted(far.id for far in far_side)
         assert sorted(change.id for _, change in place.of(MemberDied)) == gone
         assert sorted(change.member.id for _, change in place.of(MemberReturned)) == gone
 
@@ -273,7 +274,7 @@ def test_a_clean_leave_is_known_at_once_and_moves_no_data() -> None:
 def test_leaving_permanently_takes_the_segments_out_of_the_ring() -> None:
     net = cluster(3)
     net.run(3_000)
-    net.leave(net.places["n3:1"], for_good=True)
+    net.leave(net.places["n3:1"], permanently=True)
     net.run(1_000)
     for place in net.running:
         assert place.statuses()["n3"] == "removed"

@@ -61,8 +61,8 @@ def _answers(node: Membership, to: str) -> list[tuple[int, str]]:
 
 def _run(node: Membership, clock: _Clock, ms: int) -> None:
     end = clock.now + ms
-    while node.agenda.first <= end:
-        clock.now = max(clock.now, node.agenda.first)
+    while node.timers.next_deadline <= end:
+        clock.now = max(clock.now, node.timers.next_deadline)
         node.tick()
     clock.now = end
 

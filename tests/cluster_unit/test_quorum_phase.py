@@ -6,7 +6,7 @@ from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
 
-from somart.cluster.quorum_phase import LOOK_MS, QuorumState
+from somart.cluster.quorum_phase import REFRESH_MS, QuorumState
 from somart.cluster.raft.service import ConsensusFailure
 from somart.core.protocols.wire.raft_messages import Configuration
 
@@ -25,8 +25,8 @@ class Group:
         )
 
     def look(self) -> str:
-        self.now += LOOK_MS
-        self.agreement.look(self.now)
+        self.now += REFRESH_MS
+        self.agreement.refresh(self.now)
         return self.agreement.phase
 
     def answer(self, failure: ConsensusFailure | None = None) -> None:

@@ -14,7 +14,7 @@ from shells import Bystander
 
 from somart import App, Cell, ProgramSpec, SlotDecl, SomaError, handler, invariant, std
 from somart.cluster.engine import ClusterEngine
-from somart.cluster.eventual.remote_reads import GotCount, GotMany, GotOne
+from somart.cluster.eventual.remote_reads import CountCallback, EntriesCallback, KeyCallback
 from somart.core.base import limits
 from somart.core.model.program_spec import ScaleSpec
 from somart.core.protocols.wire.messages import Write
@@ -32,20 +32,20 @@ class Owners:
         self.late: list[Callable[[], None]] = []
         self.silent = False
 
-    def settled(self, table: str, key: str) -> bool:
+    def can_read_locally(self, table: str, key: str) -> bool:
         return False
 
-    def whole(self, table: str) -> bool:
+    def has_whole_table(self, table: str) -> bool:
         return False
 
-    def get(self, table: str, key: str, answer: GotOne) -> None:
+    def get(self, table: str, key: str, answer: KeyCallback) -> None:
         self.asked.append(key)
         if self.silent:
             answer(SomaError("cluster: no answer from 'b' for slot 'stock'", "Unavailable"))
         else:
             answer(self.owner.replica.write_of(table, key))
 
-    def entries(self, table: str, values: bool, answer: GotMany) -> None:
+    def entries(self, table: str, values: bool, answer: EntriesCallback) -> None:
         self.asked.append("values" if values else "keys")
         replica = self.owner.replica
         found: list[Write] = []
@@ -55,7 +55,7 @@ class Owners:
             found = [Write(w.table, w.key, w.version, "", "") for w in found]
         answer(found)
 
-    def count(self, table: str, answer: GotCount) -> None:
+    def count(self, table: str, answer: CountCallback) -> None:
         self.asked.append("count")
         replica = self.owner.replica
         answer(sum(replica.count(table, segment) for segment in replica.segments(table)))
@@ -64,7 +64,7 @@ class Owners:
 def pair(folder: Path | None = None) -> tuple[Node, Node, Owners]:
     owner, node = Node("b"), Node("a", folder)
     owners = Owners(owner)
-    node.engine.elsewhere.attach(owners, node.replica)
+    node.engine.remote_fetcher.attach(owners, node.replica)
     return node, owner, owners
 
 
@@ -163,7 +163,7 @@ def test_increments_continue_after_a_key_is_handed_off(tmp_path: Path) -> None:
     assert node.replica.version(STOCK, "k") is None
     node.close()
     node = Node("a", tmp_path)
-    node.engine.elsewhere.attach(owners, node.replica)
+    node.engine.remote_fetcher.attach(owners, node.replica)
     assert owners.owner.replica.writes_of(STOCK, ["k"]) == stale  # it has not heard of it yet
     node.call("add", "stock", "k", 7)
     second = node.replica.writes_of(STOCK, ["k"])
@@ -179,7 +179,7 @@ def test_a_handler_waits_for_a_delayed_response() -> None:
     waiting: list[Callable[[], None]] = []
     real = owners.get
 
-    def later(table: str, key: str, answer: GotOne) -> None:
+    def later(table: str, key: str, answer: KeyCallback) -> None:
         waiting.append(lambda: real(table, key, answer))
 
     owners.get = later  # type: ignore[method-assign]
@@ -224,10 +224,10 @@ class Store(Cell):
 
 def test_invariants_wait_for_other_nodes() -> None:
     spec = ProgramSpec("store", (Store,))
-    engines = [ClusterEngine(spec, name, clock=ManualClock(), shell=Bystander()) for name in "ab"]
+    engines = [ClusterEngine(spec, name, clock=ManualClock(), host=Bystander()) for name in "ab"]
     node, owner = (App(spec, engine) for engine in engines)
     remote = Owners(engines[1].shared)
-    engines[0].elsewhere.attach(remote, engines[0].shared.replica)
+    engines[0].remote_fetcher.attach(remote, engines[0].shared.replica)
     with pytest.raises(SomaError, match="invariant"):
         node.call("Store", "put", ["stock", "b", -1])
     assert remote.asked == ["b", "count", "count"]  # each is fetched once: the slot and its log
@@ -255,9 +255,9 @@ class Counter(Cell):
 
 def counter() -> tuple[App, Owners]:
     spec = ProgramSpec("counter", (Counter,))
-    engine = ClusterEngine(spec, "a", clock=ManualClock(), shell=Bystander())
+    engine = ClusterEngine(spec, "a", clock=ManualClock(), host=Bystander())
     app, owners = App(spec, engine), Owners(Node("b"))
-    engine.elsewhere.attach(owners, engine.shared.replica)
+    engine.remote_fetcher.attach(owners, engine.shared.replica)
     return app, owners
 
 

@@ -11,7 +11,7 @@ from cluster_cells import ManualClock, Node
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.cluster.eventual.replica_state import DRIFT_MS, EXPIRED_MS, MergeResult
+from somart.cluster.eventual.replica_state import EXPIRED_MS, MAX_CLOCK_DRIFT_MS, MergeResult
 from somart.cluster.eventual.version_table import fingerprint
 from somart.core.protocols.conflict_resolution import HlcTimestamp
 from somart.core.protocols.ring_hash import segment_of
@@ -126,15 +126,15 @@ def test_a_tombstone_is_kept_until_it_is_collected() -> None:
 
 def test_a_timestamp_from_far_in_the_future_is_rejected_as_a_whole() -> None:
     a, b = two()
-    late = Node("late", clock=ManualClock(a.clock.now + DRIFT_MS + 5_000))
+    late = Node("late", clock=ManualClock(a.clock.now + MAX_CLOCK_DRIFT_MS + 5_000))
     late.call("put", "notes", "k", "v")
     result = send(late, b, NOTES, "k")
-    assert "'late~" in result.refused
-    assert "3605 s ahead" in result.refused
+    assert "'late~" in result.rejection
+    assert "3605 s ahead" in result.rejection
     assert b.call("get", "notes", "k") is None
     assert b.replica.last < HlcTimestamp(late.clock.now, 0, "")
     b.clock.now += 10_000
-    assert not send(late, b, NOTES, "k").refused
+    assert not send(late, b, NOTES, "k").rejection
     assert b.call("get", "notes", "k") == "v"
     b.call("put", "notes", "k", "mine")  # though this node's clock is an hour behind
     assert send(b, late, NOTES, "k").applied == 1
@@ -267,7 +267,7 @@ def test_digests_of_visible_rows_exclude_tombstones(tmp_path: Path) -> None:
         found: dict[int, int] = {}
         for key in [f"k{n}" for n in range(30)]:
             version = node.replica.version(NOTES, key)
-            if version is not None and node.replica.shows(NOTES, key):
+            if version is not None and node.replica.has_entry(NOTES, key):
                 segment = segment_of(key)
                 found[segment] = found.get(segment, 0) ^ fingerprint(NOTES, key, version)
         return found

@@ -106,7 +106,7 @@ def test_many_keys_are_dropped_in_chunks(monkeypatch: pytest.MonkeyPatch) -> Non
     """So that a node serves, and stores what others write, in between."""
     most = 40
     monkeypatch.setattr(segment_handoff, "DROPPED_AT_ONCE", most)
-    monkeypatch.setattr(status, "WEIGHED", most)
+    monkeypatch.setattr(status, "SAMPLED_KEYS", most)
     net = stocked(2, 400)
     dropped: Counter[tuple[str, int]] = Counter()
     shown = 0
@@ -140,7 +140,7 @@ def test_a_node_with_nothing_left_to_hand_off_sends_no_request() -> None:
     item = next(key for n in range(60) if not context.owns(STOCK, segment_of(key := f"item{n}")))
     segment = segment_of(item)
     assert replica.keys_of(STOCK, segment) == []
-    one.core.handoff._show(context.owners(STOCK, segment)[0], STOCK, [segment])
+    one.core.handoff._push(context.owners(STOCK, segment)[0], STOCK, [segment])
     net.run(500)
     assert replica.keys_of(STOCK, segment) == []
 
@@ -152,7 +152,7 @@ def test_a_newly_owned_segment_is_not_dropped() -> None:
     key = next(key for key in map(str, range(100)) if not context.owns(STOCK, segment_of(key)))
     stranger.call("put", "stock", key, 1)
     net.until(lambda: stranger.core.handoff._released)
-    net.hosts["n2"].core.leave(for_good=True)
+    net.hosts["n2"].core.leave(permanently=True)
     net.until(lambda: context.owns(STOCK, segment_of(key)), 1_000)
     for _ in range(100):
         net.run(50)
@@ -203,7 +203,7 @@ def test_tombstones_are_collected_when_all_have_seen_them() -> None:
     assert deleted(net, "k7") == [True] * 3
     net.until(lambda: deleted(net, "k7") == [False] * 3, 400_000)
     net.until(net.same)
-    assert all(host.core.context.floor > BEGINNING for host in net.living)
+    assert all(host.core.context.tombstone_floor > BEGINNING for host in net.living)
     assert all(host.held("notes") == {} for host in net.living)
 
 
@@ -241,7 +241,7 @@ def test_an_older_write_in_flight_keeps_a_tombstone() -> None:
     net.hosts["n1"].call("cut", "notes", "k")
     net.run(200)
     for host in net.living:
-        host.core.compare = lambda peer: None  # type: ignore[method-assign]
+        host.core.start_sync = lambda peer: None  # type: ignore[method-assign]
     net.run(200_000)
     assert net.hosts["n1"].engine.shared.replica.version("Shop.notes", "k") is not None
     net.watch = lambda one, other, message: True

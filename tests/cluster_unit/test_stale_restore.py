@@ -89,7 +89,7 @@ def test_a_normal_restart_is_not_mistaken_for_a_restore() -> None:
     origin = two.core.store.origin
     two.crash()
     two.start()
-    net.until(lambda: not two.core.restore_guard.asking)
+    net.until(lambda: not two.core.restore_guard.awaits_reports)
     two.call("add", "stock", "k", 1)
     assert two.core.store.origin == origin
     assert not [note for note in two.notes if "an outdated copy" in note]
@@ -195,8 +195,8 @@ def test_a_bootstrap_node_waits_for_pending_handshakes(talks_until: int, founds_
     """The peer may belong to its earlier cluster, but the wait is bounded."""
     net = CoreNetwork(spec=LEDGER)
     one = net.add("n1")
-    beginning = one.core.beginning
-    beginning.is_called_on = lambda: net.now < talks_until
+    beginning = one.core.startup_gate
+    beginning.has_pending_handshake = lambda: net.now < talks_until
     one.do(lambda core: beginning.await_members())
     assert beginning.waits_for()
     net.until(lambda: not beginning.founding)

@@ -19,25 +19,25 @@ from somart.cluster.timer_queue import NEVER, TimerQueue
 @pytest.mark.slow
 @given(st.lists(st.tuples(st.integers(0, 9), st.booleans())), st.integers(0, 9))
 def test_due_tasks_run_in_order_unless_cancelled(plan: list[tuple[int, bool]], now: int) -> None:
-    agenda, ran = TimerQueue(), list[int]()
-    timers = [agenda.add(at, partial(ran.append, n)) for n, (at, _) in enumerate(plan)]
+    queue, ran = TimerQueue(), list[int]()
+    timers = [queue.add(at, partial(ran.append, n)) for n, (at, _) in enumerate(plan)]
     for timer, (_, cancelled) in zip(timers, plan, strict=True):
         if cancelled:
             timer.cancel()
     left = sorted((at, n) for n, (at, cancelled) in enumerate(plan) if not cancelled)
-    assert agenda.first == min((at for at, _ in left), default=NEVER)
-    agenda.run(now)
+    assert queue.next_deadline == min((at for at, _ in left), default=NEVER)
+    queue.run(now)
     assert ran == [n for at, n in left if at <= now]
-    assert agenda.first == min((at for at, _ in left if at > now), default=NEVER)
+    assert queue.next_deadline == min((at for at, _ in left if at > now), default=NEVER)
 
 
 def test_a_closed_queue_runs_nothing() -> None:
-    agenda, ran = TimerQueue(), list[int]()
-    agenda.add(1, partial(ran.append, 1))
-    agenda.close()
-    agenda.add(2, partial(ran.append, 2))
-    agenda.run(9)
-    assert (ran, agenda.first) == ([], NEVER)
+    queue, ran = TimerQueue(), list[int]()
+    queue.add(1, partial(ran.append, 1))
+    queue.close()
+    queue.add(2, partial(ran.append, 2))
+    queue.run(9)
+    assert (ran, queue.next_deadline) == ([], NEVER)
 
 
 def test_an_idle_core_polls_no_component() -> None:

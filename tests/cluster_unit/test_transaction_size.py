@@ -9,7 +9,7 @@ from cluster_cells import Node
 from test_consensus_engine import Bank, Solo, solo
 
 from somart import SomaError, handler
-from somart.cluster.raft.keepalive import PART
+from somart.cluster.raft.keepalive import KEEPALIVE_ROWS
 from somart.core.base import limits
 from somart.core.errors import TOO_LARGE
 from somart.core.http.response_builder import error_reply
@@ -40,7 +40,7 @@ def bank(monkeypatch: pytest.MonkeyPatch) -> None:
     handlers = {**Bank.soma_handlers}
     Bank.__init_subclass__()
     monkeypatch.setattr(Bank, "soma_handlers", {**handlers, **Bank.soma_handlers})
-    monkeypatch.setattr(limits, "STRONG_ROWS", 3 * PART)
+    monkeypatch.setattr(limits, "STRONG_ROWS", 3 * KEEPALIVE_ROWS)
 
 
 def refused(error: SomaError, size: str, most: str) -> None:
@@ -57,12 +57,12 @@ def refused(error: SomaError, size: str, most: str) -> None:
 @pytest.mark.usefixtures("bank")
 def test_strong_rows_are_counted_while_they_are_written() -> None:
     async def body(node: Solo) -> None:
-        assert await node.call("fill", 3 * PART) == 3 * PART
+        assert await node.call("fill", 3 * KEEPALIVE_ROWS) == 3 * KEEPALIVE_ROWS
         with pytest.raises(SomaError) as caught:
             await node.call("fill", 10**9)  # ends soon all the same
         refused(caught.value, "3,001 rows so far", "3,000")
         with pytest.raises(SomaError) as caught:
-            await node.call("spread", 2 * PART)
+            await node.call("spread", 2 * KEEPALIVE_ROWS)
         refused(caught.value, "4,000 rows", "3,000")
         assert await node.call("get", "notes", "k1") is None
         await node.call("put", "stock", "x", 5)
@@ -115,7 +115,7 @@ def test_a_leader_sends_heartbeats_during_a_large_apply() -> None:
             return plain()
 
         node.clock.monotonic = ticking  # type: ignore[method-assign]
-        await node.call("fill", 3 * PART)
+        await node.call("fill", 3 * KEEPALIVE_ROWS)
         assert len(said) >= 3
         assert {(to, type(message)) for to, message in said} == {("b", Heartbeat)}
 

@@ -61,7 +61,7 @@ def known(node: Node, table: str) -> list[Any]:
         {segment: digest for segment, digest in versions.present.items() if digest},
         len(versions),
         [(versions.size(s), versions.keys_of(s), versions.items_of(s)) for s in segments],
-        [(key, versions.held(key)) for s in segments for key in versions.keys_of(s)],
+        [(key, versions.info(key)) for s in segments for key in versions.keys_of(s)],
         [versions.get(key) for key in KEYS],
     ]
 

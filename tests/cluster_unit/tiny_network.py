@@ -126,10 +126,10 @@ class TinyNetwork:
         for other in list(place.links.values()):
             self._unlink(place, other)
 
-    def leave(self, place: Place, for_good: bool = False) -> None:
+    def leave(self, place: Place, permanently: bool = False) -> None:
         """Says goodbye, and is gone a moment later."""
         assert place.node is not None
-        place.node.leave(for_good)
+        place.node.leave(permanently)
         self._drain(place)
         self.at(self.now + 50, lambda: self.kill(place))
 
@@ -202,7 +202,7 @@ class TinyNetwork:
 
     def _tick_in_time(self, place: Place) -> None:
         assert place.node is not None
-        due, life = max(self.now + 1, place.node.agenda.first), place.life
+        due, life = max(self.now + 1, place.node.timers.next_deadline), place.life
         if self.now < place.ticks_at <= due:
             return
         place.ticks_at = due

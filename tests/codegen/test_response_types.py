@@ -12,7 +12,7 @@ def told(source, name="f", edition=LATEST):
     program = load_text(source, edition=edition).program
     spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
     info = spec.cells[0].soma_handlers[name]
-    return info.returns, info.answers
+    return info.returns, info.responses
 
 
 @pytest.mark.parametrize(

@@ -106,7 +106,7 @@ def systemd(folder: Path, *options: str) -> dict[str, str]:
     if shutil.which("systemd-analyze") is None:
         pytest.skip("needs the command `systemd-analyze`")
     assert deploy("systemd", folder, *options) == 0
-    (unit,) = folder.glob("*.service")
+    (unit,) = (file for file in folder.glob("*.service") if not file.stem.endswith("-backup"))
     text = unit.read_text(encoding="utf-8")
     python = f"/opt/{unit.stem}/bin/python"  # made by the commands in the file
     assert python in text
@@ -143,6 +143,28 @@ def test_kubernetes_manifest_is_valid(folder: Path, flags: tuple[str, ...]) -> N
 
 
 @pytest.mark.slow
+def test_backup_pod_is_valid_and_gets_no_requests(folder: Path, flags: tuple[str, ...]) -> None:
+    nodes = kubernetes(folder, *flags)
+    claim, job = yaml.safe_load_all((folder / "kubernetes-backup.yaml").read_text())
+    template = job["spec"]["jobTemplate"]["spec"]["template"]
+    validate(claim, "io.k8s.api.core.v1.PersistentVolumeClaim")
+    validate(template, "io.k8s.api.core.v1.PodTemplateSpec")
+    assert template["metadata"]["labels"] != nodes["Service corner-shop"]["spec"]["selector"]
+    assert template["spec"]["enableServiceLinks"] is pod_of(nodes)["enableServiceLinks"] is False
+
+
+@pytest.mark.slow
+def test_systemd_backup_units_are_valid(folder: Path, flags: tuple[str, ...]) -> None:
+    systemd(folder, "--extras", *flags)
+    units = [str(file) for file in folder.glob("*-backup.*")]
+    assert len(units) == 2
+    command = ["systemd-analyze", "verify", *units]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60)
+    complaints = [line for line in done.stderr.splitlines() if "-backup." in line]
+    assert (len(units), done.returncode, complaints) == (2, 0, [])
+
+
+@pytest.mark.slow
 def test_schema_rejects_invalid_manifests(folder: Path) -> None:
     wrong = kubernetes(folder)["StatefulSet corner-shop"]
     wrong["spec"]["template"]["spec"]["containers"][0]["livenessProb"] = {}
@@ -176,7 +198,7 @@ def test_pods_on_postgres_are_stateless_and_autoscaled(tmp_path: Path) -> None:
     assert "replicas" not in spec
     assert spec["template"]["spec"]["volumes"] == [{"name": "tmp", "emptyDir": {}}]
     (container,) = spec["template"]["spec"]["containers"]
-    assert [port["name"] for port in container["ports"]] == ["http"]
+    assert [port["name"] for port in container["ports"]] == ["http", "metrics"]
     assert "--workers=2" in container["args"]
     assert container["resources"]["requests"] == {"cpu": 2, "memory": "2Gi"}
     url = next(one for one in container["env"] if one["name"] == "SOMA_DATABASE_URL")
@@ -191,10 +213,11 @@ def test_no_file_has_the_password(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     monkeypatch.setenv("SOMA_DATABASE_URL", "postgresql://me:hunter2@127.0.0.1:1/shop")
     monkeypatch.setenv("POSTGRES_PASSWORD", "hunter2")
     for kind in ("compose", "kubernetes", "systemd"):
-        assert deploy(kind, tmp_path, "--postgres", "-o", str(tmp_path / "out")) == 0
+        assert deploy(kind, tmp_path, "--postgres", "--extras", "-o", str(tmp_path / "out")) == 0
     texts = {file.name: file.read_text(encoding="utf-8") for file in (tmp_path / "out").iterdir()}
     assert not [name for name, text in texts.items() if "hunter2" in text]
-    assert all("SOMA_KEY_FILE" in text for name, text in texts.items() if name != ".dockerignore")
+    without_key = {name for name, text in texts.items() if "SOMA_KEY_FILE" not in text}
+    assert without_key == {".dockerignore", "app-backup.timer", "prometheus-rules.yaml"}
     node, database = yaml.safe_load(texts["compose.yaml"])["services"].values()
     assert node["environment"]["PGPASSWORD"] == database["environment"]["POSTGRES_PASSWORD"]
     assert node["depends_on"] == {"app-database": {"condition": "service_healthy"}}
@@ -235,7 +258,8 @@ def test_all_files_use_the_programs_port(folder: Path, flags: tuple[str, ...], p
     assert len({one["published"] for one in mapped}) == len(mapped)
     pod = pod_of(kubernetes(folder, *flags))
     ports = {one["name"]: one["containerPort"] for one in pod["containers"][0]["ports"]}
-    assert ports == {"http": port, "websocket": port + 1, **({} if flags else {"bus": port + 2})}
+    bus = {} if flags else {"bus": port + 2}
+    assert ports == {"http": port, "websocket": port + 1, "metrics": port + 1000, **bus}
     unit = systemd(folder, *flags)
     assert f"--port {port} " in unit["Command Line"]
     assert ("sysctls" in pod["securityContext"]) == ("AmbientCapabilities" in unit) == (port == 80)

@@ -86,7 +86,7 @@ def test_a_container_is_healthy_only_if_its_node_is_ready(tmp_path, status):
             self.end_headers()
 
     with HTTPServer(("127.0.0.1", 0), LiveNode) as server:
-        server.timeout, port = 60, server.server_port
+        server.timeout, port = 60, server.server_port - 1000  # it stands for the metrics port
         image = generate(tmp_path, "docker", STRONG, manifest=f"[serve]\nport = {port}\n")
         (command,) = re.findall(r"^HEALTHCHECK .* CMD (.*)$", image, re.M)
         thread = threading.Thread(target=server.handle_request)
@@ -100,8 +100,8 @@ def test_a_container_is_healthy_only_if_its_node_is_ready(tmp_path, status):
 @pytest.mark.parametrize("flags", [(), ("--postgres",)])
 @pytest.mark.parametrize("grace", [None, 90.5])
 def test_no_platform_kills_a_node_that_is_shutting_down(tmp_path, flags, grace):
-    member = 2 * limits.STOP_PURGE_SECONDS + decommission.SUCCESSION_SECONDS
-    member += decommission.FAREWELL_SECONDS + channel.FAREWELL_SECONDS
+    member = 2 * limits.STOP_PURGE_SECONDS + decommission.TRANSFER_SECONDS
+    member += decommission.FINAL_SEND_SECONDS + channel.FAREWELL_SECONDS
     handover = max(limits.RELEASE_SECONDS + member, supervisor.STOP_SECONDS)
     needed = (grace or limits.GRACE_SECONDS) + handover
     options = {"flags": flags, "manifest": f"[serve]\ngrace = {grace}\n" if grace else ""}

@@ -41,16 +41,18 @@ def test_the_page_is_up_to_date() -> None:
 def test_signatures_match_the_catalog(entry: BuiltinDoc) -> None:
     """The parameter count matches, as does the result type where it is fixed."""
     builtin = BUILTINS.get(entry.name) or NATIVE[entry.name]
-    found = re.fullmatch(r"\w+\((.*)\) -> (\w+)\??", entry.signature)
-    assert found is not None
-    params = [param for param in found[1].split(", ") if param]
-    needed = [p for p in params if p != "…" and "=" not in p and not p.endswith("?")]
-    assert len(needed) >= builtin.min_args
-    if builtin.max_args is not None:
-        assert "…" not in params
-        assert len(params) == builtin.max_args - (entry.name == "join")  # three: inner_join
-    if builtin.result is not None:
-        assert ("String" if found[2] in FORMATTED else found[2]) == builtin.result
+    assert entry.signatures
+    for signature in entry.signatures:
+        parsed = re.fullmatch(rf"{entry.name}\((.*)\) -> (.+)", signature)
+        assert parsed is not None
+        params = [param for param in parsed[1].split(", ") if param]
+        needed = [p for p in params if p != "…" and "=" not in p and not p.endswith("?")]
+        assert len(needed) >= builtin.min_args
+        assert builtin.max_args is None or "…" not in params
+        if builtin.result is not None and "places" not in signature.partition("round(")[2]:
+            basic = {"Response": "Map", **dict.fromkeys(FORMATTED, "String")}
+            results = {basic.get(name, name) for name in parsed[2].split(" | ")}
+            assert results == {builtin.result}
 
 
 def test_explain_shows_an_entry(capsys: pytest.CaptureFixture[str]) -> None:

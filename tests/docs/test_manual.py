@@ -21,7 +21,6 @@ from somac.reference.entries import entries
 from somart.core.base import limits as runtime
 from somart.core.http.limits import DEFAULT_LIMITS as SERVER
 from somart.core.protocols.wire.cluster_config import ClusterConfig
-from somart.postgres.store.statements import sender
 
 DOCS = ROOT / "docs"
 USER_PAGES = [
@@ -29,7 +28,6 @@ USER_PAGES = [
 ]
 GUIDES = sorted(page for page in DOCS.glob("guides/*.md") if page.name != "upgrading.md")
 SECTION = re.compile(r"^#+ ([^\n]+)\n(.*?)(?=^#|\Z)", re.MULTILINE | re.DOTALL)
-CONNECTIONS = runtime.POSTGRES_CONNECTIONS + runtime.POSTGRES_SNAPSHOTS + sender.CONNECTIONS
 TOPICS = {
     "authentication": "API keys",
     "retries and backoff": "pause",
@@ -176,7 +174,7 @@ def test_pages_for_contributors_name_files_that_exist() -> None:
         ("Pending jobs per cell", f"{runtime.STORED_CALLS:,}"),
         ("Running jobs per node", f"{runtime.CALLS_AT_ONCE}"),
         ("Key on PostgreSQL", f"{runtime.POSTGRES_KEY_BYTES:,} bytes"),
-        ("Connections per node", f"{CONNECTIONS},"),
+        ("Connections per node", f"{runtime.POSTGRES_CONNECTIONS},"),
         ("Prepared transactions per node and database", f"{runtime.SHARD_CONNECTIONS},"),
         ("Age of a prepared transaction", f"{runtime.SHARD_DECISION_SECONDS} s"),
         ("Frame", f"{ClusterConfig().frame_bytes >> 20} MiB"),

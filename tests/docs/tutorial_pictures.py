@@ -64,7 +64,9 @@ def main(out: Path) -> None:
                     break
                 if block.kind in ("soma", "toml") and block.title:
                     (Path(folder) / block.title).write_text(shell.ported(block.body), "utf-8")
-                for command, expected in steps(block.body) if block.kind in SHELLS else ():
+                if block.kind not in SHELLS:
+                    continue
+                for command, expected in steps(block.body):
                     printed = shell.run(command, block.kind == "terminal")
                     matches = pattern(shell.ported(expected)).fullmatch(printed.rstrip("\n"))
                     assert matches, f"{PAGE.name}:{block.line}: $ {command}\n{printed}"

@@ -156,13 +156,14 @@ async def nodes(
             options = replace(access or EtcdOptions(), endpoints=turned, prefix=place)
             data = None if folder is None else folder / f"data{index}"
             etcd = EtcdBackend(spec, f"n{index}", options, notes.append, times)
-            engine = ClusterEngine(spec, f"n{index}", data, shell=Bystander(), coordinator=etcd)
+            engine = ClusterEngine(spec, f"n{index}", data, host=Bystander(), coordinator=etcd)
             app = App(spec, engine)
             scope = await nursery.start(_run, etcd)
             found.append(Node(app, etcd, scope, notes))
-        for node in found if wait else ():
-            with trio.fail_after(60):
-                await until(lambda node=node: not node.etcd.unready())
+        if wait:
+            for node in found:
+                with trio.fail_after(60):
+                    await until(lambda node=node: not node.etcd.unready())
         try:
             yield found
         finally:

@@ -10,7 +10,7 @@ import signal
 import subprocess
 import sys
 import threading
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any
 
@@ -98,12 +98,12 @@ etcd_prefix = "/soma/processes/"
 
 
 class Served:
-    """`soma serve` of the pricing example as a process."""
+    """`soma serve` of a folder's `app.cell` as a process."""
 
-    def __init__(self, folder: Path, name: str, endpoints: tuple[str, ...]) -> None:
+    def __init__(self, folder: Path, name: str, endpoints: tuple[str, ...], *options: str) -> None:
         self._log = folder / f"{name}.log"
         command = ["timeout", "-k", "1", "60", sys.executable, "-m", "somac", "serve", "app.cell"]
-        command += ["-p", "0", "--data", name, "--node-id", name]
+        command += ["-p", "0", "--data", name, "--node-id", name, *options]
         environment = {**os.environ, "SOMA_ETCD_ENDPOINTS": ",".join(endpoints)}
         with self._log.open("wb") as log:
             self._process = subprocess.Popen(
@@ -116,9 +116,13 @@ class Served:
             )
         self.port = self._wait()
 
+    @property
+    def log(self) -> str:
+        return self._log.read_text("utf-8")
+
     def _wait(self) -> int:
         for _ in range(1_000):
-            text = self._log.read_text("utf-8")
+            text = self.log
             found = re.search(r"listening on http://localhost:(\d+)", text)
             if found:
                 self.port = int(found[1])
@@ -188,3 +192,36 @@ def test_nodes_share_data_through_etcd_and_tolerate_a_crash(tmp_path: Path, thre
     finally:
         for node in found:
             node.kill()
+
+
+LOGIN = """
+cell Shop {
+    memory { visits: Map<String, Int> [persistent] }
+    scale { replicas: 3, consistency: strong, tolerance: 1 }
+    on login() [POST "/login", public] { sign_in("ann", []) }
+    on me(req: Request) [GET "/me", user] { req.user }
+}
+"""
+
+
+def test_a_node_warns_unless_its_sessions_are_shared(
+    tmp_path: Path, three: Members, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    manifest = MANIFEST.replace("processes", "logins")
+    (tmp_path / "app.cell").write_text(LOGIN, encoding="utf-8")
+    (tmp_path / "soma.toml").write_text(manifest, encoding="utf-8")
+    with ExitStack() as running:
+
+        def serve(name: str, *options: str) -> Served:
+            node = Served(tmp_path, name, three.endpoints, *options)
+            running.callback(node.kill)
+            return node
+
+        alone = serve("n1")
+        assert re.search(r"warning: .*sessions are not valid.*\[auth\] secret", alone.log)
+        (bus,) = re.findall(r"bus: listening on :(\d+)", alone.log)
+        assert "sessions" not in serve("n2", "--join", f"localhost:{bus}").log
+        monkeypatch.setenv("SESSION_SECRET", "x" * 32)
+        manifest += '[auth]\nsecret = "env:SESSION_SECRET"\n'
+        (tmp_path / "soma.toml").write_text(manifest, encoding="utf-8")
+        assert "sessions" not in serve("n3").log

@@ -166,21 +166,21 @@ def test_entries_expire_on_all_nodes(spec: ProgramSpec, member: Members) -> None
     run(test)
 
 
-def test_ids_are_unique(spec: ProgramSpec, member: Members) -> None:
+def test_ids_are_unique_and_follow_time(spec: ProgramSpec, member: Members) -> None:
     async def test() -> None:
-        found: list[int] = []
+        ids: list[int] = []
 
         async def take(node: Node) -> None:
             for _ in range(60):
-                found.append(await call(node, "number"))
+                ids.append(await call(node, "number"))
 
-        async with (
-            nodes(spec, member.endpoints, 2) as running,
-            trio.open_nursery() as clients,
-        ):
-            for node in running:
-                clients.start_soon(take, node)
-        assert len(set(found)) == 120
+        async with nodes(spec, member.endpoints, 2) as running:
+            async with trio.open_nursery() as clients:
+                for node in running:
+                    clients.start_soon(take, node)
+            assert len(set(ids)) == 120
+            in_turn = [await call(node, "number") for node in [*running] * 3]
+        assert [max(ids), *in_turn] == sorted({max(ids), *in_turn})
 
     run(test)
 

@@ -28,15 +28,20 @@ SETTINGS = {
 
 
 def previous_version(folder):
-    """Write the program as it was before its migration, when tickets had no `words`."""
+    """Write the program as it was before its last migration, when tickets stored `words`."""
     shutil.copytree(FOLDER, folder, ignore=shutil.ignore_patterns(".soma_data"))
     tickets = folder / "lib" / "tickets.cell"
     text = tickets.read_text("utf-8")
     for pattern, replacement in (
-        (r"(?s)    migrate 1 \{.*?\n    \}\n", ""),
-        (r", words: (List<String>|words_of\(.*?\))", ""),
-        (r'without\((.*?), "words"\)', r"\1"),
-        (r"t\.words", "words_of(t.title)"),
+        (r"(?s)    migrate 2 \{.*?\n    \}\n", ""),
+        (r"Map<Int, Ticket>", "Map<Int, OldTicket>"),
+        (r"(may_see|announce|view)\(t: Ticket", r"\1(t: OldTicket"),
+        (r"-> Ticket \{", "-> OldTicket {"),
+        (r"\.\.\.by_id\(org, id\)", '...without(by_id(org, id), "words")'),
+        (r"announce\(t\)", "announce(tickets[t.id])"),
+        (r"tickets\.set\(t\.id, t\)", 'tickets.set(t.id, { ...t, words: ["old"] })'),
+        (r"\.\.\.t, status", '...without(t, "words"), status'),
+        (r"text_search\(q, .*?\)", 'filter(t => q == "" || contains(t.words, q))'),
     ):
         text, count = re.subn(pattern, replacement, text)
         assert count, pattern

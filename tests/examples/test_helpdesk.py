@@ -70,7 +70,7 @@ def test_the_scenario_survives_the_migration_and_a_kill(backend, service, previo
 
     service.upgrade()
     scenario.check_stored_data()
-    service.wait_for_log("migration 1 of Tickets: done")
+    service.wait_for_log("migration 2 of Tickets: done")
 
     service.provider.responding.clear()
     upgrade = scenario.owner.order(scenario.org, 3)
@@ -128,7 +128,7 @@ class Scenario:
         assert self.agent.call(f"GET {self.file}") == b"\xff\x00"
         assert self.titles("q=TONER") == ["Order", "Printer"]
         before = f"before={self.internal.rpartition('/')[2]}"
-        for query in ("q=toner+again", "q=toner&status=pending", "priority=urgent", before):
+        for query in ("q=toner+aga", "q=toner&status=pending", "priority=urgent", before):
             assert self.titles(query) == ["Printer"], query
 
     def check_isolation(self):

@@ -40,7 +40,7 @@ atoms = (
 
 
 def pattern_text(text: str) -> n.LiteralPattern:
-    return n.LiteralPattern(n.Str(text, (text,) * bool(text)))
+    return n.LiteralPattern(n.Str(text, (text,) if text else ()))
 
 
 def _variant(name: str, type_name: str | None, payload: object) -> n.VariantPattern:

@@ -12,7 +12,8 @@ from hypothesis import strategies as st
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
-def test_mutated_programs(seed: int) -> None:
+def test_mutated_programs(seed: int, tmp_path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)  # so that a `use` finds no file
     rng = random.Random(seed)
     programs = [s for s in seeds() if len(s) < 6000]
     for _ in range(12):

@@ -23,7 +23,8 @@ def shape(expression: object, below_rule: bool = True) -> object:
         return ("Regex", name, more)
     for attribute in ("literal", "min", "max", "negativity"):
         more += (getattr(expression, attribute, None),)
-    return (type(expression).__name__, name, more, members)
+    kind = next(c for c in type(expression).__mro__ if c.__module__ == Regex.__module__)
+    return (kind.__name__, name, more, members)
 
 
 @pytest.mark.slow

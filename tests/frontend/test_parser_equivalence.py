@@ -1,20 +1,23 @@
-"""The fast matcher builds the same parse trees as parsimonious."""
+"""The parser's shortcuts change neither the trees nor the errors of plain parsimonious."""
 
 from __future__ import annotations
 
 import random
 import sys
-from collections.abc import Iterator
+from cProfile import Profile
+from functools import cache
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
+from parsimonious.grammar import Grammar
 
 from somac.frontend.ast_walk import walk
 from somac.frontend.lexer import scan
-from somac.frontend.parser import fast_matcher, packrat
+from somac.frontend.parser import packrat, raised_recursion_limit
 from somac.frontend.parser.ast_builder import AstBuilder, InvalidSyntax
+from somac.frontend.parser.grammar import fast_text
 from somac.frontend.parser.parse_tree import ParseTree, RuleMismatch
-from somac.frontend.parser.tokens import TokenStream
 from somac.frontend.source import Source
 
 ROOT = Path(__file__).parents[2]
@@ -31,37 +34,42 @@ def meaning(tree: ParseTree) -> object:
     return node, [(type(below), below.span.start, below.span.end) for below in walk(node)]
 
 
-def items(text: str) -> Iterator[tuple[str, TokenStream, int]]:
-    """Yield the top-level items that the parser matches: uses, cells and protocols."""
-    scanned = scan(text)
-    if scanned.problems:
-        return
-    tokens, index = fast_matcher.token_stream(scanned), 0
-    while index < len(scanned.tokens):
-        rule = "use" if scanned.word(index) == "use" else "item"
-        yield rule, tokens, index
-        tree = fast_matcher.match_fast(rule, tokens, index)
-        if tree is None:
-            return
-        index = scanned.token_at(tree.end)
+@cache
+def plain_grammar() -> Grammar:
+    """Return the grammar as parsimonious builds it, and with each transition parsed by itself."""
+    assert " plain_transitions / " in fast_text()
+    return Grammar(fast_text().replace(" plain_transitions / ", " "))
+
+
+def outcome(rule: str, text: str, start: int) -> tuple[object, int | None]:
+    """Return the meaning of an item and its end, or the failure and None."""
+    try:
+        tree = packrat.match(rule, text, start)
+    except RuleMismatch as mismatch:
+        return (mismatch.rule, mismatch.position), None
+    return meaning(tree), tree.end
 
 
 def assert_one_tree(text: str) -> int:
-    """Assert that the fast matcher agrees or gives up. Return how many items it parsed."""
-    read = 0
-    for rule, tokens, index in items(text):
-        quick = fast_matcher.match_fast(rule, tokens, index)
-        try:
-            wanted = packrat.match(rule, tokens.text, tokens.starts[index])
-        except RuleMismatch:
-            assert quick is None
-        else:
-            assert quick is not None, "refused"
-            assert meaning(quick) == meaning(wanted)
-            read += 1
-    return read
+    """Assert that both grammars agree on each item up to an error. Return how many they parsed."""
+    scanned = scan(text)
+    if scanned.problems:
+        return 0
+    index = parsed = 0
+    while index < len(scanned.tokens):
+        rule = "use" if scanned.word(index) == "use" else "item"
+        start = scanned.tokens[index].start
+        with patch.object(packrat, "_rules", plain_grammar):
+            expected, end = outcome(rule, scanned.clean, start)
+        assert outcome(rule, scanned.clean, start) == (expected, end)
+        if end is None:
+            break
+        parsed += 1
+        index = scanned.token_at(end)
+    return parsed
 
 
+@pytest.mark.slow
 def test_every_language_construct() -> None:
     text = (ROOT / "tests/frontend/corpus/everything.cell").read_text("utf-8")
     assert assert_one_tree(text) > 10
@@ -90,6 +98,9 @@ def test_generated_programs() -> None:
         "cell agent A [model: gpt-4.1, tools: [a  b]] { }",
         "use std::io\nuse a.b/c\ncell A { }",
         "cell A { on f() { match x { _ -> 1, _a -> 2 } } }",
+        "cell A { state s { a -> b  * -> c  c -> d -> e  e [was f]  e -> a { } } }",
+        "cell A { state s { a -> b  b -> } }",
+        "cell A { state s { a -> b  5 } }",
     ],
 )
 def test_context_sensitive_tokens(text: str) -> None:
@@ -98,8 +109,12 @@ def test_context_sensitive_tokens(text: str) -> None:
 
 def test_nested_calls_and_blocks_parse_in_linear_time() -> None:
     """A call that starts a statement is parsed twice, which must not compound with nesting."""
-    depth = 20
-    text = "cell A { on f() { " + "g(x => { " * depth + "1" + " })" * depth + " } }"
-    tokens = fast_matcher.token_stream(scan(text))
-    assert fast_matcher.match_fast("item", tokens) is not None
-    assert len(tokens.memo) == depth
+
+    def cost(depth: int) -> int:
+        text = "cell A { on f() { " + "g(x => { " * depth + "1" + " })" * depth + " } }"
+        with raised_recursion_limit(), Profile() as profile:
+            assert packrat.match("item", text).end == len(text)
+        return sum(entry.callcount for entry in profile.getstats())
+
+    cost(1)  # loads the grammar
+    assert cost(20) < 2.1 * cost(10)

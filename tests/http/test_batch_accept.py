@@ -69,7 +69,7 @@ def test_a_worker_receives_several_connections_in_a_turn():
             worker = Worker(channel, {HTTP: 0}, NoMetrics(), first=True)
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(worker.run, None)
-                assert await turns_to_accept(worker.port(websocket=False)[0]) < CLIENTS / 2
+                assert await turns_to_accept(worker.port("http")[0]) < CLIENTS / 2
                 nursery.cancel_scope.cancel()
 
     run(test)

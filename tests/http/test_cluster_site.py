@@ -25,10 +25,11 @@ from somart.cluster.membership.member_table import (
     first_record,
 )
 from somart.core.errors import CONFLICT, NO_QUORUM, REQUIRE_FAILED, TYPE, UNAVAILABLE, UNKNOWN
-from somart.core.http.access_log import ServerLog
-from somart.core.http.application import Site, SiteOptions
+from somart.core.http.application import SiteOptions
 from somart.core.http.message import Request, Response
 from somart.core.http.response_builder import error_reply
+from somart.core.operations.access_log import ServerLog
+from somart.core.operations.site import Site
 
 
 @pytest.mark.parametrize(
@@ -169,7 +170,7 @@ def test_the_log_reports_why_a_node_is_not_ready_for_long() -> None:
         (70_000, ""),
         (71_000, ""),
     ]
-    said = {now: line for now, reason in reasons if (line := readiness.look(reason, now))}
+    said = {now: line for now, reason in reasons if (line := readiness.line_to_log(reason, now))}
     assert said == {
         9_000: "warning: cluster: this node is not ready: no leader",
         69_000: "warning: cluster: this node is not ready: catching up",
@@ -179,10 +180,10 @@ def test_the_log_reports_why_a_node_is_not_ready_for_long() -> None:
 
 def test_clock_skew_is_logged_once_an_hour() -> None:
     stamps = ClockSkewLogger()
-    assert not stamps.look(0, 1)
-    assert "reject its writes for 7200 s" in stamps.look(7_200_000, 2)
-    assert not stamps.look(7_100_000, 100_002)
-    assert stamps.look(3_600_000, 2 + HOUR_MS)
+    assert not stamps.line_to_log(0, 1)
+    assert "reject its writes for 7200 s" in stamps.line_to_log(7_200_000, 2)
+    assert not stamps.line_to_log(7_100_000, 100_002)
+    assert stamps.line_to_log(3_600_000, 2 + HOUR_MS)
 
 
 def test_connections_accepted_before_shutdown_are_served() -> None:

@@ -11,7 +11,7 @@ import pytest
 
 from somac.cli.compile_pipeline import compile_in_memory, read_runnable
 from somac.cli.dashboard_proofs import evidence_of
-from somart.core.http.dashboard.page import dashboard_page
+from somart.core.operations.dashboard.page import dashboard_page
 from somart.core.txn.program import ProgramSpec
 
 SOURCE = """

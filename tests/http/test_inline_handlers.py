@@ -17,9 +17,9 @@ from somart.core.base import limits
 from somart.core.context import trace_context
 from somart.core.http import server as http
 from somart.core.http import socket_poller
-from somart.core.http.access_log import ServerLog
 from somart.core.http.limits import ServeLimits
 from somart.core.http.message import Request
+from somart.core.operations.access_log import ServerLog
 from somart.core.storage.interface import Conflict
 
 CLIENTS = 20

@@ -19,9 +19,9 @@ from somart import App
 from somart.core.backends.sqlite.engine import wall_clock
 from somart.core.base.editions import LATEST
 from somart.core.context import trace_context
-from somart.core.http.access_log import LogFile, ServerLog
-from somart.core.http.log_format import JSON, split_level
 from somart.core.jobs.timers import RUN, apply_decision, schedule_of
+from somart.core.operations.access_log import LogFile, ServerLog
+from somart.core.operations.log_format import JSON, split_level
 
 NOON = 1_767_268_800.25
 TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"

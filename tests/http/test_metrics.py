@@ -9,9 +9,10 @@ from prometheus_client import openmetrics, parser
 from prometheus_client.openmetrics import parser as open_parser
 from serve_cells import run, serving
 
+from somart.core.base.metrics import COUNTER, MetricFamily, MetricSample
 from somart.core.context.call_context import CallContext
 from somart.core.http.application import SiteOptions
-from somart.core.http.prometheus import COUNTER, MetricFamily, MetricSample, exposition
+from somart.core.operations.prometheus import exposition
 
 OPEN = "Accept: application/openmetrics-text;version=1.0.0,text/plain;version=0.0.4;q=0.5"
 

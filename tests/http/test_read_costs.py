@@ -16,8 +16,8 @@ from somac.manifest import Manifest, ServeSection
 from somart import App, SomaError
 from somart.core.base.editions import LATEST
 from somart.core.errors import READ_LIMIT
-from somart.core.http.access_log import ServerLog
 from somart.core.http.application import SiteOptions
+from somart.core.operations.access_log import ServerLog
 
 SOURCE = """
 cell Shop {

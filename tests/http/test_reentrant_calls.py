@@ -21,10 +21,11 @@ from somart import (
     ops,
     std,
 )
-from somart.core.http.access_log import ServerLog
-from somart.core.http.application import Site, SiteOptions
+from somart.core.http.application import SiteOptions
 from somart.core.http.limits import ServeLimits
 from somart.core.http.server import HttpServer
+from somart.core.operations.access_log import ServerLog
+from somart.core.operations.site import Site
 
 pytestmark = pytest.mark.slow
 

@@ -237,7 +237,7 @@ class Comparison:
         """Return a statement, the key that it updates or deletes, and the row that it writes."""
         rng, keys = self.rng, sorted(row[0] for row in self.sql_rows(table))
         row = {
-            name: rng.choice(kind.values + [None] * (name != table.key))
+            name: rng.choice(kind.values + ([None] if name != table.key else []))
             for name, kind in table.columns.items()
         }
         if table.parent and rng.random() < 0.6:

@@ -81,6 +81,15 @@ def test_a_catalog_is_translated_or_listed(database_url, tmp_path, capsys):
     assert released("body") == 7
 
 
+def test_columns_that_are_named_like_references_hold_large_ids(database_url, tmp_path, capsys):
+    references = ["object_id", "created_by", "post"]
+    columns = ", ".join(f"{name} int not null" for name in [*references, "stock"])
+    execute(database_url, f"create table posts (id serial primary key, {columns})")
+    program = create_project(database_url, tmp_path / "app", capsys)
+    assert "stock: Int [ge(-2147483648), le(2147483647)]" in program
+    assert program.count("le(2147483647)") == 1
+
+
 def test_rowids_and_the_collations_of_sqlite(tmp_path, capsys):
     source, folder = str(tmp_path / "old"), tmp_path / "app"
     execute(

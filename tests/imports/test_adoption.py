@@ -157,7 +157,7 @@ def test_all_tables_are_read_from_one_snapshot(system, request, tmp_path, monkey
     is_file = system == "sqlite"
     source = str(tmp_path / "old") if is_file else request.getfixturevalue("database_url")
     tables = "create table a as select 1 id, 1 other; create table b as select * from a"
-    execute(source, tables + "; pragma journal_mode = wal" * is_file)
+    execute(source, tables + ("; pragma journal_mode = wal" if is_file else ""))
     monkeypatch.setattr(limits, "IMPORT_BATCH_BYTES", 1)
     shop = Service(CYCLE.replace(", references(other -> b)", ""))
     command = shop.command

@@ -70,8 +70,10 @@ def create_table(rng, connection, name, keys, is_postgres):
     """Create a random table, add its single key to `keys`, and return its columns and rows."""
     columns, definitions, cells, distinct, count = {}, [], [], [], rng.randint(0, 4)
     for column in rng.sample(NAMES.split(","), rng.randint(1, 6)):
-        kind, clause = rng.choice(TYPES + ARRAYS * is_postgres), ""
-        pool = kind.values + [kind.misfit] * (kind.misfit is not None and rng.random() < 0.3)
+        kind, clause = rng.choice(TYPES + (ARRAYS if is_postgres else [])), ""
+        pool = kind.values + (
+            [kind.misfit] if kind.misfit is not None and rng.random() < 0.3 else []
+        )
         if keys and rng.random() < 0.3:
             clause, kind, pool = rng.choice(keys)
             clause += rng.choice(["", " on delete cascade", " on delete set null"])
@@ -88,9 +90,8 @@ def create_table(rng, connection, name, keys, is_postgres):
     if key := rng.sample(distinct, min(len(distinct), rng.choice([0, 1, 1, 2]))):
         definitions.append(f"primary key ({', '.join(map(quoted, key))})")
     for (column, kind), pool in zip(columns.items(), cells, strict=True):
-        keys += [(f" references {quoted(name)} ({quoted(column)})", kind, pool)] * (
-            column in distinct
-        )
+        if column in distinct:
+            keys.append((f" references {quoted(name)} ({quoted(column)})", kind, pool))
     connection.execute(f"create table {quoted(name)} ({', '.join(definitions)})")
     marks = ", ".join(["%s" if is_postgres else "?"] * len(columns))
     for row in (rows := list(zip(*cells, strict=True))):
@@ -106,7 +107,7 @@ def is_same(kind, written, read):
 
 @pytest.mark.parametrize("system", ["sqlite", "postgres"])
 @pytest.mark.parametrize(
-    "seed", [pytest.param(seed, marks=[pytest.mark.soak] * (seed > 3)) for seed in range(40)]
+    "seed", [pytest.param(seed, marks=[pytest.mark.soak] if seed > 3 else []) for seed in range(40)]
 )
 def test_every_value_arrives(seed, system, request, tmp_path, capsys, monkeypatch):
     rng, keys, folder, is_postgres = Random(seed), [], tmp_path / "app", system == "postgres"

@@ -17,8 +17,9 @@ SOURCE = """cell Shop {
 }"""
 
 
-@pytest.mark.parametrize("level", ["strong", "causal", "eventual"])
+@pytest.mark.parametrize("level", ["causal", "eventual"])
 def test_ids_continue_above_the_imported_ones(level, tmp_path):
+    """A `strong` cell needs running nodes: see tests/cluster/test_imported_ids.py."""
     (tmp_path / "notes.csv").write_text("id,value\n7,hello\n")
     shop = Service(SOURCE.replace("LEVEL", level), data=tmp_path / "data")
     with shop.app:
@@ -26,7 +27,7 @@ def test_ids_continue_above_the_imported_ones(level, tmp_path):
     spec = shop.app.spec
     engine = ClusterNode(spec, ServeOptions(data=tmp_path / "data"), print, print).engine
     with App(spec, engine) as app:
-        engine.shared.ids.found()
+        engine.shared.ids.init_as_founder()
         app.id_floors["Shop"].apply(engine.hints())
         assert engine.id_after(app.counters["Shop"], 0) == 8
 

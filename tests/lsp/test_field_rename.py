@@ -117,3 +117,14 @@ def test_a_form_completes_to_its_fields(tmp_path, path, expected):
     (tmp_path / "soma.toml").write_text('[package]\nname = "a"\nedition = "2028"\n')
     document.take(analyze_document(document.path, before(MAIN), {}))
     assert [each.word for each in complete_at(document, len(document.text))] == expected.split()
+
+
+def test_the_key_of_a_join_is_renamed_in_both_records(tmp_path):
+    main = """cell type Left { @: String }
+cell type Right { @: String, rank: Int }
+cell Desk { on pairs(a: List<Left>, b: List<Right>) { len(inner_join(a, b, "@")) } }
+"""
+    path, text = str(tmp_path / "main.cell"), before(main)
+    analysis, at = occurrence_at(analyze_document(path, text, {}), path, text.index("title"))
+    starts = sorted(mention.start for mention in analysis.symbol_index.mentions[at.symbol])
+    assert starts == [match.start() for match in re.finditer("title", text)]

@@ -191,10 +191,8 @@ async def _complete(editor: Editor) -> None:
 
 
 async def _last(editor: Editor) -> list[lsp.Diagnostic]:
-    """Return the latest diagnostics. They arrive before the response to a later request."""
-    await editor.client.text_document_document_symbol_async(
-        lsp.DocumentSymbolParams(editor.document)
-    )
+    """Return the latest diagnostics. They arrive before the code lenses, which need the check."""
+    await editor.client.text_document_code_lens_async(lsp.CodeLensParams(editor.document))
     found = await editor.diagnostics()
     while not editor.told.empty():
         found = editor.told.get_nowait()

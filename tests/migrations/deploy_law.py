@@ -110,8 +110,9 @@ class Clients:
         for at, user in enumerate(rng.sample(list(USERS), len(USERS))):
             node = nodes[-1] if at == 2 else 0
             number = self._put(node, user, is_rare=False)
-            for job in jobs[at : at + 1] if number in self.notes else ():
-                self._enqueue(node, user, job, number, is_rare and rng.random() < 0.5)
+            if number in self.notes:
+                for job in jobs[at : at + 1]:
+                    self._enqueue(node, user, job, number, is_rare and rng.random() < 0.5)
         if is_rare:
             self._put(0, "ann", is_rare=True)
         for number in [*self.notes][-3:] + rng.sample([*self.notes], 2):

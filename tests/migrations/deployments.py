@@ -56,7 +56,7 @@ class Deployment:
         own = ["-p", str(self.ports[index]), "--data", str(self._folder / f"node{index}")]
         if self._backend == "postgres":
             return [*own, "--database", self._url]
-        return own + ["--join", f"127.0.0.1:{self.ports[0]}"] * bool(index)
+        return own + (["--join", f"127.0.0.1:{self.ports[0]}"] if index else [])
 
     def start(self, spec, indexes):
         """Start some nodes at once, and return the log of one that fails, or ""."""

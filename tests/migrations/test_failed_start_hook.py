@@ -8,9 +8,10 @@ from somart import SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.base import limits
 from somart.core.executor.app import App
-from somart.core.http.access_log import ServerLog
-from somart.core.http.application import Site, SiteOptions
+from somart.core.http.application import SiteOptions
 from somart.core.node.lifespan import app_lifespan
+from somart.core.operations.access_log import ServerLog
+from somart.core.operations.site import Site
 from somart.core.schema.start import check_schema_blocking
 
 OLD = """cell Shop {

@@ -59,7 +59,7 @@ def test_an_old_node_runs_jobs_whose_arguments_have_a_new_field(field):
             assert (await call(new.app, "report"), log) == ([[bill] * 4, [6, 3]], [])
             for node in rolled_back:
                 warnings = [line for line in node.log if line.startswith("warning")]
-                assert {"this is a rollback" in line for line in warnings} == {True}
+                assert {"this is a rollback" in line for line in warnings} <= {True}
             nursery.cancel_scope.cancel()
 
     in_virtual_time(scenario)

@@ -142,14 +142,15 @@ def test_a_held_migration_keeps_the_fields_that_were_added_after_it(bills):
         {
             "cents: Int": 'cents: Int, tag: String = "-"',
             "user: String": "user: String, weight: Int = 1",
+            'Cash = "cash"': 'Cash = "cash", Cheque = "cheque"',
         }
     )
     second = bills.spec()
     with bills.started(spec=second) as call:
         call("put", 1, TEA | {"tag": "drinks", "cents": 1})
-        call("put", 2, TEA)
+        call("put", 2, TEA | {"shares": [{"user": "ann", "weight": 2}]})
         with pytest.raises(SomaError, match="until migration 1 of Bills starts"):
-            call("put", 3, TEA | {"shares": [{"user": "ann", "weight": 2}]})
+            call("put", 3, TEA | {"method": "cheque"})
     with bills.started(spec=first) as call:
         assert [(row["cents"], row["note"]) for row in shown(call)[1]] == [
             (1, "green"),
@@ -162,6 +163,7 @@ def test_a_held_migration_keeps_the_fields_that_were_added_after_it(bills):
             ("drinks", False),
             ("-", False),
         ]
+        assert [row["shares"][0]["weight"] for row in shown(call)[1]] == [1, 2]
 
 
 def test_a_migration_in_the_cell_can_precede_and_follow_a_file(bills):

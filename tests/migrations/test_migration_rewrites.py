@@ -98,7 +98,7 @@ async def rows_of(app, table):
 @pytest.mark.slow
 @pytest.mark.parametrize("backend", ["single", "raft", *one_quick("shards", "postgres")])
 def test_everything_is_converted_before_the_program_serves(backend, request, capsys):
-    old, new = (one.replace("SCALE", SCALE * (backend != "single")) for one in (OLD, NEW))
+    old, new = (one.replace("SCALE", SCALE if backend != "single" else "") for one in (OLD, NEW))
     host, count = host_of(backend, request), 40
     first = host
     if backend == "raft":  # these hosts cannot restart a cluster, so two nodes join the new version

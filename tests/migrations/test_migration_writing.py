@@ -86,6 +86,7 @@ def test_removing_an_optional_field_takes_one_command_and_no_downtime(project, c
         "wrote migrations/shop_001_convert_rows.cell",
         "added `use migrations` to main.cell",
         "removes: field 'b' of 'Row' in slot 'rows'",
+        "recorded the schema in main.schema.toml",
     ]
     assert [migration.is_rolling for migration in shop.migrations()] == [True]
 
@@ -178,6 +179,7 @@ def test_a_file_that_outlives_its_edit_is_reported(project):
         "kept migrations/shop_001_convert_rows.cell, which OLD lacks",
         "removes: field 'b' of 'Row' in slot 'rows'",
         "  = hint: if these files have run nowhere, `--replace` writes them again",
+        "recorded the schema in main.schema.toml",
     ]
     shop.edit({"tags: List<Int> [persistent]": ""})
     assert "removes: slot 'tags'" in shop.write("--replace")
@@ -190,7 +192,7 @@ def test_a_file_that_outlives_its_edit_is_reported(project):
 
 def test_a_second_run_changes_nothing_and_a_further_edit_loses_nothing(project):
     shop = project(SIMPLE)
-    assert shop.write() == "nothing to write: no change needs a further migration\n"
+    assert shop.write().startswith("nothing to write: no change needs a further migration\n")
     assert (shop.files, shop.main.read_text()) == ([], SIMPLE)
     shop.edit({"a: Int": "a: Int, d: Bool"})
     shop.write()
@@ -204,6 +206,7 @@ def test_a_second_run_changes_nothing_and_a_further_edit_loses_nothing(project):
     assert shop.write().splitlines() == [
         "wrote migrations/shop_002_convert_rows.cell",
         "removes: field 'c' of 'Row' in slot 'rows'",
+        "recorded the schema in main.schema.toml",
     ]
     assert shop.errors() == []
     shop.write("--replace")

@@ -357,8 +357,8 @@ def test_a_half_finished_loop_is_reported(migrate, tmp_path, before, after, reas
     for old, weight in ((LOOP, "adds"), (None, "breaks")):
         findings = json.loads(migrate(old, LOOP.replace(before, after), "--json")[1])["findings"]
         loops = [x for x in findings if "half-finished" in x["text"]]
-        assert [(x["weight"], reason in x["text"]) for x in loops] == [(weight, True)] * bool(
-            reason
+        assert [(x["weight"], reason in x["text"]) for x in loops] == (
+            [(weight, True)] if reason else []
         )
 
 

@@ -32,8 +32,10 @@ class Field(NamedTuple):
     offset: int = 0
 
     def __str__(self):
-        was = f" [was {self.was}]" * bool(self.was)
-        return f"{self.name}: Int{'?' * self.optional}{was}" + f" = {self.offset}" * self.default
+        was = f" [was {self.was}]" if self.was else ""
+        optional = "?" if self.optional else ""
+        default = f" = {self.offset}" if self.default else ""
+        return f"{self.name}: Int{optional}{was}{default}"
 
 
 class Version(NamedTuple):
@@ -63,7 +65,7 @@ def migration(n, old, kept, reverts, new):
             if at not in source:
                 return target[at].offset
             shift = target[at].offset - source[at].offset
-            return f"r.{source[at].name}" + f" + {shift}" * bool(shift)
+            return f"r.{source[at].name}" + (f" + {shift}" if shift else "")
 
         return f"{{ {', '.join(f'{target[at].name}: {value(at)}' for at in ids if at in target)} }}"
 
@@ -80,7 +82,8 @@ def changed(rng, old, number):
     if kind == "add":
         fields[number] = Field(name, optional=rng.random() < 0.6, default=rng.random() < 0.5)
     elif kind in ("was", "rename"):
-        fields[at] = field._replace(name=name, was=(field.was or field.name) * (kind == "was"))
+        was = (field.was or field.name) if kind == "was" else ""
+        fields[at] = field._replace(name=name, was=was)
     elif kind == "remove" and len(fields) > 1:
         del fields[at]
     elif kind == "shift" and not field.optional:
@@ -112,7 +115,9 @@ class Deployment:
             self.rows.pop(key, None)
             return
         fields = version.fields.items()
-        row = {at: self.rng.choice([1, 2, 3, *[None] * one.optional]) for at, one in fields}
+        row = {
+            at: self.rng.choice([1, 2, 3, *([None] if one.optional else [])]) for at, one in fields
+        }
         await call(
             app, "put", key, {one.name: row[at] and row[at] + one.offset for at, one in fields}
         )
@@ -122,10 +127,14 @@ class Deployment:
         for key in "abcde":
             found = await call(app, "one", key)
             assert (found is not None) == (key in self.rows)
-            for at, one in version.fields.items() if found else ():
+            if not found:
+                continue
+            for at, one in version.fields.items():
                 value = found.get(one.name)
                 wanted = (
-                    [self.rows[key][at]] if at in self.rows[key] else [0, *[None] * one.optional]
+                    [self.rows[key][at]]
+                    if at in self.rows[key]
+                    else [0, *([None] if one.optional else [])]
                 )
                 assert (value and value - one.offset) in wanted, (key, one, version.source)
 

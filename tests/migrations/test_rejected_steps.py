@@ -22,7 +22,7 @@ STOCK = """cell Shop {
 REKEYED = STOCK.replace("on init", "migrate 1 { convert keys stock(id: Int) { id + 1 } }\non init")
 FAULTS = {
     "`init` cannot be tried on a copy of the data": (rehearsal, "_store"),
-    "migration 1 of Shop cannot store row": (rewrites._Move, "put_back"),
+    "migration 1 of Shop cannot store row": (rewrites._StagedRewrite, "move_from_staging"),
 }
 
 

@@ -13,9 +13,10 @@ import trio
 from history_recorder import ABORTED, CONFLICTED, ERROR, INDEFINITE, OK, UNAVAILABLE
 from postgres_cluster import PostgresCluster, record_on_postgres
 
-from somart.core.http.access_log import ServerLog
-from somart.core.http.application import Site, SiteOptions
+from somart.core.http.application import SiteOptions
 from somart.core.http.message import Request
+from somart.core.operations.access_log import ServerLog
+from somart.core.operations.site import Site
 
 STATUSES = {200: OK, 422: ABORTED, 409: CONFLICTED, 503: UNAVAILABLE, 504: INDEFINITE}
 

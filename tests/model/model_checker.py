@@ -57,7 +57,7 @@ class Model:
 
     def commit(self, record):
         wrong = self.differences(record)
-        expect(not wrong, f"{'local ' * self.local}result: in {record}, {wrong}")
+        expect(not wrong, f"{'local ' if self.local else ''}result: in {record}, {wrong}")
 
     def dry_run(self, record, duration):
         """Return the differences for a transaction that commits nothing to this state.
@@ -67,7 +67,8 @@ class Model:
         steps = [s for s in self.program.transactions[record.name].steps if not s.local]
         written = {step.feature for step in steps if step.operation.writes}
         timed = any(self.features[step.feature].reads_clock for step in steps)
-        for delay in (*range(duration, 0, -50), 0) if timed else (0,):
+        delays = (*range(duration, 0, -50), 0) if timed else (0,)
+        for delay in delays:
             copies = {name: deepcopy(self.features[name]) for name in written}
             delayed = record._replace(now=record.now + delay)
             if not (wrong := self.differences(delayed, self.features | copies)):
@@ -177,9 +178,12 @@ def _check_atomicity(program, history, backend):
     difference.subtract(record for records in local for record in records)
     expect(not +difference, f"partial commit: only replicated memory has {list(+difference)}")
     expect(not -difference, f"partial commit: only local memory has {list(-difference)}")
-    for records in local if backend.serializable else ():
-        remaining = iter(shared)
-        expect(all(record in remaining for record in records), "order: the two journals disagree")
+    if backend.serializable:
+        for records in local:
+            remaining = iter(shared)
+            expect(
+                all(record in remaining for record in records), "order: the two journals disagree"
+            )
 
 
 def _check_serial_order(program, history, journal):

@@ -13,10 +13,11 @@ from index_audit import finish_indexes, index_mismatches
 
 from somart import App
 from somart.cluster.online_backup import member_backup
+from somart.core.backends.backup_file import BackupReader
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.std.clock import ClockOverride
 from somart.standalone.backup import standalone_backup
-from somart.standalone.restore import BackupReader, restore
+from somart.standalone.restore import restore
 
 
 async def take_backup(spec, name, wake, app):

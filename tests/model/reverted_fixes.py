@@ -12,7 +12,7 @@ from laws.trial import LawTrial
 from model_backends import BACKENDS
 from model_trial import Trial
 
-from somac.check.types import type_errors
+from somac.check import passes
 from somac.cli import upgrade
 from somac.resolve import routes
 from somart.cluster.eventual.replicated_memory import ReplicatedStore
@@ -176,9 +176,10 @@ def ttl_readers_delete(patch):
 
     def deleting(read):
         def delete_and_read(self, *arguments, **options):
-            for key in self.table.overdue(self._clock()) if self.table.strong else ():
-                if CURRENT.get().get(self.table, key) is None:
-                    CURRENT.get().write(self.table, key, None)
+            if self.table.strong:
+                for key in self.table.overdue(self._clock()):
+                    if CURRENT.get().get(self.table, key) is None:
+                        CURRENT.get().write(self.table, key, None)
             return read(self, *arguments, **options)
 
         return delete_and_read
@@ -263,4 +264,4 @@ def generic_helper_is_only_reported(patch):
 @bug(None, "sort_by(xs, \"key\")', '$') of String", first=3, trial=GenericTrial)
 def generic_helper_silently_sorts_otherwise(patch):
     patch.setattr(upgrade, "typed_helper_fixes", lambda program: [])
-    patch.setattr(type_errors, "lost_types", lambda program: [])
+    patch.setattr(passes, "lost_types", lambda program: [])

@@ -75,8 +75,9 @@ class SimulatedCluster(Stage):
         for machine in self.up:
             machine.process.stop()
         history.crashes += map(str, self.failures)
-        for backup in () if history.crashes else backups:
-            record_restore(backup, self._specs(False), program, history)
+        if not history.crashes:
+            for backup in backups:
+                record_restore(backup, self._specs(False), program, history)
         return history
 
     async def _back_up(self, node, app):

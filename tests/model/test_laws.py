@@ -44,7 +44,10 @@ def test_the_drawn_laws_hold(seed):
 
 @pytest.mark.parametrize(
     "law",
-    [pytest.param(name, marks=[needs_postgres] * LAWS[name].needs_postgres) for name in RARE_LAWS],
+    [
+        pytest.param(name, marks=[needs_postgres] if LAWS[name].needs_postgres else [])
+        for name in RARE_LAWS
+    ],
 )
 def test_a_rare_law_holds_across_all_interruptions(law):
     assert_holds(first_trial([law, "moved_cell", *INTERRUPTIONS], "drawn_ids", "jobs"))

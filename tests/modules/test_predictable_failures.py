@@ -4,7 +4,6 @@ from pathlib import Path
 
 import pytest
 
-from somac.check.traps.missing_arguments import REQUIRED_ARGUMENTS
 from somac.cli import run_command
 from somac.frontend.builtins import BUILTINS
 from somart import std
@@ -34,7 +33,7 @@ cell Main {
         ('agg(rows, "age")', ["A484"]),
         ('agg(rows, "age", "name")', ["A484"]),
         ('rows |> agg("name", r => r.age)', ["A484"]),
-        ('agg(rows, "name", "age:median")', ["A484"]),
+        ('agg(rows, "name", "age:mode")', ["A484"]),
         ('agg(rows, "name", "count", "age")', ["A484"]),
         ('agg(rows, "name", r => r.age, "count", "age:max")', []),
         ("try { take(rows) }.error", []),
@@ -65,16 +64,15 @@ def _needs_more(function, count):
 
 
 def test_the_required_arguments_are_those_of_the_runtime():
-    reported_elsewhere = ("pow", "range")
     for name, builtin in BUILTINS.items():
         function = getattr(std, f"{name}_", None) or getattr(std, name, None)
         if builtin.effects or builtin.min_args or builtin.lambda_only or not builtin.supported:
             continue
         if not callable(function):  # the compiler generates its code
             continue
-        required = REQUIRED_ARGUMENTS.get(name, 0)
+        required = builtin.required_args
         assert all(_needs_more(function, count) for count in range(required)), name
-        assert required or name in reported_elsewhere or not _needs_more(function, 0), name
+        assert required or not _needs_more(function, 0), name
 
 
 LATE = "422 from the slot"
@@ -105,7 +103,7 @@ def test_stored_input_gets_a_warning_exactly_if_the_slot_rejects_it(project, par
         assert (response.status == 422 && !lists_fields) == {str(is_late).lower()}
     }}"""
     project.write({"main": PROGRAM % (params, body) + checks})
-    assert project.codes() == ["A485"] * is_late
+    assert project.codes() == (["A485"] if is_late else [])
     assert "1 passed" in project.soma("test")
 
 

@@ -158,8 +158,8 @@ def handlers(rng: Random, count: int) -> list[str]:
         return rng.choice(_RESULTS).format(rows=rows, page=page, join=join, other=other)
 
     return [
-        "let me = _user(name)\n" * ("me." in body)
-        + "let followed = _followed(name)\n" * ("followed" in body)
+        ("let me = _user(name)\n" if "me." in body else "")
+        + ("let followed = _followed(name)\n" if "followed" in body else "")
         + (f"return {body}" if body[0] == "[" else body)
         for body in (*_FIXED, *(generated() for _ in range(count)))
     ]

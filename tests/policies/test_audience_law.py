@@ -188,7 +188,7 @@ async def running(backend, source):
 
 async def violations(backend, is_named, seeds, program=PROGRAM):
     problems = []
-    async with running(backend, re.sub("«(.*?)»", r"\1" * is_named, program)) as app:
+    async with running(backend, re.sub("«(.*?)»", r"\1" if is_named else "", program)) as app:
         for seed in range(seeds):
             calls = list(enumerate(history(seed)))
             own = [call for call in calls if call[1][0] != "eve"]

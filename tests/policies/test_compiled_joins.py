@@ -15,7 +15,8 @@ from somac.load import load_text
 from somac.reports.query_plans import plans_text
 from somart import App, SomaError
 from somart.core.context.call_context import PYTHON, SYSTEM, Identity, call_scope
-from somart.core.std import queries, query_joins
+from somart.core.queries import joins as query_joins
+from somart.core.std import queries
 
 PROGRAM = """
 cell type Buyer { id: Int, country: String, points: Int, vip: Bool, tags: List<String>, zip: Int? }
@@ -124,7 +125,7 @@ def data(orders):
     rng = Random(0)
     buyers = [
         {"id": n, "country": "IS" if n in (7, 8) else "DE", "points": 40 + n, "vip": n == 9}
-        | {"tags": ["IS"] * (n == 10), "zip": n % 2 or None}
+        | {"tags": ["IS"] if n == 10 else [], "zip": n % 2 or None}
         for n in range(60)
     ]
     picks = ((n, rng.randrange(64)) for n in range(orders))
@@ -262,6 +263,24 @@ def test_a_join_reads_few_rows_whether_its_value_is_rare_or_common(backend):
                 assert call.rows_read <= (20 if body in KEYED else 120), (body, country)
 
     trio.run(main)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("backend", BACKENDS, indirect=True)
+def test_a_count_through_a_join_reads_only_the_keys_of_the_other_slot(backend):
+    bodies = tuple(PIPELINES[3].format("own.values", test) for test in RARE)
+
+    async def main():
+        async with backend.deploy(program(bodies), "2028") as version:
+            app = version.app
+            results = await outcomes(app, bodies)
+            with call_scope("A", "h0", PYTHON, Identity("ann")) as call:
+                count = await app.run(app.A, True, app.A.h0, ["IS", 0])
+            assert call.rows_read <= 5  # the size, two keys and their counts
+            assert count > 0
+            return results
+
+    assert trio.run(main) == expected(bodies)
 
 
 def loaded(*bodies):

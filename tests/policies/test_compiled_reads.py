@@ -49,7 +49,8 @@ async def fill(app, seed, is_converted=False, stores_expired=True):
         await call("add_user", {"name": name, "is_admin": name == "root", "best": rng.randrange(9)})
         *others, former = rng.sample(USERS, 3)
         expired.append((app.A.follows, [name, former]))
-        for other in others + [former] * stores_expired:
+        compared = [*others, former] if stores_expired else others
+        for other in compared:
             await call("follow", name, other)
     for number in range(25):
         row, is_live = document(rng, number), rng.random() < 0.7

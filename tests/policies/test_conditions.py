@@ -65,7 +65,7 @@ def posts(conditions, who):
 @pytest.mark.slow
 @pytest.mark.parametrize(("who", "absent"), [("caller.user", None), ("caller.claims.name", "eve")])
 def test_an_absent_caller_or_claim_matches_nothing(who, absent):
-    conditions = MATCHES + UNTYPED * bool(absent)
+    conditions = MATCHES + (UNTYPED if absent else [])
     app = Service(posts(conditions, who)).app
     app.call("A", "fill", caller=SYSTEM)
     for caller, keys in ((Identity(absent), []), (Identity("ann", (), {"name": "ann"}), [2])):

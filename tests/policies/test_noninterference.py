@@ -12,6 +12,8 @@ from straight_line_faults import LEAKS
 from somart import SomaError
 from somart.core.context.call_context import SYSTEM, Identity, call_scope
 from somart.core.jobs.dispatcher import JobDispatcher
+from somart.core.queries import execution
+from somart.core.queries.policies import readable_rows
 from somart.core.workflows.run_table import RunRecord
 
 pytestmark = pytest.mark.slow
@@ -43,6 +45,15 @@ docs.values |> map(d => d.team) |> distinct()
 docs.values |> agg("team", "id:count")
 [docs.values |> sum_by("size"), docs.values |> map(d => d.size) |> sum()]
 docs.values |> max_by("size")
+docs.values |> text_search("t", "tag", "team") |> take(2)
+[docs.values |> text_search("blue t{n % 3}", "tag", "team") |> len(), own.len]
+own.values |> text_search("t{n % 3}", "tag")
+own.values |> filter(d => ["t0", "red"] |> all(w => contains([d.tag, d.team], w)))
+open.values |> filter(d => ["t{n % 3}"] |> all(t => stars.has((d.id, t))))
+docs.values |> count(d => contains(d.tag, "1"))
+[docs.values |> count(d => d.team == "red"), docs.values |> count(d => d.team == "blue")]
+docs.values |> filter(d => d.team == "blue") |> agg("tag", "size:sum")
+[own.values |> agg("tag", "size:sum"), own.values |> agg("team", "count")]
 docs.values |> filter(d => idiv(9, d.size) > 0) |> len()
 docs.values |> filter(d => get_status(d.id) == "sent")
 docs.values |> count(d => get_status(d.id) == "draft")
@@ -72,12 +83,14 @@ cell A {
         members: Map<(String, String), Bool> [persistent]
         docs: Map<Int, Doc> [persistent]
         open: Map<Int, Doc> [persistent]
+        own: Map<Int, Doc> [persistent]
         names: Map<String, String> [persistent]
         stars: Map<(Int, String), Bool> [persistent]
         log: List<Doc> [persistent]
     }
     state flow [rows(docs)] { initial: draft  draft -> sent }
     policy "docs" for d in docs { members.has((d.team, caller.user)) }
+    policy "own" for d in own { d.team == (if caller.user == "ann" { "red" } else { "blue" }) }
     policy "names" for team in names { members.has((team, caller.user)) }
     policy "stars" for (k, star) in stars { members.has((docs[k[0]]?.team ?? "", caller.user)) }
     policy "log" for d in log { members.keys |> any(k => k[0] == d.team && k[1] == caller.user) }
@@ -89,11 +102,13 @@ cell A {
             open.set(id, { id, team: "", tag: "", size: 1 })
             forget(id)
             docs.delete(id)
+            own.delete(id)
             names.delete("n{id}")
         }
         for k in stars.keys { stars.delete(k) }
         for d in rows {
             docs.set(d.id, d)
+            own.set(d.id, d)
             names.set("n{d.id}", d.team)
             stars.set((d.id, d.tag), true)
             if d.size % 2 == 0 { transition(d.id, "sent") }
@@ -117,8 +132,9 @@ def rows(rng, ids, team):
 
 def forget_rows(app):
     store = getattr(app.engine, "databases", None) or getattr(app.engine, "first", None)
-    for row in list(store.node.cache.rows) if store else ():
-        store.node.cache.forget(row)
+    if store:
+        for row in list(store.node.cache.rows):
+            store.node.cache.forget(row)
 
 
 async def responses(app, caller, n):
@@ -178,6 +194,17 @@ def test_the_law_finds_a_leak_in_straight_line_code(backend, plant, leak):
     plant(LEAKS[leak])
     with pytest.RaisesGroup(AssertionError, flatten_subgroups=True):
         trio.run(check_seeds, backend, UNSHARDED, 4)
+
+
+@pytest.mark.parametrize("backend", ["node"], indirect=True)
+def test_the_law_finds_a_count_of_hidden_rows(backend, monkeypatch):
+    def always_exact(*args):
+        return readable_rows(*args)._replace(is_exact=True)
+
+    monkeypatch.setattr(execution, "readable_rows", always_exact)
+    monkeypatch.setattr(execution, "leaves_nothing_out", lambda *_: True)
+    with pytest.RaisesGroup(AssertionError, flatten_subgroups=True):
+        trio.run(check_seeds, backend, PROGRAM, 2)
 
 
 PLACES = ("start", "step", "part 1", "part 2", "next", "woken", "job", "undo", "undo step")

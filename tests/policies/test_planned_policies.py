@@ -146,7 +146,7 @@ def test_a_shared_helper_is_costed_with_the_rights_of_each_caller():
         on _report() { _sum() }
         every 1h { later _report() }"""
     verdicts = {name: str(cost) for name, cost in costs(OWNER, handlers).items()}
-    assert verdicts["mine"].startswith("grows with the rows of docs with owner == caller.user")
+    assert verdicts["mine"].startswith("grows with the index entries of docs with owner == caller")
     assert verdicts["size"].startswith("bounded")
     for name in ("total", "indirect", "_report"):
         assert verdicts[name].startswith("grows with the slot docs")

@@ -147,14 +147,16 @@ def test_job_results_and_absent_fields_leak_nothing_and_events_are_reported(name
 def test_a_check_that_a_policy_switches_off_is_reported(name, tmp_path):
     path = seeded(tmp_path, name, SUBJECTS[name].hidden_check)
     assert "W129" in codes(path)
-    assert any("is hidden" in finding for finding in findings(path, SearchBudget()))
+    budget = SearchBudget(is_short=name != "chat")  # Only the long search reaches that one.
+    assert any("is hidden" in finding for finding in findings(path, budget))
 
 
 @each_subject
 def test_an_open_membership_is_reported(name, tmp_path):
     path = seeded(tmp_path, name, SUBJECTS[name].open_membership)
     assert "W123" in codes(path)
-    assert any("grant themselves" in finding for finding in findings(path, SearchBudget()))
+    reported = findings(path, SearchBudget(is_short=True))
+    assert any("grant themselves" in finding for finding in reported)
 
 
 ACCOUNTS = """

@@ -154,11 +154,13 @@ async def differences(backend, shapes):
         assert all(app.ready("A", name).info.straight_line for name, *_ in calls)
         for seed, shape in enumerate(shapes):
             await fill(app, Random(seed), shape)
-            for number in () if seed else (0, 1, 3):
-                await app.invoke("A", "send", [number], caller=SYSTEM)
+            if not seed:
+                for number in (0, 1, 3):
+                    await app.invoke("A", "send", [number], caller=SYSTEM)
             for call in calls:
                 straight, ordinary = [await sent(app, *call, x) for x in (True, False)]
-                different += [(seed, *call, straight, ordinary)] * (straight != ordinary)
+                if straight != ordinary:
+                    different.append((seed, *call, straight, ordinary))
     return different
 
 

@@ -10,7 +10,7 @@ from somac.check.storage.query_costs import cost_verdicts
 from somac.load import load_text
 from somac.reports.query_plans import plans_text
 from somart.core.context.call_context import PYTHON, SYSTEM, Identity, call_scope
-from somart.core.std import query_policies
+from somart.core.queries import policies as query_policies
 from somart.core.values import Variant
 from somart.postgres.store.statements.reader import StatementReader
 

@@ -6,7 +6,6 @@ See design/verifier.md.
 from __future__ import annotations
 
 import json
-import math
 import shlex
 import shutil
 from pathlib import Path
@@ -141,7 +140,6 @@ RELYING = {
     "event": 'publish("read", notes[id])',
     "request": LOADED + 'http_post("http://localhost/", note)\n owned(req.user, id)',
     "job": "later purge(id)",
-    "job_argument": "later purge_own(req.user, notes.len)",
     "weak_check": "let x = notes[id]\n if x == () || x.owner == name { return 0 }\n x.id",
     "no_return": "let x = notes[id]\n if x == () || x.owner != req.user { print(id) }\n x",
     "returns_row": "let x = notes[id]\n if x == () || x.owner != req.user { return x }\n ()",
@@ -193,7 +191,8 @@ def loaded(path: Path) -> tuple[Program, Manifest]:
 def findings(path: Path, budget: SearchBudget = BUDGET) -> list[str]:
     """Return the sentences of all that does not pass, and check that no proof is contradicted."""
     results, warnings, _ = policy_verdicts(*loaded(path), budget)
-    assert not any(proof.proved and "is hidden" in found.sentence for found, proof in results)
+    violated = (proof for x, proof in results if x.status == "fail" and "is hidden" in x.sentence)
+    assert not any(proof.proved for proof in violated)
     reported = (*(found for found, _ in results), *warnings)
     return [f"{found.status}: {found.sentence}" for found in reported if found.status != "pass"]
 
@@ -201,7 +200,7 @@ def findings(path: Path, budget: SearchBudget = BUDGET) -> list[str]:
 @pytest.mark.parametrize("bodies", [REPEATING, RELYING], ids=["repeating", "relying"])
 def test_handlers_may_repeat_a_policy_or_rely_on_it(tmp_path: Path, bodies: dict[str, str]) -> None:
     path = write(tmp_path, bodies, 'on everything() [GET "/all", role(admin)] { notes.values }')
-    assert findings(path, SearchBudget(0.3, thorough=True)) == []
+    assert findings(path, SearchBudget(0.3, is_deep=True)) == []
     assert not [one.message for one in check(*loaded(path)) if one.code == "W129"]
 
 
@@ -223,7 +222,7 @@ def test_a_proof_does_not_rest_on_finding_no_check(tmp_path, monkeypatch, body):
     program, manifest = loaded(write(tmp_path, {"it": body}, act))
     assert "W129" in [x.code for x in check(program, manifest)]
     monkeypatch.setattr("somac.reports.policy_verdicts.absence_checks", lambda _: [])
-    monkeypatch.setattr("somac.reports.policy_verdicts.find_faults", lambda *_: ([], [], None))
+    monkeypatch.setattr("somac.reports.policy_verdicts.find_faults", lambda *_: ([], []))
     results = policy_verdicts(program, manifest).results
     assert [finding.verdict for finding, _ in results] == ["enforced", "proved", "proved"]
 
@@ -245,6 +244,12 @@ def test_a_response_may_reject_a_call_after_its_reads(tmp_path, rejection, verdi
     assert finding.verdict.replace("violated", "enforced") == verdict
 
 
+def test_a_job_argument_that_counts_rows_has_no_proof_but_is_no_violation(tmp_path: Path) -> None:
+    path = write(tmp_path, {"it": "later purge_own(req.user, notes.len)"})
+    [finding] = findings(path, SearchBudget(0.3, is_deep=True))
+    assert finding.startswith("warning: nodes enforce this policy")
+
+
 def test_a_fallback_has_no_proof_but_fails_nothing(verify):
     required = 'policy "required" [read, proved] for note in notes { note.owner == caller.user }'
     code, report = verify("notes[id]?.id ?? totals[name]", required)
@@ -260,12 +265,12 @@ def test_a_query_that_may_be_meant_for_own_rows_gets_a_warning(tmp_path: Path) -
 def test_only_a_required_policy_proof_has_unlimited_effort(tmp_path, monkeypatch, mark):
     attempts, original = [], Prover.prove
 
-    def recording(prover, properties, effort, allowance):
-        attempts.append((math.isinf(allowance), "unrelated" in {x.name for x in properties}))
-        return original(prover, properties, effort, allowance)
+    def recording(prover, properties, effort, allowances):
+        attempts.append((not allowances, "unrelated" in {x.name for x in properties}))
+        return original(prover, properties, effort, allowances)
 
     monkeypatch.setattr(Prover, "prove", recording)
-    monkeypatch.setattr("somac.reports.policy_verdicts.find_faults", lambda *_: ([], [], None))
+    monkeypatch.setattr("somac.reports.policy_verdicts.find_faults", lambda *_: ([], []))
     path = write(tmp_path, {"it": DEFEATED["absent"]}, 'rule "unrelated" for n in plans { n > 0 }')
     path.write_text(path.read_text().replace('"own notes"', f'"own notes" {mark}'))
     policy_verdicts(*loaded(path))
@@ -380,10 +385,7 @@ def verify(tmp_path, monkeypatch, capsys):
     """Verifies the notes with more code, and returns the exit code and the JSON report."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
-    monkeypatch.setattr("somac.reports.policy_verdicts.SearchBudget", lambda: SearchBudget(0.15))
-    monkeypatch.setattr(
-        "somac.explore.explore", lambda p, m, _, prior: explore(p, m, SearchBudget(0.2), prior)
-    )
+    monkeypatch.setattr("somac.explore.SearchBudget", lambda **_: SearchBudget(0.2))
 
     def run(body, more=""):
         write(tmp_path, {"it": body}, more)

@@ -6,6 +6,9 @@
 from __future__ import annotations
 
 import atexit
+import base64
+import hashlib
+import hmac
 import itertools
 import os
 import pwd
@@ -117,6 +120,19 @@ class Daemon:
         self._watchdog.communicate()
 
 
+def _scram_secret() -> str:
+    """Return PASSWORD as the server stores it, with one round of hashing instead of 4,096.
+
+    A client repeats these rounds for each connection, and the tests open many thousands.
+    """
+    salt = b"soma-tests"
+    salted = hashlib.pbkdf2_hmac("sha256", PASSWORD.encode(), salt, 1)
+    stored_key = hashlib.sha256(hmac.digest(salted, b"Client Key", "sha256")).digest()
+    server_key = hmac.digest(salted, b"Server Key", "sha256")
+    parts = (base64.b64encode(part).decode() for part in (salt, stored_key, server_key))
+    return "SCRAM-SHA-256$1:{}${}:{}".format(*parts)
+
+
 @cache
 def _template() -> Path:
     """Return a data directory to copy, because `initdb` takes a second."""
@@ -124,8 +140,8 @@ def _template() -> Path:
     data = server_directory() / "data"
     options = ["--no-sync", "--no-locale", "-E", "UTF8", "-U", "postgres", "--wal-segsize=1"]
     run_as_server(PROGRAMS / "initdb", *options, "-A", "trust", "-D", data)
-    roles = f"alter role postgres password '{PASSWORD}'\n"
-    roles += f"create role {USER} login password '{PASSWORD}'\n"
+    roles = f"alter role postgres password '{_scram_secret()}'\n"
+    roles += f"create role {USER} login password '{_scram_secret()}'\n"
     run_as_server(PROGRAMS / "postgres", "--single", "-F", "-D", data, "postgres", stdin=roles)
     (data / "pg_hba.conf").write_text(
         "".join(f"host {name} all 127.0.0.1/32 scram-sha-256\n" for name in ("all", "replication"))
@@ -255,14 +271,23 @@ def postgres_server() -> Iterator[PostgresServer]:
 
 
 @pytest.fixture
-def database_url(postgres_server: PostgresServer) -> Iterator[str]:
+def database_url(postgres_server: PostgresServer, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     """The URL of an empty database."""
+    _ignore_machine_load(monkeypatch)
     with postgres_server.database() as url:
         yield url
 
 
 @pytest.fixture
-def shard_urls(postgres_server: PostgresServer) -> Iterator[list[str]]:
+def shard_urls(
+    postgres_server: PostgresServer, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[list[str]]:
     """The URLs of three empty databases."""
+    _ignore_machine_load(monkeypatch)
     with ExitStack() as stack:
         yield [stack.enter_context(postgres_server.database()) for _ in range(3)]
+
+
+def _ignore_machine_load(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep a busy machine from making reads count as slow, which changes their round trips."""
+    monkeypatch.setattr("somart.core.base.limits.POSTGRES_SLOW_SECONDS", 2.0)

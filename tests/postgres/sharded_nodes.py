@@ -151,7 +151,7 @@ async def traffic(nodes, accounts, busy=None):
             ids = rng.sample(sorted(expected), rng.choice((2, 3)))
             await node("transfer", ids)
             for one in ids:
-                expected[one] += 1 - len(ids) * (one == ids[0])
+                expected[one] += 1 - len(ids) if one == ids[0] else 1
             assert await node("peek", str(rng.randrange(accounts))) is not None
             done["transfers"] += 1
 

@@ -80,12 +80,12 @@ def statements(monkeypatch):
     """The number of keys and ranges in each statement that reads a handler's data."""
     sizes, read = [], Fetcher._read
 
-    async def counted(self, requests):
+    async def counted(self, requests, use):
         tables = [row[0] for one in requests for row in set(one.rows)]
         tables += [wanted.tables[0] for one in requests for wanted in one.ranges]
         if size := sum(map(holds_data, tables)):
             sizes.append(size)
-        await read(self, requests)
+        await read(self, requests, use)
 
     monkeypatch.setattr(Fetcher, "_read", counted)
     return sizes
@@ -176,12 +176,12 @@ def test_a_fetch_confirms_the_cached_rows_that_were_read_before_it(database_url,
     source = PROGRAM.replace("HANDLERS", handlers).replace("shard: rows, likes, ", "")
 
     async def test():
-        async with node([database_url], source) as one, node([database_url], source) as other:
-            await one("fill")
+        async with node([database_url], source) as first, node([database_url], source) as other:
+            await first("fill")
             with monkeypatch.context() as patch:
-                patch.delattr(one.store.first.fetcher, "_range_checks")  # it must not validate
-                assert await one("both") == [1, 4]
+                patch.delattr(first.store.first.fetcher, "_validations")  # it must not validate
+                assert await first("both") == [1, 4]
             await other("like")
-            assert await one("both") == [2, 5]
+            assert await first("both") == [2, 5]
 
     run(test)

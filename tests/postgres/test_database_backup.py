@@ -18,10 +18,10 @@ from processes import MANIFEST, Cluster, build, until
 from soak_cases import ci_keeps
 
 from somac.cli import run_command
+from somart.core.backends.backup_file import file_chunks
 from somart.core.model.calendar_schedule import LAST_DAY, Calendar
 from somart.core.node.database_url import VARIABLE
 from somart.postgres.store.conversion import StoredRow, due_row, served_row
-from somart.standalone.backup import file_chunks
 
 pytestmark = pytest.mark.slow
 

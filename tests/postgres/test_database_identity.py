@@ -41,6 +41,14 @@ drop function soma.has_trigger, soma.add_index, soma.write_entries, soma.note_wr
 drop function soma.instance, soma.require_instance;
 delete from soma.meta where name in ('revision', 'instance', 'sequences')
 """
+LAYOUT_OF_0_2 = """
+alter table soma.rows add shape bytea, add places bytea[];
+alter table soma.tables add complete int not null default 0, add built_to bytea;
+create index on soma.rows (shape) where shape is not null;
+create index on soma.rows ((places[1]), key) where places[1] is not null;
+update soma.tables set layout = 1, indexes = '[["g"]]', complete = 1;
+insert into soma.nodes values (1, 'old', '', 0, 9e15, '{}');
+"""
 
 
 def dump(url, *options):
@@ -126,6 +134,35 @@ def test_the_previous_revision_is_upgraded_even_while_a_dump_holds_its_locks(dat
     assert sql(database_url, "select value from soma.meta where name = 'format'") == [("1",)]
 
 
+def test_the_layout_of_0_2_is_dropped_once_its_nodes_have_stopped(database_url):
+    old_indexes = "select from pg_indexes where schemaname = 'soma' and indexdef ~ 'places|shape'"
+    put(database_url, "a")
+    load(database_url, (LAYOUT_OF_0_2 + REVISION_1).encode())
+    with pytest.raises(SomaError, match=r"in use by Soma 0\.2 \(on 'old'\).*stop those nodes"):
+        put(database_url, "x")
+    assert not sql(database_url, "select from soma.meta where name = 'revision'")
+    load(database_url, b"update soma.nodes set expires = 0")
+    with connect(DatabaseUrl(database_url)) as reader, reader.transaction():
+        reader.execute("select from soma.rows")  # like a dump
+        put(database_url, "b")
+    assert len(sql(database_url, old_indexes)) == 2
+    put(database_url, "c")
+    assert not sql(database_url, old_indexes)
+    assert not sql(database_url, "select from soma.tables where indexes <> '[]'")
+    assert keys_of(database_url, "notes") == set("abc")
+
+
+def test_the_commit_procedure_of_earlier_releases_still_works(database_url):
+    put(database_url, "a")
+    table = "(select array[id] from soma.tables where name = 'Bank.notes')"
+    commit = f"""select soma.commit(7, 1, '{{}}', '{{}}', {table}, '{{b}}', '{{%d}}', '{{}}',
+        '{{}}', {table}, '{{33}}', {table}, '{{b}}', '{{5}}', '{{string}}', '{{b}}',
+        '{{0}}', '{{0}}', '{{shape}}', '{{place}}', '{{}}', '{{}}', '[]', null, null, null)"""
+    assert sql(database_url, commit % 4) == [([1],)]
+    assert sql(database_url, commit % 0) == [([],)]
+    assert keys_of(database_url, "notes") == set("ab")
+
+
 @pytest.mark.parametrize("kind", ["dump", "empty", "physical backup"])
 def test_a_node_rejects_a_database_that_is_restored_under_its_connections(database_url, kind):
     async def test():
@@ -154,7 +191,7 @@ def test_a_commit_that_is_never_applied_fails_and_is_reported(database_url, monk
         async with node(database_url, WITH_NEW_SLOT) as bank:
             sql(database_url, "delete from soma.tables where name = 'Bank.tags' returning 1")
             for _ in range(limits.LOOP_FAILURES):
-                with pytest.raises(SomaError, match="not applied in 16 attempts"):
+                with pytest.raises(SomaError, match="deleted manually: restart the node"):
                     await bank("tag")
             assert bank.store.node.loops.unready() == "the commit loop keeps failing"
             await bank("put", "a")

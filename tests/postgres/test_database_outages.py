@@ -35,6 +35,7 @@ cell Counters {
     scale { replicas: 3, consistency: strong, tolerance: 1 }
     on add(key: String) { counts.set(key, count(key) + 1)  count(key) }
     on count(key: String) { counts.get(key) ?? 0 }
+    on draw(key: String) { counts.set(key, next_id())  count(key) }
     on reset(key: String) { counts.set(key, 0)  0 }
     on count_or_null(key: String) { try { count(key) }.value }
     on delegated_count(key: String) { delegate("Counters", "count", key) }
@@ -111,7 +112,7 @@ def result(node, handler, key, **headers):
 
 def commit_of(key):
     """Match the commit that writes a key, and not those of a node's background work."""
-    return rb"(?s)soma\.commit.*" + key.encode()
+    return rb"(?s)soma[._]commit.*" + key.encode()
 
 
 # --- outages --------------------------------------------------------------------------------------
@@ -302,3 +303,26 @@ def test_a_node_that_dies_in_a_commit_keeps_local_memory_in_step(site, key, appl
     assert result(site.node, "both", key) == [1 + applied] * 2
     assert result(site.node, "add_both", key, Idempotency_Key=key) == 2
     assert result(site.node, "both", key) == [2, 2]
+
+
+def test_commits_lost_in_a_failover_are_reported_and_their_ids_not_reused(package, tmp_path):
+    with PostgresServer() as primary, Cluster(package, tmp_path) as cluster:
+        url = primary.create_database()
+        writer, other = (cluster.add(environment={VARIABLE: url}) for _ in range(2))
+        for node in (writer, other):
+            node.start()
+            node.wait_ready()
+        result(writer, "draw", "kept")
+        with PostgresServer(primary) as standby:
+            standby.stop()
+            lost_ids = [result(writer, "draw", "lost") for _ in range(3)]
+            assert "warnings" not in writer.status()
+            primary.kill()
+            (standby.data / "standby.signal").unlink()
+            standby.port = primary.port
+            standby.start()
+            (warning,) = wait_until(lambda: writer.status().get("warnings"), "the loss is known")
+            assert "has lost acknowledged commits" in warning
+            assert f"error: {warning}" in writer.log
+            assert result(other, "count", "lost") == 0
+            assert result(other, "draw", "new") > max(lost_ids)

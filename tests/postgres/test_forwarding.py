@@ -23,11 +23,12 @@ from somart import App, SomaError
 from somart.core.base.editions import LATEST
 from somart.core.bus.channel import Channel, LinkError, dial
 from somart.core.executor.call_queue import Permit
-from somart.core.http.access_log import ServerLog
-from somart.core.http.application import Site, SiteOptions
+from somart.core.http.application import SiteOptions
 from somart.core.http.message import Request
 from somart.core.node.database_url import DatabaseUrl
 from somart.core.node.options import peer_address_of
+from somart.core.operations.access_log import ServerLog
+from somart.core.operations.site import Site
 from somart.core.protocols.ring_hash import hash64
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.core.protocols.wire.handshake import Hello
@@ -75,7 +76,7 @@ SOURCE = """cell App {
 @cache
 def program(sharded=False):
     loaded = load_text(
-        SOURCE.replace("SHARD", "shard: shops," * sharded), "app.cell", edition=LATEST
+        SOURCE.replace("SHARD", "shard: shops," if sharded else ""), "app.cell", edition=LATEST
     )
     assert loaded.program is not None, loaded.diagnostics
     return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))

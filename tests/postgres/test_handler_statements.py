@@ -13,6 +13,8 @@ from somart import SomaError
 from somart.core.base import limits
 from somart.core.context.call_context import Identity
 from somart.postgres.store.connection import Connection, Execute, Prepare, Statement
+from somart.postgres.store.connection_limit import Use
+from somart.postgres.store.lanes import Timings
 from somart.postgres.store.statements import expressions
 from somart.postgres.store.statements.sender import Sender
 from somart.postgres.store.statements.tables import FetchedRows
@@ -73,6 +75,12 @@ def bank(database_url, tmp_path):
     return lambda url=database_url: node([url], PROGRAM, key_file=tmp_path / "key")
 
 
+@pytest.fixture(autouse=True)
+def quick_reads(monkeypatch):
+    """Lets all statements share round trips, from their first call and however busy the machine."""
+    monkeypatch.setattr(Timings, "use_for", lambda *_: Use.GROWING)
+
+
 @pytest.fixture
 def sizes(monkeypatch):
     """The bytes in the result of each round trip's last statement."""
@@ -93,9 +101,9 @@ def sent(monkeypatch):
     """The text of each statement that a handler has sent."""
     texts, process = [], Sender._process
 
-    async def recording(self, requests):
+    async def recording(self, requests, use):
         texts.extend(request.forms.first.by_protocol.sql for request in requests)
-        await process(self, requests)
+        await process(self, requests, use)
 
     monkeypatch.setattr(Sender, "_process", recording)
     return texts
@@ -215,6 +223,7 @@ def test_only_calls_with_one_snapshot_share_their_index_flags(
     async def test():
         async with bank(url) as node:
             await node("open", "ann", 2)
+            batches.clear()  # the commit is prepared too
             async with trio.open_nursery() as nursery:
                 for owner in ("ann", "bob", "eve"):
                     nursery.start_soon(total, node, owner)
@@ -243,6 +252,7 @@ def test_concurrent_calls_share_equal_statements_and_what_statements_have_in_com
     async def test():
         async with bank() as node:
             await node("open", "ann", 2)
+            has_flags.clear()  # the commit is prepared too
             async with trio.open_nursery() as nursery:
                 for args in (("totals", "ann"), ("totals", "bob"), ("owned", "ann")) * 3:
                     nursery.start_soon(call, node, *args)
@@ -312,14 +322,14 @@ def test_rows_beyond_the_reach_of_a_statement_are_read_step_by_step(bank, monkey
 
 def test_max_rows_read_counts_the_rows_that_the_handler_uses(bank):
     async def test():
-        async with bank() as one:
-            await one("open", "ann", 2)
-            one.app.loop._row_limit = 4
-            assert await one("totals", "ann") == [20, 20]
-            one.app.loop._row_limit = 3
+        async with bank() as shop:
+            await shop("open", "ann", 2)
+            shop.app.loop._row_limit = 4
+            assert await shop("totals", "ann") == [20, 20]
+            assert not reruns(shop, "totals")
+            shop.app.loop._row_limit = 3
             with pytest.raises(SomaError, match="more than 3 rows"):
-                await one("totals", "ann")
-            assert not reruns(one, "totals")
+                await shop("totals", "ann")
 
     run(test)
 

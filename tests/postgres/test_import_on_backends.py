@@ -24,7 +24,7 @@ cell Shop {
 def test_rows_states_and_ids_reach_every_node(databases, request, tmp_path, capsys):
     urls = " ".join(request.getfixturevalue("shard_urls")[:databases] if databases else ())
     program, file = tmp_path / "app.cell", tmp_path / "users.csv"
-    program.write_text(SOURCE.replace("SHARD", "shard: users," * (databases > 1)))
+    program.write_text(SOURCE.replace("SHARD", "shard: users," if databases > 1 else ""))
     (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
     rows = "".join(f"{n},user {n},open\n" for n in range(100, 701))
     file.write_text(f"id,name,status\n{rows}5000,user 100,open\n")

@@ -41,7 +41,7 @@ CHANGES = 24
 )
 def test_jobs_of_concurrent_requests_run_in_commit_order(tmp_path, request, setup, monkeypatch):
     program = tmp_path / "app.cell"
-    program.write_text(PROGRAM.replace("SECRET", ", encrypted" * (setup == "encrypted")))
+    program.write_text(PROGRAM.replace("SECRET", ", encrypted" if setup == "encrypted" else ""))
     (tmp_path / "soma.toml").write_text('[package]\nname = "hooks"\nedition = "2028"\n')
     (tmp_path / "soma.key").write_bytes(b"k" * 32)
     monkeypatch.setenv("SOMA_KEY_FILE", str(tmp_path / "soma.key"))
@@ -55,7 +55,7 @@ def test_jobs_of_concurrent_requests_run_in_commit_order(tmp_path, request, setu
             node = NodeProcess(tmp_path, name, url, *options, program=program)
             return stack.enter_context(node).ready()
 
-        nodes = [start("a"), start("b", *["--workers", "2"] * (setup == "workers"))]
+        nodes = [start("a"), start("b", *(["--workers", "2"] if setup == "workers" else []))]
         stack.callback(nodes[1].stop)
         with ThreadPoolExecutor(4) as clients:
             list(clients.map(lambda n: nodes[n % 2].call("change", n=n), range(CHANGES)))

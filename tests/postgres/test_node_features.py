@@ -115,7 +115,8 @@ def test_one_node_runs_a_job_and_the_leader_runs_state_timeouts(nodes):
     b.call("hold", id="late")
     wait_until(lambda: b.call("count", name="shipped job") == 1, "the job has run")
     wait_until(lambda: b.call("status", id="late") == "expired", "the timeout has run")
-    assert sum('handler="_ship"' in node.get("/__soma/metrics") for node in (a, b)) == 1
+    has_run = 'handler="_ship",result="ok"} 1'
+    assert sum(has_run in node.get("/__soma/metrics") for node in (a, b)) == 1
     queue = {"cell": "Storefront", "what": "Storefront._ship"}
     wait_until(lambda: queue in b.get("/__soma/state")["queues"], "the follower offers a pause")
 

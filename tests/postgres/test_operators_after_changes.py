@@ -84,13 +84,15 @@ class Service:
 
     @contextmanager
     def running(self, source):
-        shards = r"shard: \1, " * (self.backend == "shards")
+        shards = r"shard: \1, " if self.backend == "shards" else ""
         scale = rf"scale {{ replicas: 3, {shards}consistency: strong }}"
-        scale *= self.backend != "standalone"
+        if self.backend == "standalone":
+            scale = ""
         self.program.write_text(re.sub(r"SCALE\((.*)\)", scale, source))
         urls, join = " ".join(self._urls), []
         with ExitStack() as stack:
-            for name in "ab" if self.backend == "cluster" else "a":
+            names = "ab" if self.backend == "cluster" else "a"
+            for name in names:
                 node = NodeProcess(self.folder, name, urls, *join, program=self.program)
                 self.node = stack.enter_context(node)
                 if not urls:
@@ -143,7 +145,8 @@ def stored_bytes(service, request):
         server.execute("checkpoint")
         query = "select pg_read_binary_file(pg_relation_filepath(oid)) from pg_class "
         query += "where relnamespace = 'soma'::regnamespace and relkind in ('r', 'i')"
-        for url in request.getfixturevalue("shard_urls")[: 1 + 2 * (service.backend == "shards")]:
+        databases = 3 if service.backend == "shards" else 1
+        for url in request.getfixturevalue("shard_urls")[:databases]:
             yield from (file for (file,) in server.execute(query, database_name(url)))
 
 

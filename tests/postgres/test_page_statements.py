@@ -108,8 +108,8 @@ def python_calls(monkeypatch):
         finally:
             sys.setprofile(None)
 
-    def wrapping(sender, requests):
-        return process(sender, [x._replace(done=partial(counting, x.done)) for x in requests])
+    def wrapping(sender, requests, use):
+        return process(sender, [x._replace(done=partial(counting, x.done)) for x in requests], use)
 
     monkeypatch.setattr(Sender, "_process", wrapping)
     return counts

@@ -86,27 +86,23 @@ def test_unused_indexes_are_dropped_and_built_again_when_needed(database_url, mo
                 await build(new)
                 full = size()
                 assert not await maintenance(old).drop_unused()
-                sql(database_url, """update soma.tables set indexes = '[["g"]]' returning 1""")
-                await old.store.first.reload()
                 monkeypatch.setattr(limits, "POSTGRES_UNUSED_INDEX_SECONDS", 0)
                 while await maintenance(old).drop_unused():
                     await new("fill", 6)
                     assert await ids(new, "top", 1) == ["k4", "k1"]
                 assert size() == before < full
-                assert not sql(database_url, "select from soma.tables where indexes <> '[]'")
                 await build(new)
                 assert size() == full
 
     run(test)
 
 
-def test_preparing_completes_the_indexes_also_beside_0_2_nodes(database_url, monkeypatch):
+def test_preparing_completes_the_indexes(database_url, monkeypatch):
     monkeypatch.setattr(limits, "POSTGRES_UNINDEXED_ROWS", 2)
 
     async def test():
         async with node(database_url, ROWS) as old:
             await old("fill", 6)
-        sql(database_url, "insert into soma.nodes values (1, 'old', '', 0, 9e15, '{}') returning 1")
         async with node(database_url, ROWS + QUERIES) as new:
             table = new.store.tables["Shop.rows"]
             assert any(map(table.awaits, table.declared))

@@ -9,8 +9,6 @@ from random import Random
 import psycopg
 import pytest
 import trio
-from hypothesis import given
-from hypothesis import strategies as st
 
 from somac.codegen import generate, load_in_memory
 from somac.load import load_text
@@ -19,11 +17,9 @@ from somart import App, SomaError
 from somart.core.base import limits
 from somart.core.base.editions import LATEST
 from somart.core.node.database_url import DatabaseUrl
-from somart.core.storage.legacy_index_keys import index_key
 from somart.postgres.store import index_maintenance
 from somart.postgres.store.committer import Committer
 from somart.postgres.store.connection import Connection, DatabaseError
-from somart.postgres.store.legacy_layout import encode_index_key
 from somart.postgres.store.reader import PostgresReader
 from somart.postgres.store.statements.reader import StatementReader
 from somart.postgres.store.statements.tables import FetchedRows
@@ -33,8 +29,8 @@ SCALE = "scale { replicas: 3, consistency: strong, tolerance: 1 }"
 
 
 @cache
-def compiled(body, name="shop", edition=LATEST):
-    loaded = load_text(f"cell Shop {{\n{body}\n{SCALE}\n}}", "shop.cell", edition=edition)
+def compiled(body, name="shop", edition=LATEST, types=""):
+    loaded = load_text(f"{types}cell Shop {{\n{body}\n{SCALE}\n}}", "shop.cell", edition=edition)
     assert loaded.program is not None, loaded.diagnostics
     manifest = Manifest(package=PackageSection(name=name))
     return load_in_memory(generate(loaded.program, manifest, runtime="somart"))
@@ -49,8 +45,8 @@ class Node:
 
 
 @asynccontextmanager
-async def node(url, body, edition=LATEST, **options):
-    spec = compiled(body, edition=edition)
+async def node(url, body, edition=LATEST, types="", **options):
+    spec = compiled(body, edition=edition, types=types)
     with App(spec, PostgresStore(spec, DatabaseUrl(url), **options)) as app:
         async with app.engine.running(app.events):
             yield Node(app)
@@ -93,26 +89,6 @@ def counted(monkeypatch, owner, name):
 
 
 # --- indexes --------------------------------------------------------------------------------------
-
-scalars = st.one_of(
-    st.none(),
-    st.integers(),
-    st.integers(2**53 - 4, 2**53 + 4),
-    st.integers(2**63 - 2000, 2**63 + 2),
-    st.floats(),
-    st.sampled_from([2.0**53, 2.0**63, -0.0, 0]),
-    st.text("a\0\x01é\U0010ffff", max_size=3),
-)
-
-
-@given(st.lists(scalars, min_size=4, max_size=4))
-def test_encoded_index_keys_keep_their_order(values):
-    places = [index_key(value)[0] for value in values]
-    left, right = ([(isinstance(p, str), p) for p in pair] for pair in (places[:2], places[2:]))
-    one, other = (b"".join(map(encode_index_key, pair)) for pair in (places[:2], places[2:]))
-    assert (one < other, one == other) == (left < right, left == right)
-    assert one < encode_index_key(places[0]) + b"\xff"
-
 
 ROWS = """
 memory { rows: Map<String, Map> [persistent] }
@@ -450,7 +426,7 @@ def test_ids_have_no_gaps_on_one_node_and_are_unique_on_several(database_url, mo
             assert (ids, restarts) == ([2, 3, 4], [])
             ids += [await one("draw", True) for one in (a, b) * 100]
             assert len(set(ids)) == len(ids)
-            await until(lambda: a.store.first.feed._server)
+            await until(lambda: a.store.first.feed.server)
             reserved = sql(database_url, "select last from soma.counters")[0][0]
             await a.store.first.feed._on_restart(print)
             assert await a("draw", True) == reserved + 1

@@ -1,5 +1,6 @@
 """Cached ranges, assumed keys and narrow locks: what they save, and that results stay exact."""
 
+import re
 from contextlib import asynccontextmanager, nullcontext, suppress
 from random import Random
 
@@ -223,7 +224,7 @@ async def uncommitted(monkeypatch, one, *call):
     held, released, send = trio.Event(), trio.Event(), Connection.run
 
     async def delayed(self, *statements, **options):
-        if held.is_set() or not any("soma.commit(" in sql for sql, _ in statements):
+        if held.is_set() or not any(re.search("soma[._]commit", sql) for sql, _ in statements):
             return await send(self, *statements, **options)
         results = await send(self, *statements[:-1], NO_TIMEOUT, **options)
         held.set()
@@ -277,7 +278,7 @@ def test_ranges_lock_what_they_touch(database_url, monkeypatch):
 def test_writers_that_lock_no_prefixes_wait_for_readers_of_ranges(database_url, monkeypatch):
     monkeypatch.setattr("somart.postgres.store.committer._LOCK_SECONDS", 0.02)
     monkeypatch.setattr(limits, "POSTGRES_REFRESH_SECONDS", 1000)
-    like_0_2 = "set lock_timeout = 20; update soma.rows set version = 7 where key = 'k'"
+    manual_write = "set lock_timeout = 20; update soma.rows set version = 7 where key = 'k'"
     unindexed = SINGLE.replace(", unique(email)", "")
 
     async def test():
@@ -288,7 +289,7 @@ def test_writers_that_lock_no_prefixes_wait_for_readers_of_ranges(database_url, 
                 with pytest.raises(SomaError, match="lock timeout"):
                     await old("join_as", "b", "e")
                 with pytest.raises(psycopg.errors.LockNotAvailable):
-                    sql(database_url, like_0_2)
+                    sql(database_url, manual_write)
 
     run(test)
 

@@ -39,7 +39,7 @@ def at(monkeypatch):
     armed, send = {}, Connection.run
 
     async def faulty(self, *statements, **options):
-        text = " ".join(one.sql for one in statements)
+        text = " ".join(sql for sql, _ in statements).replace("soma_commit_", "soma.commit(")
         step = next((mark for mark in _MARKS.values() if mark in text), ""), self._url.secret
         if fault := armed.pop(("before", *step), None):
             await fault()

@@ -8,6 +8,7 @@ from contextlib import ExitStack
 import pytest
 from etcd_apps import ROOT
 from node_processes import NodeProcess
+from postgres_server import wait_until
 from shard_programs import SHARDED
 from sharded_nodes import node, run, sql
 
@@ -82,6 +83,7 @@ def test_the_papers_trades_are_spread_evenly(shard_urls, nodes, trades, tmp_path
         assert counts == pytest.approx([trades / 3] * 3, rel=0.15)
         assert "\nsoma_cross_shard_commits_total " in first.get("/__soma/metrics")
         assert len(first.get("/__soma/state")["shards"]) == 3
+        wait_until(lambda: all(x["rows"] for x in first.get("/__soma/state")["shards"]), "sizes")
         assert run_command(["cluster", "status", first.address, "--database", urls]) == 0
     printed = capsys.readouterr().out
     assert re.search(rf"^{nodes} nodes? on 3 databases", printed)

@@ -143,6 +143,8 @@ def test_check_imports_only_what_checking_needs(
         "somart.core.model.wire_form",
         "somart.core.model.workflow_spec",
         "somart.core.values",
+        "somart.operator_commands",
+        "somart.operator_commands.terminal",
     }
 
 

@@ -17,12 +17,13 @@ from somac import __version__
 
 ROOT = Path(__file__).resolve().parents[2]
 TARGETS = ["help", "venv", "lock", "demo", "quick", "test", "lint", "bench", "soak", "docs"]
+TARGETS += ["test-slow", "durations"]
 
 
 @pytest.mark.slow
 def test_make_help_lists_every_target() -> None:
     done = subprocess.run(["make", "help"], cwd=ROOT, capture_output=True, text=True, timeout=60)
-    listed = re.findall(r"^  make (\w+)\s+\S", done.stdout, re.MULTILINE)
+    listed = re.findall(r"^  make ([\w-]+)\s+\S", done.stdout, re.MULTILINE)
     assert set(TARGETS) <= set(listed)
 
 

@@ -1,20 +1,25 @@
-"""`make quick` starts no server, and the shards of CI together run every test once."""
+"""`make quick` starts no server, and the parts and shards of CI together run every test once."""
 
 import os
 import re
+import shutil
 import sys
 from pathlib import Path
 
 import forked
 import pytest
+from durations import BUDGET_SECONDS, read_durations, slow_cases, subjects_of
 
 pytestmark = pytest.mark.slow
+
+TESTS = Path(__file__).parents[1]
 
 
 @pytest.fixture
 def outcomes(tmp_path):
     """Return a function that runs pytest in the test's directory, and maps names to outcomes."""
-    (tmp_path / "conftest.py").write_text((Path(__file__).parents[1] / "selection.py").read_text())
+    shutil.copy(TESTS / "selection.py", tmp_path / "conftest.py")
+    shutil.copy(TESTS / "durations.py", tmp_path)
 
     def run(*options):
         environment = os.environ | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
@@ -50,3 +55,48 @@ def test_shards_partition_the_tests_and_a_sample_has_every_function(tmp_path, ou
     assert 0 < len(first) < 40
     assert sorted([*first, *second]) == list(outcomes())
     assert [name[0] for name in outcomes("--cases=2")] == sorted("abcdefgh" * 2)
+
+
+def test_the_parts_partition_the_tests_and_a_new_test_is_in_the_main_part(tmp_path, outcomes):
+    names = ["cheap", "costly", "new", "on_postgres", "costlier_on_postgres"]
+    (tmp_path / "test_it.py").write_text("".join(f"def test_{name}(): pass\n" for name in names))
+    recorded = {"cheap": 1, "costly": 9000, "on_postgres": 8000, "costlier_on_postgres": 8001}
+    lines = [f"{seconds} test_it.py::test_{name}\n" for name, seconds in recorded.items()]
+    (tmp_path / "durations.txt").write_text("".join(lines))
+    assert list(outcomes("--part=main")) == ["cheap", "new", "on_postgres"]
+    assert list(outcomes("--part=slow")) == ["costly", "costlier_on_postgres"]
+
+
+def test_the_budget_goes_to_other_files_and_functions_before_further_cases():
+    durations = {f"t/a.py::f[{number}]": 1 for number in range(9)}
+    durations |= {"t/a.py::g": 2, "t/b.py::f": 3, "t/c.py::f": 9}
+    chosen = durations.keys() - slow_cases(durations, budget=8)
+    assert chosen == {"t/a.py::g", "t/b.py::f", *(f"t/a.py::f[{n}]" for n in range(3))}
+
+
+def test_recording_counts_child_processes_and_keeps_what_it_has_not_measured(tmp_path, outcomes):
+    (tmp_path / "test_it.py").write_text(
+        "import subprocess, sys\n"
+        "BUSY = 'import time\\nwhile time.process_time() < 0.3: pass'\n"
+        "def test_child(): subprocess.run([sys.executable, '-S', '-c', BUSY])\n"
+        "def test_now_cheap(): pass\n"
+        "def test_failing(): assert False\n"
+        "def test_omitted(): pass\n"
+    )
+    old = ("now_cheap", "failing", "omitted", "deleted")
+    file = tmp_path / "durations.txt"
+    file.write_text("".join(f"7.0 test_it.py::test_{name}\n" for name in old))
+    outcomes("--record-durations", "-k", "not omitted")
+    lines = re.findall(r"(?m)^([\d.]+) test_it.py::test_(\w+)$", file.read_text())
+    recorded = {name: float(seconds) for seconds, name in lines}
+    assert recorded.pop("child") >= 0.3
+    assert recorded == {"failing": 7.0, "omitted": 7.0}
+
+
+def test_the_committed_durations_give_the_main_part_every_subject_within_its_budget():
+    durations = read_durations()
+    chosen = durations.keys() - slow_cases(durations)
+    assert sum(durations[case] for case in chosen) <= BUDGET_SECONDS + 0.1
+    subjects = set().union(*map(subjects_of, chosen))
+    assert subjects == set().union(*map(subjects_of, durations))
+    assert {("tests/model", "postgres"), ("tests/model", "raft"), ("tests/etcd", "")} <= subjects

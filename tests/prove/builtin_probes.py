@@ -42,6 +42,8 @@ def exclusion(builtin: Builtin) -> str:
         return "`check` rejects it"
     if builtin.name == "issue_token":
         return "it needs a signing key"
+    if builtin.name == "hand_over":
+        return "it needs a workflow"
     return next((reason for effects, reason in _OUTSIDE.items() if builtin.effects & effects), "")
 
 
@@ -57,9 +59,10 @@ def dynamic_probes(builtin: Builtin, is_thorough: bool = False) -> Iterator[Prob
         names, values = "abc"[:count], (_DYNAMIC, _DYNAMIC, _SOME, _FEW)[count - is_thorough]
         params, calls = ", ".join(f"{x}: Any" for x in names), list(product(values, repeat=count))
         yield Probe(params, calls, f"{builtin.name}({', '.join(names)})", is_generated=True)
-    for function in _LAMBDAS if builtin.lambda_only or builtin.family == "queries" else ():
-        calls = [(value,) for value in _DYNAMIC]
-        yield Probe("a: Any", calls, f"{builtin.name}(a, {function})", is_generated=True)
+    if builtin.lambda_only or builtin.family == "queries":
+        for function in _LAMBDAS:
+            calls = [(value,) for value in _DYNAMIC]
+            yield Probe("a: Any", calls, f"{builtin.name}(a, {function})", is_generated=True)
 
 
 def typed_probes(builtin: Builtin) -> Iterator[Probe]:

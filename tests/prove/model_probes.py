@@ -199,7 +199,9 @@ class _Comparison:
             has = run.now.state.has(table.name, position)
             if table.kind != "pending":  # The model ignores `cancel`.
                 yield t.eq(t.count(position, has), t.number(len(rows)))
-            for stored_key, row in rows.items() if self._has_plain_keys(table) else ():
+            if not self._has_plain_keys(table):
+                continue
+            for stored_key, row in rows.items():
                 key = t.string(unescaped(str(stored_key)))
                 yield t.substitute(has, position, key)
                 if table.kind != "pending":

@@ -82,11 +82,11 @@ class _Writer:
         invariant = pick("", "invariant (p.get(_key) ?? 0) >= 0", "invariant _slot_len <= 2")
         # A run tries restarts and expiry itself, so they need no search and can be frequent.
         volatile = self._rarely(*_VOLATILE) or self._memory_rng.choice((*_VOLATILE[:2], *[""] * 4))
-        effect = "{ effect { w.set(_id, _from) } }" * ("keys" in self._features)
+        effect = "{ effect { w.set(_id, _from) } }" if "keys" in self._features else ""
         parts = [
             f"memory {{ p: Map<String, Int> [persistent{limit}] {invariant if limit else ''} }}",
             f"memory {{ q: Map<String, Int> {volatile or '[persistent]'}",
-            f"r: Map<String, Map> [persistent{', unique(s)' * bool(limit)}]",
+            f"r: Map<String, Map> [persistent{', unique(s)' if limit else ''}]",
             "w: Map<String, String> [persistent]  xs: Map<String, List> [persistent]",
             "d: Map<String, Decimal> [persistent]  log: List<Int> [persistent] }",
             f"state m {{ initial: s  s -> t {effect}  t -> s  "
@@ -102,8 +102,8 @@ class _Writer:
         for head, names in (
             (self._rarely("on init()"), ()),
             (self._rarely("after 1s in t"), ("_id",)),
-            ("every 1min" * (rng.random() < 0.2), ()),
-            ("on _job(id: String, n: Int)" * ("jobs" in self._features), ("id", "n")),
+            ("every 1min" if rng.random() < 0.2 else "", ()),
+            ("on _job(id: String, n: Int)" if "jobs" in self._features else "", ("id", "n")),
         ):
             parts.append(head and f"{head} {self._body(names)}")
         self._names = {"id", "n"}
@@ -210,7 +210,9 @@ class _Writer:
         return f"later _job(to_string({self._key()}), {self._number()})"
 
     def _loop(self) -> str:
-        items = self._pick("p.keys", "q.keys", '["a", "b"]', *["ids"] * ("ids" in self._names))
+        items = self._pick(
+            "p.keys", "q.keys", '["a", "b"]', *(["ids"] if "ids" in self._names else [])
+        )
         outer = set(self._names)
         self._names = {"key", *(outer if self._rng.random() < 0.5 else ())}
         jump = self._pick("", "", "", "break", "continue", "return ()")

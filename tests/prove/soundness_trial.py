@@ -82,16 +82,35 @@ def run_trial(seed: int, legacy: bool = False, theme: str = "") -> Trial:
     assert loaded.program is not None, (generated.text, loaded.diagnostics)
     model = ProgramModel(loaded.program, Manifest())
     verdicts = Verdicts(model, lambda: _solver(seed // 100), effort)
-    proved = {proof.name: proof.facts for proof in verdicts.proofs() if proof.proved}
+    search = SeenStates(loaded.program) if seed % 3 == 0 else None
+    proved = {proof.name: proof.facts for proof in verdicts.proofs(search) if proof.proved}
     run = RandomRun(model, _solver(seed // 100), seed)
     errors = list(run.errors(dict.fromkeys(proved.values())))
     if proved and generated.eventful and run.steps:
         explorer = ProgramExplorer(loaded.program, Manifest())
         with closing(explorer.world):
-            run.broken |= explorer.search(SearchBudget(seconds=0.05, states=300)).broken.keys()
+            run.broken |= explorer.search(SearchBudget(seconds=0.05, states=300)).violations.keys()
     errors += (f"`{name}` is proved, but broken" for name in sorted(proved.keys() & run.broken))
     errors = [f"seed {seed}: {error}\n{generated.text}" for error in errors[:1]]
     return Trial(errors, run.steps, len(proved), len(run.broken))
+
+
+class SeenStates:
+    """A search that hides its violations, so that false rules get lemmas from its states too."""
+
+    def __init__(self, program) -> None:
+        self._program = program
+
+    def violated(self):
+        return ()
+
+    rejecting = continue_for_unproved = violated
+
+    def states(self):
+        explorer = ProgramExplorer(self._program, Manifest())
+        with closing(explorer.world):
+            explorer.search_before_proofs(SearchBudget(), lambda _: None)
+            return explorer.seen_states()
 
 
 @lru_cache(maxsize=1)
@@ -215,7 +234,9 @@ class RandomRun:
     def _broken_changes(self, step: Step, before: Rows, after: Rows) -> Iterator[t.Term]:
         """Yield the violations of rules about changes that a real step has committed."""
         for rule, one in zip(self._rules.values(), self._model.properties, strict=True):
-            for key in before["r"] | after["r"] if one.change else ():
+            if not one.change:
+                continue
+            for key in before["r"] | after["r"]:
                 allows = next(test for text, test in CHANGES.items() if text in _text_of(rule))
                 old, new = before["r"].get(key), after["r"].get(key)
                 if old != new and not allows(old, new):
@@ -309,9 +330,10 @@ def _matches(value: v.Value, real: object, kind: str = "slot") -> t.Term:
         claims += (_matches(v.field_of(value, key), real.get(key)) for key in (*real, "n", "s"))
     if isinstance(real, Variant):
         claims += (_matches(v.field_of(value, key), item) for key, item in real.payload.items())
-    for item in real if isinstance(real, list) else ():
-        position = t.apply(t.Symbol("unknown", f"position {next(_POSITIONS)}"), "String")
-        claims += (value.member(position), _matches(v.item_of(value, position), item))
+    if isinstance(real, list):
+        for item in real:
+            position = t.apply(t.Symbol("unknown", f"position {next(_POSITIONS)}"), "String")
+            claims += (value.member(position), _matches(v.item_of(value, position), item))
     return t.and_(value.is_(name), *claims)
 
 

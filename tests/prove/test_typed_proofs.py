@@ -154,7 +154,7 @@ def test_only_the_correct_program_is_proved_and_the_search_breaks_the_other(name
     assert not prove(faulty, Manifest())["r"].proved
     explorer = ProgramExplorer(faulty, Manifest())
     with closing(explorer.world):
-        assert "r" in explorer.search(SearchBudget(seconds=5, states=2000)).broken
+        assert "r" in explorer.search(SearchBudget(seconds=5, states=2000)).violations
 
 
 def test_a_counterexample_is_replayed_with_wire_names(tmp_path):

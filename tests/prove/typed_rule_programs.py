@@ -259,7 +259,8 @@ def generate_typed_program(seed: int, only: str = "") -> Generated:
     rng = random.Random(seed)
     parts, handlers, rules = [], [], []
     themes = rng.sample(list(_THEMES.values()), rng.choice((1, 1, 1, 2)))
-    for theme in [SEPARATE_THEMES[only]] if only else themes:
+    chosen_themes = [SEPARATE_THEMES[only]] if only else themes
+    for theme in chosen_themes:
         parts.append(f"memory {{ {theme.slots} }}")
         own = _lines(theme.handlers)
         handlers += own[:2] + rng.sample(own[2:], rng.randint(1, 2))

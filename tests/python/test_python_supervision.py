@@ -94,9 +94,8 @@ def test_every_exception_is_an_error_of_the_handler(open_program: Open, mode: st
     names = ["plain", "waits", "yields", "spawns"]
     app = open_program(program(*(f"{name}(kind: String)" for name in names), mode=mode), RAISING)
     for name in names:
-        for kind in (
-            KINDS[:3] if name == "spawns" else [*KINDS, "BaseExceptionGroup", "Unprintable"]
-        ):
+        kinds = KINDS[:3] if name == "spawns" else [*KINDS, "BaseExceptionGroup", "Unprintable"]
+        for kind in kinds:
             with pytest.raises(SomaError, match=f"has failed: {kind}$"):
                 app.call("A", name, [kind])
 

@@ -14,7 +14,7 @@ from somart.cluster.raft.service import ServiceConfig
 
 NAMES = ("a", "b", "c", "d", "e", "f", "g")
 CONFIG = ServiceConfig(
-    give_up_ms=1_500, resend_ms=200, log_entries=40, retained_entries=10, chunk_bytes=100
+    timeout_ms=1_500, resend_ms=200, log_entries=40, retained_entries=10, chunk_bytes=100
 )
 
 
@@ -193,7 +193,7 @@ def agree(world: World) -> None:
         assert _full(node.tables.rows) == _full(first.tables.rows), f"{node.name} differs"
         assert node.service.state.revision == first.service.state.revision
         assert node.service.state.sessions == first.service.state.sessions
-        assert node.service.state.keys == first.service.state.keys
+        assert node.service.state.key_revisions == first.service.state.key_revisions
     for node in world.nodes.values():
         stored = {
             t: {k: row[1:] for k, row in rows.items()} for t, rows in node.disk.tables.items()

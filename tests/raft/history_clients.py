@@ -242,7 +242,7 @@ class Clients:
         def done(answer: CommandOutcome | ConsensusFailure) -> None:
             if isinstance(answer, ConsensusFailure):
                 end(FAIL if answer.definite else UNKNOWN)
-            elif not answer.refused:
+            elif not answer.rejection:
                 end(OK, result)
             elif left == 0:
                 end(FAIL)

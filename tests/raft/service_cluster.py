@@ -14,7 +14,7 @@ from somart.cluster.raft.log_storage import Changes, load, write_output
 from somart.cluster.raft.proposal import Key, Proposal, Row, TransactionId
 from somart.cluster.raft.replicated_state import CommandOutcome, ReplicatedState
 from somart.cluster.raft.service import ConsensusFailure, ConsensusService, ServiceConfig
-from somart.cluster.raft.snapshot_chunks import Placed
+from somart.cluster.raft.snapshot_chunks import SnapshotRow
 from somart.core.protocols.wire.raft_messages import Entry, ServiceMessage, VoteReply, VoteRequest
 
 CODEC = msgspec.msgpack.Decoder(ServiceMessage)
@@ -29,7 +29,7 @@ class MemoryTables:
     def __init__(self) -> None:
         self.rows: Rows = {}
         self._changed: Changes = {}
-        self.staged: list[Placed] = []
+        self.staged: list[SnapshotRow] = []
 
     def has(self, table: str, key: Key) -> bool:
         return key in self.rows.get(table, {})
@@ -52,11 +52,11 @@ class MemoryTables:
     def dump(self) -> Iterable[tuple[str, Key, Row]]:
         return [(t, key, row) for t, rows in self.rows.items() for key, row in rows.items()]
 
-    def moment(self) -> tuple[int, Iterator[Placed]]:
+    def moment(self) -> tuple[int, Iterator[SnapshotRow]]:
         rows = list(self.dump())
         return len(rows), iter(rows)
 
-    def stage(self, rows: Iterable[Placed], begin: bool) -> Changes:
+    def stage(self, rows: Iterable[SnapshotRow], begin: bool) -> Changes:
         rows = list(rows)
         self.staged = [*([] if begin else self.staged), *rows]
         return {(f"#next {table}", key): (key, *row) for table, key, row in rows}

@@ -89,9 +89,9 @@ def compare(seed: int, commands: int = 120) -> None:
         outcome = state.apply(command)
         applied, revision, ids = reference.apply(command)
         shown = f"seed {seed}: {command}: {outcome}"
-        assert (not outcome.refused) == applied, shown
+        assert (not outcome.rejection) == applied, shown
         assert (outcome.revision, outcome.ids) == (revision, ids), shown
-        assert (outcome.refused == module.REPEATED) == (met or _late(command, reference)), shown
+        assert (outcome.rejection == module.REPEATED) == (met or _late(command, reference)), shown
         _same_rows(tables, reference)
         if rng.random() < 0.1:
             state = _restarted(state, tables)
@@ -109,7 +109,7 @@ def _same_rows(tables: MemoryTables, reference: Reference) -> None:
 def _restarted(state: ReplicatedState, tables: MemoryTables) -> ReplicatedState:
     again = ReplicatedState(tables)
     again.restore(state.save(), deque(state.changes))
-    assert again.keys == state.keys
+    assert again.key_revisions == state.key_revisions
     return again
 
 

@@ -40,7 +40,7 @@ def fail_over(profile: str, seed: int) -> int:
     world.until(lambda: bool(answers))
     [(at, answer)] = answers
     assert isinstance(answer, CommandOutcome)
-    assert not answer.refused
+    assert not answer.rejection
     return at - began
 
 
@@ -61,9 +61,9 @@ def test_a_split_vote_is_retried_sooner_than_the_election_timeout() -> None:
     world.delay_ms = 1
     one, other = (node.service.raft for node in world.nodes.values() if node.up)
     world.run(10)
-    one.deadline = other.deadline = world.now + 2 * world.raft.election_ms
+    one.election_deadline = other.election_deadline = world.now + 2 * world.raft.election_ms
     world.until(lambda: one.role.value == other.role.value == "candidate")
     term = one.term
-    assert max(one.deadline, other.deadline) < world.now + world.raft.election_ms
+    assert max(one.election_deadline, other.election_deadline) < world.now + world.raft.election_ms
     world.until(lambda: world.leader() is not None)
     assert max(one.term, other.term) > term

@@ -14,7 +14,7 @@ from somart.cluster.raft.replicated_state import CommandOutcome
 from somart.cluster.raft.service import ProposalTooLarge, ServiceConfig
 from somart.core.protocols.wire.raft_messages import Heartbeat, HeartbeatReply, SnapshotReply
 
-CONFIG = ServiceConfig(entry_bytes=10_000, light_bytes=1_000, command_bytes=50_000)
+CONFIG = ServiceConfig(entry_bytes=10_000, resend_step_bytes=1_000, command_bytes=50_000)
 
 
 def propose(world: World, name: str, size: int) -> list[Any]:
@@ -91,7 +91,7 @@ def test_heartbeats_wait_for_the_disk_only_for_a_new_term() -> None:
 
 
 def test_a_log_of_large_entries_is_compacted_by_size() -> None:
-    config = ServiceConfig(log_bytes=300_000, entry_bytes=100_000, flush_ms=10, cut_bytes=1)
+    config = ServiceConfig(log_bytes=300_000, entry_bytes=100_000, flush_ms=10, compaction_bytes=1)
     world = World(("a",), 1, config)
     world.until(lambda: world.leader() is not None)
     for _ in range(12):
@@ -102,7 +102,7 @@ def test_a_log_of_large_entries_is_compacted_by_size() -> None:
 
 
 def test_small_writes_compact_earlier_large_entries_one_at_a_time() -> None:
-    config = ServiceConfig(log_entries=20, retained_entries=2, cut_bytes=1_000, flush_ms=10)
+    config = ServiceConfig(log_entries=20, retained_entries=2, compaction_bytes=1_000, flush_ms=10)
     world = World(("a",), 1, config)
     world.until(lambda: world.leader() is not None)
     log, sizes = world.nodes["a"].service.raft.log, []

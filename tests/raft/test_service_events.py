@@ -11,7 +11,7 @@ from somart.cluster.raft.proposal import Emitted, Proposal, TransactionId
 from somart.cluster.raft.replicated_state import CommandOutcome
 from somart.cluster.raft.service import ConsensusFailure, ServiceConfig
 
-WHOLE_LOG = ServiceConfig(log_entries=100_000, give_up_ms=400)
+WHOLE_LOG = ServiceConfig(log_entries=100_000, timeout_ms=400)
 """No snapshots: who gets one has missed events, as if it had been away. Clients are impatient, so
 that some transactions happen after they were given up."""
 

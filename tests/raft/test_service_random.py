@@ -71,7 +71,7 @@ def test_sums_are_exact_and_definite_failures_have_no_effect(seed: int) -> None:
     assert sum(int(tables[0][a][0]) for a in ACCOUNTS if a in tables[0]) == len(marks)
     for number, answer in answers.items():
         if isinstance(answer, CommandOutcome):
-            assert (number in marks) == (not answer.refused)
+            assert (number in marks) == (not answer.rejection)
         elif answer.definite:
             assert number not in marks
     assert len(marks) > 10
@@ -84,7 +84,7 @@ def test_a_restarted_group_keeps_its_state() -> None:
     for number in range(120):
         add(world, "abc"[number % 3], number, answers)
         world.run(40)
-    applied = [a for a in answers.values() if isinstance(a, CommandOutcome) and not a.refused]
+    applied = [a for a in answers.values() if isinstance(a, CommandOutcome) and not a.rejection]
     assert len(applied) > 60
     for name in world.nodes:
         world.crash(name)
@@ -119,7 +119,7 @@ def test_reads_see_all_acknowledged_writes() -> None:
     for number in range(60):
         add(world, "abc"[number % 3], number, answers)
         world.run(world.rng.randint(1, 60))
-        good = sum(isinstance(a, CommandOutcome) and not a.refused for a in answers.values())
+        good = sum(isinstance(a, CommandOutcome) and not a.rejection for a in answers.values())
         node = world.nodes["abc"[(number + 1) % 3]]
 
         def ready(failure: ConsensusFailure | None, node: object = node, good: int = good) -> None:

@@ -83,13 +83,13 @@ def test_a_snapshot_transfer_is_not_restarted_by_concurrent_writes() -> None:
             raft.step(AppendReply(raft.term, "b", True, raft.log.last, 0, 0, 0), raft.now)
             raft.step(SnapshotReply(raft.term, node, 0, 0, 0), raft.now)
         raft.take()
-        assert loading.awaited(10, raft.now) == began
+        assert loading.compaction_limit(10, raft.now) == began
         index, offset, done = chunk.index, offset + len(chunk.data), chunk.done
     assert raft.applied > began + 10
     raft.step(AppendReply(raft.term, "c", True, began, 0, 0, 0), raft.now)
-    assert loading.awaited(10, raft.now) == began, "it has yet to catch up"
+    assert loading.compaction_limit(10, raft.now) == began, "it has yet to catch up"
     raft.step(AppendReply(raft.term, "c", True, raft.applied, 0, 0, 0), raft.now)
-    assert loading.awaited(10, raft.now) == raft.applied
+    assert loading.compaction_limit(10, raft.now) == raft.applied
 
 
 def test_a_duplicate_chunk_request_triggers_no_further_requests() -> None:
@@ -101,7 +101,7 @@ def test_a_duplicate_chunk_request_triggers_no_further_requests() -> None:
     progress = service.raft.progress["c"]
     progress.send_snapshot(0)
     for _ in range(3):
-        progress.waiting = False
+        progress.awaits_reply = False
         service.raft._send_entries("c")
     sent = [chunk for now in range(100) for chunk in pieces_at(service, now)]
     assert len({chunk.offset for chunk in sent}) == len(sent) == MAX_INFLIGHT_CHUNKS

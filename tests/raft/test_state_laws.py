@@ -45,4 +45,4 @@ def _replica() -> ReplicatedState:
 def _write(replica: ReplicatedState, number: int, key: Key, row: Row | None) -> None:
     given = TransactionId("n", 1, number)
     outcome = replica.apply(Proposal(given, 1, 0, (), (), (), (("C.words#log", key, row),)))
-    assert not outcome.refused
+    assert not outcome.rejection

@@ -17,7 +17,7 @@ from soak_cases import ci_keeps
 
 HERE = Path(__file__).resolve().parent
 SOMA = Path(sys.executable).with_name("soma")
-RELEASES = ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
+RELEASES = ("0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0")
 VERSIONS = {"preview": HERE} | {name: HERE / f"v{name}" for name in RELEASES}
 CASE_SECONDS = 300
 
@@ -46,9 +46,11 @@ def with_requirements(case):
 
 def succeeds(folder: Path, *command: str | Path) -> None:
     """Ends the script, and by its trap the servers that it has started, when it takes too long."""
+    # For `make`, PYTHON names the interpreter from which the venv is made, which has no packages.
+    variables = {"SOMA": str(SOMA), "PYTHON": sys.executable, "TMPDIR": str(folder)}
     script = subprocess.Popen(
         command,
-        env={**os.environ, "SOMA": str(SOMA), "TMPDIR": str(folder)},
+        env={**os.environ, **variables},
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
@@ -70,6 +72,13 @@ def test_released_data_opens_completely(version: str, stage: str, tmp_path: Path
 
 
 @pytest.mark.slow
+def test_the_first_release_draws_ids_again_after_a_rollback(tmp_path: Path) -> None:
+    """The first stage upgrades all three nodes, and the second rolls two of them back."""
+    script = Path(__file__).parent / "data" / "open-released.sh"
+    succeeds(tmp_path, script, "three-stopped", "three-mixed")
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(("version", "program"), ci_keeps(PROGRAMS, *PROGRAMS_IN_CI))
 def test_released_programs_print_the_recorded_output(
     version: str, program: str, tmp_path: Path
@@ -78,4 +87,4 @@ def test_released_programs_print_the_recorded_output(
 
 
 def test_all_recordings_are_collected() -> None:
-    assert (len(STAGES), len(PROGRAMS)) == (11 + 10 + 6 + 6 + 4, 30 + 16 + 10 + 8 + 4)
+    assert (len(STAGES), len(PROGRAMS)) == (11 + 10 + 6 + 6 + 4 + 4, 30 + 16 + 10 + 8 + 4 + 3)

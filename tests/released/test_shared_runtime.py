@@ -4,8 +4,12 @@ import json
 import subprocess
 import sys
 from pathlib import Path
+from typing import ClassVar
 
 import pytest
+
+import somart
+from somart.client import BaseAsyncClient, BaseClient
 
 RECORDED = Path(__file__).parent / "v0.2.0" / "shared-runtime"
 CALLS = """
@@ -33,16 +37,44 @@ with TestApp(PROGRAM, None) as app:
 """
 
 
+def unpack(version, folder):
+    package = Path(__file__).parent / f"v{version}" / "shared-runtime" / "package.tar.xz"
+    subprocess.run(["tar", "xf", package], cwd=folder, check=True)
+
+
 @pytest.mark.slow
-def test_its_queries_give_the_recorded_results(tmp_path):
-    subprocess.run(["tar", "xf", RECORDED / "package.tar.xz"], cwd=tmp_path, check=True)
+@pytest.mark.parametrize("version", ["0.2.0", "0.5.0"])
+def test_its_queries_give_the_recorded_results(version, tmp_path):
+    unpack(version, tmp_path)
     found = subprocess.check_output([sys.executable, "-c", CALLS], cwd=tmp_path)
     assert json.loads(found) == json.loads((RECORDED / "results.json").read_text())
 
 
 @pytest.mark.slow
-def test_its_workflows_wait_and_compensate(tmp_path):
-    package = Path(__file__).parent / "v0.4.0" / "shared-runtime" / "package.tar.xz"
-    subprocess.run(["tar", "xf", package], cwd=tmp_path, check=True)
+@pytest.mark.parametrize("version", ["0.4.0", "0.5.0"])
+def test_its_workflows_wait_and_compensate(version, tmp_path):
+    unpack(version, tmp_path)
     stages = subprocess.check_output([sys.executable, "-c", TRIP], cwd=tmp_path, text=True)
     assert stages.split() == ["waiting", "failed"]
+
+
+def test_the_names_that_generated_code_of_0_5_uses_keep_their_meaning():
+    class Door(somart.Cell):
+        soma_name = "Door"
+        soma_handler_facts: ClassVar = {"open": {"answers": ("404",)}}
+        door = somart.MachineDecl("door", "shut", (somart.Arrow("shut", "open"),))
+
+        @somart.handler("open")
+        def open(self):
+            raise somart.ops.refused(404, "no door")
+
+        @somart.after(5, state="open", digest="d", moves=True)
+        def _after_1(self, _id):
+            pass
+
+    assert somart.api.Arrow is somart.TransitionSpec
+    assert Door.soma_handlers["open"].responses == ("404",)
+    assert [timer.moves for timer in Door.soma_timers] == [True]
+    assert somart.ops.refused(404, "no door").status == 404
+    assert BaseClient._ask is BaseClient._request
+    assert BaseAsyncClient._ask_async is BaseAsyncClient._request_async

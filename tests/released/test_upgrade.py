@@ -158,7 +158,7 @@ def test_a_released_program_keeps_its_recorded_output(version, program, upgrades
         shutil.copy(source.with_suffix(".py"), project / "beside.py")
     toml = source.with_suffix(".toml")
     settings = toml.read_text("utf-8") if toml.exists() else ""
-    head = '[package]\nname = "app"\n' + 'edition = "2027"\n' * (version == "0.2.0")
+    head = '[package]\nname = "app"\n' + ('edition = "2027"\n' if version == "0.2.0" else "")
     (project / "soma.toml").write_text(settings if "[package]" in settings else head + settings)
     if name in REWORDED:
         recording = source.with_suffix(".out").read_text("utf-8")

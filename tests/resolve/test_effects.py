@@ -38,7 +38,7 @@ cell type Note { text: String }"""
 STATE = "transition forget"
 STATE_READS = "get_status valid_transitions"
 IRREVOCABLE = "http_post http_request ws_send subscribe write_file write_csv"
-WRITES = f"{STATE} next_id publish progress {IRREVOCABLE}"
+WRITES = f"{STATE} next_id publish progress hand_over {IRREVOCABLE}"
 CHANGES = f"{WRITES} sign_in sign_out http_get link ws_connect"
 VARYING = "now now_ms utc_now today random uuid job_status"
 EXTERNAL = f"""{CHANGES} env call_key issue_token hash_password sleep delegate read_file read_csv
@@ -48,8 +48,8 @@ PASSWORDS = {"hash_password", "check_password"}
 EXPECTED = {
     "deterministic": f"{EXTERNAL} {VARYING}",
     "GET route": WRITES,
-    "outside": f"{STATE} next_id publish sign_in sign_out",
-    "single shard": f"{STATE} {STATE_READS} progress sse_progress sign_out",
+    "outside": f"{STATE} next_id publish sign_in sign_out hand_over",
+    "single shard": f"{STATE} {STATE_READS} progress sse_progress sign_out hand_over",
     "guard": STATE,
     "retry": IRREVOCABLE,
     "enforced rule": f"{EXTERNAL} {VARYING} {HARMLESS}",
@@ -58,7 +58,7 @@ EXPECTED = {
     "documentation": f"{WRITES} sign_in sign_out",
     "codegen": CHANGES,
     "verifier": "transition",
-    "prover": f"{STATE} next_id",
+    "prover": f"{STATE} next_id hand_over",
     "explorer": STATE,
 }
 CHECKS = {
@@ -182,4 +182,4 @@ def test_shard_routing_includes_the_reads_of_enforced_rules(rule, scope):
     }}""")
     assert [one.scope for one in routings(program)] == [scope]
     codes = [one.code for one in check(program, Manifest()) if one.code[1:] == "168"]
-    assert codes == ["W168"] * (scope != "one")
+    assert codes == (["W168"] if scope != "one" else [])

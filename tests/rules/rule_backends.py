@@ -59,9 +59,9 @@ class Backend:
         """Start a program, in which `SCALE(a, b)` names the slots to shard."""
         head, _, rest = source.partition("SCALE(")
         slots, _, tail = rest.partition(")")
-        shard = f"shard: {slots}, " * bool(slots)
+        shard = f"shard: {slots}, " if slots else ""
         scale = f"scale {{ replicas: 1, {shard}consistency: strong }}"
-        spec = compiled(head + scale * (self.name != "node") + tail, edition)
+        spec = compiled(head + (scale if self.name != "node" else "") + tail, edition)
         hosts = {"node": on_disk(self._folder), "raft": self._raft}
         host = hosts.get(self.name) or on_postgres(self.urls, 1)
         async with host(spec) as apps, trio.open_nursery() as nursery:

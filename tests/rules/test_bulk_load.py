@@ -132,7 +132,7 @@ def test_a_write_after_the_checks_prevents_the_publication(backend, write, monke
         await shop("found", 0)
         await shop("found", 1)
         _, lines = await load(shop, [*map(user, range(600))])
-        assert ["has written" in line for line in lines] == [True] * bool(write)
+        assert ["has written" in line for line in lines] == ([True] if write else [])
         assert (await shop("sizes"))[2] == (0 if write else 600)
 
     run(backend, test)

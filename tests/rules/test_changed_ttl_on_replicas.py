@@ -178,7 +178,7 @@ def test_rows_outlive_a_removed_ttl_if_any_replica_was_in_time(is_in_time):
             await stage.deploy("", stage.machines[0])
         await stage.wait(10_000)
         await stage.deploy("")
-        await stage.converge(0, [0, 1, 2, 3, 4] * is_in_time, 5 * is_in_time)
+        await stage.converge(0, [0, 1, 2, 3, 4] if is_in_time else [], 5 if is_in_time else 0)
         await stage.wait(20_000)
         for replica in (machine.process.replica for machine in stage.machines):
             replica.expire()
@@ -190,7 +190,7 @@ def test_rows_outlive_a_removed_ttl_if_any_replica_was_in_time(is_in_time):
 def test_a_standalone_run_changes_the_expiry_of_a_members_versions(tmp_path):
     def member(properties):
         spec = shop(properties, "eventual")
-        return App(spec, ClusterEngine(spec, "a", tmp_path, shell=Bystander()))
+        return App(spec, ClusterEngine(spec, "a", tmp_path, host=Bystander()))
 
     with member(CONFIRMED) as app:
         assert SchemaCheck(app, print).adopt()
@@ -200,5 +200,5 @@ def test_a_standalone_run_changes_the_expiry_of_a_members_versions(tmp_path):
         check_schema_blocking(app, print)
     with member("ttl(2h)") as app:
         table, versions = app.engine.shared.replicated("Shop.carts")
-        assert versions.held("0").expires == table.entry("0").written + 2 * HOUR
+        assert versions.info("0").expires == table.entry("0").written + 2 * HOUR
         assert versions.get("0") > before

@@ -173,7 +173,9 @@ def test_expired_rows_are_deleted_in_the_background(
         trio.run(run, app, clock=trio.testing.MockClock(autojump_threshold=0))
         assert len(writes) <= 4
     with closing(sqlite3.connect(tmp_path / "soma.db")) as data:
-        assert data.execute("SELECT count(*) FROM Shop_orders").fetchone() == (20 * bool(trouble),)
+        assert data.execute("SELECT count(*) FROM Shop_orders").fetchone() == (
+            20 if trouble else 0,
+        )
 
 
 @pytest.mark.parametrize("clock_is", ["steady", "set back"])
@@ -188,7 +190,8 @@ def test_replacing_an_expired_row_indexes_the_new_one(tmp_path: Path, clock_is: 
         app.engine.sweep()
         rebuild(app)
         audit(app)
-        clock.now -= 600 * (clock_is == "set back")
+        if clock_is == "set back":
+            clock.now -= 600
         app.call("Shop", "put", (ROW["id"], ROW))
         assert ROW in app.call("Shop", "of", ("c5",))
 

@@ -117,7 +117,7 @@ def test_a_backup_streams_its_rows(
     shop: Shop, read: list[Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 10)
-    monkeypatch.setattr("somart.standalone.backup.CHUNK_BYTES", 1)
+    monkeypatch.setattr("somart.core.backends.backup_file.CHUNK_BYTES", 1)
     lines = 0
     for lines, _ in enumerate(BackupSnapshot(shop.spec, shop.engine).chunks()):
         assert len(read) < lines + 2 * FEW

@@ -176,9 +176,10 @@ def test_a_table_behaves_the_same_on_disk_as_in_memory(life: list[Any], cache: i
         assert list(small.live(what, operations)) == list(large.live(what, operations))
     everything = [(kind, name, ()) for kind in KINDS for name in ("len", "keys", "values", "list")]
     assert small.commit("commit", everything) == large.commit("commit", everything)
-    for kind in KINDS if cache == 1 else ():
-        table = small.slot(kind).table
-        assert not (table.resident and table.visible()) or kind == "cache"
+    if cache == 1:
+        for kind in KINDS:
+            table = small.slot(kind).table
+            assert not (table.resident and table.visible()) or kind == "cache"
     small.app.close()
     small.cache = limits.CACHE_BYTES
     small.start()

@@ -205,7 +205,15 @@ def test_an_edition_finds_the_rows_that_were_stored_without_a_type_check(data, m
 @pytest.mark.parametrize(("notes", "runs"), [("[enforced]", 0), ("[enforced, proved]", 1), ("", 1)])
 def test_a_dry_run_proves_only_if_a_guarantee_needs_it(data, migrate, monkeypatch, notes, runs):
     calls = []
-    monkeypatch.setattr("somac.prove.prove", lambda *args: calls.append(args) or {})
+    proofs_of = "somac.reports.rule_verification.proofs_of"
+    monkeypatch.setattr(proofs_of, lambda *args: calls.append(args) or {})
     rule = f'rule "age" {notes} (users.get(_id)?.age ?? 0) >= 0'
     code, output = migrate(data, {"on greet()": f"{rule}\n on greet()"})
     assert (code, len(calls)) == (0, runs), output
+
+
+@pytest.mark.slow
+def test_a_dry_run_accepts_data_for_a_rule_that_a_handler_could_violate(data, migrate):
+    rule = 'rule "age" (users.get(_id)?.age ?? 0) >= 0'
+    code, output = migrate(data, {"on greet()": f"{rule}\n on greet()"})
+    assert code == 0, output

@@ -36,7 +36,7 @@ def mutated(rng, old):
     for step in range(rng.choice([1, 1, 2])):
         record = rng.choice(["Inner", "Row", "Row"])
         fields, declared = new[record], rng.random() < 0.6
-        field, named = rng.choice(fields), ["Inner", "Kind"] * (record == "Row")
+        field, named = rng.choice(fields), ["Inner", "Kind"] if record == "Row" else []
         match rng.randrange(7):
             case 0:
                 field[0], field[2] = f"r{step}", (field[2] or field[0]) * declared
@@ -51,7 +51,7 @@ def mutated(rng, old):
             case 4 if len(fields) > 1:
                 fields.remove(field)
             case 5:
-                new["Kind"][0] = ["First", "One" * declared]
+                new["Kind"][0] = ["First", "One" if declared else ""]
             case 6:
                 new["slot"] = random_type(rng, ["Row", "Row", "Inner"])
     return new

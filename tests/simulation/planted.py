@@ -32,6 +32,7 @@ from somart.cluster.replication.context import ReplicationContext
 from somart.cluster.replication.core import ClusterCore
 from somart.cluster.replication.decommission_drain import DepartureDrain
 from somart.cluster.replication.remote_reads import ReadCoordinator
+from somart.cluster.replication.remote_scans import DIGESTS, SegmentScan, TableScan
 from somart.cluster.replication.ring_segment_fetch import SegmentFetcher
 from somart.cluster.replication.segment_handoff import SegmentHandoff
 from somart.cluster.replication.timer_owner import TimerOwnership
@@ -50,7 +51,7 @@ CUT_OFF = ("join", "depart", "partition", "crash", "oneway", "partial")
 def _no_anti_entropy(patch: Patch) -> None:
     """Nothing but batches brings data, so that what is wrong with them shows."""
     patch.setattr(ClusterCore, "_sync_round", lambda self: None)
-    patch.setattr(ClusterCore, "compare", lambda self, peer: None)
+    patch.setattr(ClusterCore, "start_sync", lambda self, peer: None)
 
 
 # --- streams -------------------------------------------------------------------------------------
@@ -331,13 +332,23 @@ def drops_before_others_have_it(patch: Patch) -> None:
 def reads_trust_anybody(patch: Patch) -> None:
     """Any node responds for any segment, which yields missing keys and short lists."""
     patch.setattr(ReadCoordinator, "serves", lambda self, table, segment: True)
-    patch.setattr(ReadCoordinator, "served_segments", lambda self, table: range(4096))
+    patch.setattr(ReadCoordinator, "served_segments", lambda *_: frozenset(range(4096)))
+
+
+@mutant("listings", **CAMPAIGNS["listings"].changes)
+def lists_copies_that_await_handoff(patch: Patch) -> None:
+    """A scan adds this node's copies of others' keys, but requests no tombstones for them."""
+
+    def request(self: TableScan, peer: str, segments: list[int], *, needed: bool) -> None:
+        self._begin(SegmentScan(self, peer, segments, "" if needed else DIGESTS))
+
+    patch.setattr(TableScan, "_request_from", request)
 
 
 @mutant("sharded", quick=False, nodes=3, calls=600, faults=("fulldisk", "slowdisk"))
 def tells_before_durable(patch: Patch) -> None:
     """A read gives what a full disk takes back (found by this simulator)."""
-    patch.setattr("somart.cluster.replication.context._TELLING", ())
+    patch.setattr("somart.cluster.replication.context._REVEALS_ENTRIES", ())
 
 
 @mutant("sharded")
@@ -415,7 +426,7 @@ def the_frontier_of_ids_goes_back(patch: Patch) -> None:
                 counter.frontier, counter.blocks, counter.reported_ceiling = 1, [], 1 << 40
 
     patch.setattr(IdAllocator, "restore", restore)
-    patch.setattr(IdAllocator, "doubt", lambda self: None)
+    patch.setattr(IdAllocator, "skip_possibly_used_ids", lambda self: None)
 
 
 @mutant("counters logs lifecycle")

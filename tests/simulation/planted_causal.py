@@ -21,7 +21,7 @@ def ignores_dependencies(patch: Patch) -> None:
 @mutant("causal")
 def tokens_are_empty(patch: Patch) -> None:
     """A client's token says nothing, so no node waits."""
-    patch.setattr(Causality, "wait", lambda self, vector, done, most_ms=0: done(True))
+    patch.setattr(Causality, "wait", lambda self, vector, done, timeout_ms=0: done(True))
 
 
 @mutant("causal", quick=False)
@@ -38,7 +38,7 @@ def claims_what_it_has_not(patch: Patch) -> None:
 def counts_as_seen_what_anybody_has_seen(patch: Patch) -> None:
     """Also of segments that those do not hold who have seen it (found by this simulator)."""
     patch.setattr(
-        CausalCoverage, "_covered_vector", lambda self, accounts, lost: self._everything(lost)
+        CausalCoverage, "_covered_vector", lambda self, accounts, lost: self._join_all(lost)
     )
 
 

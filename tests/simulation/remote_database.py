@@ -50,7 +50,7 @@ class Snapshot(NamedTuple):
         return None if entry is None or 0 < entry.expires <= self.now else entry
 
     def scan(self, table: str, wanted: KeyRange) -> list[Item]:
-        after, before, limit, last = wanted
+        after, before, limit, last, _ = wanted
         found = [
             (key, entry)
             for key in sorted(self.tables.get(table, {}))

@@ -264,6 +264,9 @@ class RemoteStore(StoreOf[RemoteTable, RemoteReader], AdmissionControl):
         if self._on_change in self.database.listeners:
             self.database.listeners.remove(self._on_change)
 
+    def is_disk_full(self) -> bool:
+        return False
+
     def id_after(self, table: RemoteTable, last: int) -> int:
         return max(last, getattr(table, "id_floor", 0)) + 1
 
@@ -290,8 +293,9 @@ class RemoteStore(StoreOf[RemoteTable, RemoteReader], AdmissionControl):
 
     async def admit(self, plan: RunPlan) -> None:
         """Let a rerun wait for the commits under way, one of which may write its row."""
-        for committed in list(self._in_flight.values()) if plan.runs else ():
-            await committed.wait()
+        if plan.runs:
+            for committed in list(self._in_flight.values()):
+                await committed.wait()
 
     def begin(self, plan: RunPlan) -> RemoteReader:
         return self.hints()

@@ -112,7 +112,8 @@ def _infer_committed(evidence: _Observations) -> None:
         seen: set[int] = set()
         for number in fresh:
             for key, given, _ in _reads(evidence.calls[number]):
-                for value in given if isinstance(given, tuple) else (given,):
+                values = given if isinstance(given, tuple) else (given,)
+                for value in values:
                     seen.add(evidence.writers.get((key, value), number))
         fresh = sorted(seen - evidence.happened)
 

@@ -74,6 +74,13 @@ def test_the_ring_campaign_passes(seeds: range) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("seeds", chunks(5, 5))
+def test_listings_agree_with_the_owners_during_faults(seeds: range) -> None:
+    figures = judge("listings", seeds)
+    assert figures["keys of checked reads"] > 100 * len(seeds)
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", chunks(10, 5))
 def test_each_scheduled_run_commits_once(seeds: range) -> None:
     """Ticks of a strong cell in partitions: the soak run has a thousand seeds."""

@@ -45,7 +45,7 @@ def reruns(stage, handler):
 
 
 def revision(stage, machine):
-    return stage.member(machine).engine.order.revision
+    return stage.member(machine).engine.sequencer.revision
 
 
 @pytest.mark.parametrize("through", [0, 1], ids=["leader", "follower"])
@@ -90,7 +90,7 @@ def test_the_turn_of_a_crashed_node_passes_on():
             stage, [(machine, "draw", "a") for machine in (leader, follower, other)] * 3, 300
         )
         await load(stage, [(other, "draw", "a")], 300)  # nobody else asks, so it keeps the turn
-        assert stage.member(other).engine.strong.admission.turns._holds
+        assert stage.member(other).engine.strong.admission.turns._holds_turn
         other.crash()
         calls = await load(stage, [(leader, "draw", "a"), (follower, "draw", "a")], 2_000)
         assert min(Counter(call.node for call in calls).values()) > 5
@@ -116,6 +116,8 @@ def test_unrelated_keys_never_conflict():
         for line in "xyz":
             for number in range(5):
                 await stage.ask(machines[0], "enqueue", line, number)
+        for machine in machines:  # the first call shows a node that the handler draws an id
+            await stage.ask(machine, "restock", "first")
         await stage.wait(500)
         for number in range(5):
             calls = [
@@ -125,7 +127,7 @@ def test_unrelated_keys_never_conflict():
                 stage.call(machine, "restock", f"{number}.{name}")
             await stage.wait(300)
             assert [call.result for call in calls] == [number] * 3
-        assert reruns(stage, "dequeue") == reruns(stage, "restock") == 0
+        assert (reruns(stage, "dequeue"), reruns(stage, "restock")) == (0, len(machines))
 
     directed(script)
 
@@ -145,7 +147,8 @@ def test_a_long_read_completes_under_steady_writes(report):
 def test_readers_of_expired_rows_write_nothing():
     async def script(stage, leader, follower, _):
         await stage.ask(leader, "login", 50)
-        stage.member(leader).engine.order.overdue = lambda table: []  # the sweep has not come yet
+        # The sweep has not come yet.
+        stage.member(leader).engine.sequencer.overdue = lambda table: []
         await stage.wait(11_000)
         before = revision(stage, leader)
         assert (await stage.ask(follower, "logged_in")).result == [None, 0]
@@ -157,7 +160,7 @@ def test_readers_of_expired_rows_write_nothing():
 def test_writing_an_expired_row_again_conflicts_with_a_count():
     async def script(stage, leader, one, other):
         await stage.ask(leader, "login", 2)
-        stage.member(leader).engine.order.overdue = lambda table: []
+        stage.member(leader).engine.sequencer.overdue = lambda table: []
         await stage.wait(11_000)
         calls = [stage.call(one, "renew", "s0"), stage.call(other, "renew", "s1")]
         await stage.wait(500)
@@ -195,9 +198,9 @@ def test_a_mixed_commit_that_times_out_is_completed_later():
 
 
 def test_a_mixed_commit_is_atomic_whenever_its_node_crashes(monkeypatch):
-    resolved, plain = [], LocalHalves._settle
+    resolved, plain = [], LocalHalves._resolve_intent
     monkeypatch.setattr(
-        LocalHalves, "_settle", lambda *args: resolved.append(args[1]) or plain(*args)
+        LocalHalves, "_resolve_intent", lambda *args: resolved.append(args[1]) or plain(*args)
     )
 
     async def script(stage, leader, follower, _):

@@ -59,7 +59,7 @@ def stored(call: Call) -> tuple[int, int]:
     )
     if told is None:
         return 0, ITEMS
-    return int(told[1]), int(told[1]) + SIZE * (told[2] == "may be")
+    return int(told[1]), int(told[1]) + (SIZE if told[2] == "may be" else 0)
 
 
 def test_under_strong_consistency_the_count_is_exact(tmp_path: Path) -> None:

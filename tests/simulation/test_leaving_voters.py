@@ -74,7 +74,7 @@ def test_a_voter_cannot_leave_without_a_remaining_majority() -> None:
         voting = stage.member(second).driver.voting
         voting.resign()
         await stage.wait(5_000)
-        assert voting.counts
+        assert voting.may_be_needed
         assert (await stage.ask(first, "write", "k", 2)).status == OK
         voting.resign(remains_voter=True)
         third.start()
@@ -89,7 +89,7 @@ def test_a_voter_that_cancels_leaving_is_promoted_again() -> None:
         first, second = stage.machines
         voting = stage.member(second).driver.voting
         voting.resign()
-        await stage.until(lambda: not voting.counts)
+        await stage.until(lambda: not voting.may_be_needed)
         assert (await stage.ask(second, "write", "k", 2)).status == OK, "it still serves"
         voting.resign(remains_voter=True)
         await goes_on(stage, [first, second])

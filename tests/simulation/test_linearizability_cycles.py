@@ -177,7 +177,8 @@ def history(seed: int, snapshot_age: int = 0, validate: bool = True, lists: bool
         steps: list[tuple[Any, ...]] = [("r", key, seen[key]) for key in keys]
         if not reading:
             after = dict(states[-1])
-            for key in keys if rng.random() < 0.7 else keys[:1]:
+            written_keys = keys if rng.random() < 0.7 else keys[:1]
+            for key in written_keys:
                 value = number * 10 + keys.index(key)
                 steps.append(a(key, value) if lists else w(key, value))
                 after[key] = (*after[key], value) if lists else value

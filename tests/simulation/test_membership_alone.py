@@ -49,10 +49,10 @@ class Member:
         self.membership.tick()
 
     def due(self) -> int | None:
-        return self.membership.agenda.first
+        return self.membership.timers.next_deadline
 
-    def leave(self, for_good: bool = False) -> None:
-        self.membership.leave(for_good)
+    def leave(self, permanently: bool = False) -> None:
+        self.membership.leave(permanently)
 
     def decommission_blocker(self) -> str:
         return ""

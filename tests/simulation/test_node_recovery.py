@@ -119,7 +119,7 @@ async def until_ready(stage, machine):
     gate = RedundancyGate(member.driver)
 
     def is_open():
-        if not (member.driver.missing_data() or member.core.beginning.waits_for()):
+        if not (member.driver.missing_data() or member.core.startup_gate.waits_for()):
             gate.step()
         return not gate.waits_for
 

@@ -21,6 +21,7 @@ SAMPLE = (
     "ignores_dependencies",
     "keeps_what_is_not_its_own",
     "last_arrival_wins",
+    "lists_copies_that_await_handoff",
     "missed_ticks_are_lost",
     "skips_gaps",
     "the_dead_stay_dead",

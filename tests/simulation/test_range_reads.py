@@ -66,7 +66,9 @@ def test_mixed_version_clusters_validate_whole_tables(runs):
     async def script(stage):
         for machine in stage.machines:
             service = stage.member(machine).engine.log.service
-            service.spanning.pop(next(name for name in service.spanning if name != service.node))
+            service.range_read_members.pop(
+                next(name for name in service.range_read_members if name != service.node)
+            )
         assert await of_twelve_customers(stage, runs) > 12
 
     directed(1, script)
@@ -116,7 +118,7 @@ def test_the_conflict_window_shrinks_after_large_transactions(monkeypatch):
 
     def windows(stage):
         states = [stage.member(machine).engine.log.service.state for machine in stage.machines]
-        return [([change.revision for change in s.changes], len(s.keys)) for s in states]
+        return [([change.revision for change in s.changes], len(s.key_revisions)) for s in states]
 
     async def script(stage):
         for number in range(6):

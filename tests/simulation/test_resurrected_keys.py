@@ -23,4 +23,4 @@ def test_a_deleted_key_that_returns(monkeypatch, expelled, is_reported):
     monkeypatch.setattr(cluster_invariants, "held_state", lambda *_: held)
     ledger = cluster_invariants.WriteLedger([stored, deleted])
     found = cluster_invariants.lost_writes([SimpleNamespace(id="n2")], ledger, expelled)
-    assert found == ["lost write: n2 lacks A.rows[k] as written by c2"] * is_reported
+    assert found == (["lost write: n2 lacks A.rows[k] as written by c2"] if is_reported else [])

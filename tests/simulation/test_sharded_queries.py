@@ -9,8 +9,8 @@ from scripted import Stage
 
 from somart.cluster.replication.remote_reads import ReadCoordinator
 from somart.core.base import limits
-from somart.core.std import query_conditions
-from somart.core.std.query_execution import Execution
+from somart.core.queries import conditions as query_conditions
+from somart.core.queries.execution import Execution
 from somart.core.storage import cursor
 from somart.sim import cluster_node
 from somart.sim.client_operations import ERROR, OK

@@ -66,8 +66,9 @@ class Forgetful(Toy):
 
     def _store(self, key: str, register: LwwRegister[str], peers: object) -> None:
         super()._store(key, register, ())
-        for peer in self.peers if peers else ():
-            self.outbox[peer][key] = register
+        if peers:
+            for peer in self.peers:
+                self.outbox[peer][key] = register
 
 
 class Hasty(Toy):

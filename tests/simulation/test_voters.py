@@ -53,6 +53,26 @@ def test_two_nodes_started_together_both_accept_writes() -> None:
     play(script, 2)
 
 
+def test_the_founder_may_fail_as_soon_as_the_status_says_so() -> None:
+    """While the third voter is being added, the first two are both still needed."""
+
+    def tolerates_one(stage: Stage, number: int) -> bool:
+        member = stage.member(stage.machines[number])
+        has_started = member is not None and member.engine.log.service is not None
+        return has_started and shown(stage, number) == "3 of 50, tolerates 1"
+
+    async def script(stage: Stage) -> None:
+        while not any(tolerates_one(stage, number) for number in (1, 2)):
+            assert stage.world.now < 60_000
+            await stage.wait(1)
+        stage.machines[0].crash()
+        await stage.until(lambda: stage.leader() is not None)
+        await stage.wait(STEP_MS)
+        assert (await stage.ask(stage.leader(), "write", "k", 1)).status == OK
+
+    play(script)
+
+
 @pytest.mark.parametrize("lives", [1, 3])
 def test_an_interrupted_bootstrap_resumes_after_a_restart(lives: int) -> None:
     """It waits for members of an earlier cluster first, and may be stopped meanwhile."""

@@ -115,7 +115,7 @@ class Toy:
     def due(self) -> int | None:
         return self.sent_at + RESEND_MS
 
-    def leave(self, for_good: bool = False) -> None:
+    def leave(self, permanently: bool = False) -> None:
         pass
 
     def decommission_blocker(self) -> str:

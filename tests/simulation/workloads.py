@@ -12,6 +12,7 @@ from typing import Any
 from bundled import PER_KEY, Asking, Bundled, Choice, Figures
 from msgspec import msgpack
 from paying_clients import CausalPayments, Payments, StrongPayments
+from settled_keys import SettledKeys
 from strong_clients import Bank, Strong
 from tick_clients import Pulse
 
@@ -128,7 +129,35 @@ class Logs(Bundled):
 
 
 class Sharded(Asking):
+    """Checks each read against the keys that its owners agree on, and all reads after healing."""
+
     name = "sharded"
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._settled: dict[int, SettledKeys] = {}
+        """Per running read, the keys that were settled when it began."""
+
+    def send(self, machine: Machine, operation: ClientOperation) -> None:
+        if operation.number >= 0 and operation.handler in ("fetch", "every_key"):
+            keys = operation.args or self._stored_keys()
+            self._settled[operation.number] = SettledKeys(self.processes(), "Sharded.items", keys)
+        super().send(machine, operation)
+
+    def ended(self, operation: ClientOperation) -> None:
+        super().ended(operation)
+        settled = self._settled.pop(operation.number, None)
+        if settled is None or operation.status != OK:
+            return
+        self.figures["keys of checked reads"] += len(settled)
+        existing = operation.result
+        if operation.handler == "fetch":
+            existing = () if operation.result is None else operation.args
+        for text in settled.contradictions(self.processes(), existing):
+            self.simulation.fail(f"wrong read: c{operation.number} {text}", operation.node)
+
+    def _stored_keys(self) -> list[Value]:
+        return sorted({o.args[0] for o in self.operations if o.handler == "store"})
 
     def choose(self, rng: Random, number: int) -> Choice:
         handler = self.pick(rng, {"store": 10, "drop": 3, "fetch": 4, "size": 1, "every_key": 1})
@@ -141,7 +170,7 @@ class Sharded(Asking):
         return "Sharded", handler, args.get(handler, (key,))
 
     def read_actions(self) -> Iterable[tuple[str, tuple[Value, ...]]]:
-        keys = sorted({o.args[0] for o in self.operations if o.handler == "store"})
+        keys = self._stored_keys()
         return [("size", ()), ("every_key", ()), *(("fetch", (key,)) for key in keys[-10:])]
 
     def verdict(self) -> Sequence[str]:
@@ -274,7 +303,7 @@ class Walls(Causal):
     def _check_session(
         self, process: SimulatedMember, operation: ClientOperation, written: frozenset[str]
     ) -> None:
-        serves = process.core.fetching.serves
+        serves = process.core.fetcher.serves
         here = (key for key in written if serves("Wall.posts", segment_of(key)))
         super()._check_session(process, operation, frozenset(here))
 
@@ -290,6 +319,19 @@ class Ring(Sharded):
         if handler in ("drop", "fetch"):
             args = (f"k{rng.randrange(number + 1) // PER_KEY}-{rng.randrange(2)}",)
         return cell, handler, args
+
+
+class Listings(Sharded):
+    """A variant in which a few keys are stored, deleted and listed many times in each outage."""
+
+    name = "listings"
+    cell = "sharded"
+
+    def choose(self, rng: Random, number: int) -> Choice:
+        handler = self.pick(rng, {"store": 1, "drop": 1, "every_key": 1})
+        key = f"k{rng.randrange(PER_KEY)}"
+        args: dict[str, tuple[Value, ...]] = {"store": (key, number), "drop": (key,)}
+        return "Sharded", handler, args.get(handler, ())
 
 
 class Deletions(Ring):
@@ -343,9 +385,10 @@ class Ticker(Bundled):
 
 
 MIXED = (Registers, Counters, Logs, Sharded, Causal, Lifecycle, Ticker, Strong, Walls)
+SHARDED = (Ring, Listings, Deletions)
 WORKLOADS: dict[str, Callable[[], Bundled]] = {
     kind.name: kind
-    for kind in (*MIXED, Ring, Deletions, Bank, Pulse, Payments, CausalPayments, StrongPayments)
+    for kind in (*MIXED, *SHARDED, Bank, Pulse, Payments, CausalPayments, StrongPayments)
 }
 
 
@@ -378,6 +421,7 @@ CAMPAIGNS = {
         ("ring", "walls", "causal", "ring", "walls", "counters", "logs"),
         {"minutes": 8, "calls": 200, "faults": MOVES + MOVES + ALL, "config": FORGETFUL},
     ),
+    "listings": Campaign(("listings",), {"minutes": 5, "calls": 200, "faults": MOVES + ALL}),
     "strong": Campaign(
         ("bank", "bank", "bank", "strong"),
         {"minutes": 8, "calls": 240, "faults": (*MOVES, "wipe", *ALL), "config": FORGETFUL},

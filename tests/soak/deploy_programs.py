@@ -29,8 +29,10 @@ class Shop(NamedTuple):
         migrations = "\n".join(_migration(*step) for step in enumerate(self.migrations))
         properties = ", unique(ref)" * (self.unique % 2)
         properties += ", references(customer -> customers)" * (self.foreign_key % 2)
-        rule = f'rule "timed" [enforced] for o in orders {{ o.at > -{self.rule} }}' * bool(
-            self.rule
+        rule = (
+            f'rule "timed" [enforced] for o in orders {{ o.at > -{self.rule} }}'
+            if self.rule
+            else ""
         )
         sort = SORTS[self.query % len(SORTS)]
         notes = "".join(f', note{number}: "x"' for number in range(self.field))

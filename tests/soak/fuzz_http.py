@@ -18,10 +18,11 @@ import trio.testing
 from trio.testing import MockClock, memory_stream_pair
 
 from somart import App, Cell, ProgramSpec, StandaloneEngine, Value, handler
-from somart.core.http.access_log import ServerLog
-from somart.core.http.application import Site, SiteOptions
+from somart.core.http.application import SiteOptions
 from somart.core.http.limits import ServeLimits
 from somart.core.http.server import HttpServer
+from somart.core.operations.access_log import ServerLog
+from somart.core.operations.site import Site
 
 
 class Target(Cell):

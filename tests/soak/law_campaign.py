@@ -30,7 +30,8 @@ def trials_of(options: argparse.Namespace, seed: int) -> Iterator[LawTrial]:
     """Yield the trial of a seed once for each set of laws. They share its plain run."""
     trial = LawTrial(seed, options.laws)
     admitted = trial.admitted_laws()
-    for laws in [[name] for name in admitted] if options.each else [trial.laws]:
+    groups = [[name] for name in admitted] if options.each else [trial.laws]
+    for laws in groups:
         if set(laws) <= set(admitted):
             trial.laws = laws
             yield trial

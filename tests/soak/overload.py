@@ -47,7 +47,9 @@ async def send(port, target):
     head = await reader.readuntil(b"\r\n\r\n")
     writer.close()
     status = int(head[9:12])
-    return status * (status != 503 or b"Retry-After" in head), monotonic() - began
+    if status == 503 and b"Retry-After" not in head:
+        status = 0
+    return status, monotonic() - began
 
 
 async def offer(port, target, rate, seconds):

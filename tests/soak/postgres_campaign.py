@@ -59,10 +59,13 @@ def main() -> int:
             print(f"{seconds:.0f} s: {dict(calls)}, faults {dict(injected)}", file=out, flush=True)
         print(f"forwarded since the last restarts: {dict(forwarded(deployed.nodes))}", file=out)
         wrong = wrong or mismatches_after_restore(package, folder, deployed.all_urls)
-        for name, bug in () if wrong or sharded else PLANTED_BUGS.items():
-            found = bug.find(deployed)
-            print(f"planted, {name}: {found[0][:100] if found else None!r}", file=out, flush=True)
-            wrong += [] if found else [f"the planted bug was not found: {name}"]
+        if not (wrong or sharded):
+            for name, bug in PLANTED_BUGS.items():
+                found = bug.find(deployed)
+                print(
+                    f"planted, {name}: {found[0][:100] if found else None!r}", file=out, flush=True
+                )
+                wrong += [] if found else [f"the planted bug was not found: {name}"]
     print("\n".join(wrong) or "no anomaly")
     if not wrong:
         shutil.rmtree(folder)

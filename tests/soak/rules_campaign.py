@@ -157,18 +157,22 @@ def disagreement(seed: int) -> str | None:
     assert program is not None, text
     place = ProgramExplorer(program, Manifest())
     every, fewer = (
-        place.walk(SearchBudget(60, depth=DEPTH, thorough=True), edges=False, alike=alike)
-        for alike in (False, True)
+        place.search_exhaustively(
+            SearchBudget(60, depth=DEPTH, is_deep=True), edges=False, use_symmetry=symmetry
+        )
+        for symmetry in (False, True)
     )
     values = ValueGenerator(hints_of(program), edges=False)
     place.world.load_state(frozenset())
     actions = ActionGenerator(place.world, program, values).all(frozenset())
-    calls = [(action.happening.handler, action.happening.args) for action in actions]
+    calls = [(action.event.handler, action.event.args) for action in actions]
     spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
     runs = Runs(spec, calls, values.ids).all()
     if runs is None:
         return None
-    steps = [len(found.broken[0].steps) if found.broken else None for found in (every, fewer)]
+    steps = [
+        len(found.violations[0].steps) if found.violations else None for found in (every, fewer)
+    ]
     said = (steps[0], every.states)
     if said != runs or steps[1] != runs[0]:
         return f"seed {seed}: explored {said} and {steps[1]}, run {runs}\n{text}"

@@ -1,6 +1,7 @@
 """Runs thousands of cluster simulations, and every injected bug (`make soak`).
 
-    simulate_campaign.py [mixed|ring|strong|ticks|payments] SEEDS [FIRST]   from seed FIRST (0) on
+    simulate_campaign.py [CAMPAIGN] SEEDS [FIRST]    from seed FIRST (0) on; CAMPAIGN is mixed,
+                                                     ring, listings, strong, ticks or payments
     simulate_campaign.py mutants [SEEDS]             each injected bug, until it is found
     simulate_campaign.py fifty [SEEDS]               the paper's scenario with fifty nodes
     simulate_campaign.py replay PROGRAM --seed S …   reproduce one failed run

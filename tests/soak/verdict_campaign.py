@@ -2,8 +2,9 @@
 
 No run of a generated program may contradict what is proved or bounded, and every violation must
 replay. The runs have failing jobs, an advancing clock, imports, migrations and two processes.
-Of five programs, two have several users, policies with bypasses, and workflows. One waits for
-requests that carry an id in their path, headers or cookies.
+Of six programs, two have several users, policies with bypasses, and workflows. One waits for
+requests that carry an id in their path, headers or cookies, and one has private rows behind a job,
+a wait or imported data.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from pathlib import Path
 
 sys.path.extend(str(Path(__file__).parents[1] / name) for name in ("verify", "simulation"))
 
+from verdict_hidden_programs import generate_with_hidden_rows
 from verdict_requests import RequestTrial
 from verdict_trial import Trial
 from verdict_user_programs import generate_with_users
@@ -27,7 +29,9 @@ TRIALS = (Trial, partial(Trial, generator=generate_with_users))
 
 def trial_of(seed: int) -> Trial:
     """Run a trial. Each generator gets consecutive seeds."""
-    group, position = divmod(seed, 5)
+    group, position = divmod(seed, 6)
+    if position == 5:
+        return Trial(group, generate_with_hidden_rows)
     if position == 4:
         return RequestTrial(group)
     return TRIALS[position % 2](2 * group + position // 2)

@@ -42,6 +42,8 @@ ARGUMENTS = {
         "contains index_of push": NUMBERS + ", 17",
         "list": f"reverse({NUMBERS}), 9",
         "lowercase uppercase trim escape_html str_len normalize word_count": '" A<b "',
+        "collation_key": '" A<b "',
+        "text_search": ROWS + ', "6", "b"',
         "sha256 sha512 sha1 md5 base64_encode bytes url_encode url_decode": '"a b"',
         "markup html redirect sse": '"/a"',
         "substring": '"abc", 1, 2',
@@ -164,7 +166,11 @@ def test_an_index_can_call_exactly_the_builtins_that_may_run_in_one():
     assert rows == row_expression.BUILTINS - {"round_places", "add_time", "time_between"}
 
 
-@pytest.mark.parametrize("row", ["f 1..1 Int", "f 1..1 Int - late", "f 1..1 Int --C late"])
+@pytest.mark.parametrize(
+    "row",
+    ["-", "- late", "--C late"],
+    ids=["f 1..1 Int", "f 1..1 Int - late", "f 1..1 Int --C late"],
+)
 def test_a_row_without_a_column_is_rejected(row):
     with pytest.raises(ValueError, match=r"values to unpack|where it may run"):
-        parse_row(row, "core")
+        parse_row(f"f(a: Int) -> Int\n    {row}", "core")

@@ -393,7 +393,10 @@ QUERIES: list[Case] = [
     (
         "agg",
         (PEOPLE, "age", "pay:sum", "name:max", "pay:count", "pay:x", "oops"),
-        err('agg: "pay:x" is not "column:function" with one of sum, avg, min, max, count'),
+        err(
+            'agg: "pay:x" is not "column:function" with one of sum, avg, min, max, count,'
+            " distinct, median"
+        ),
     ),
     (
         "agg",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import math
 from contextlib import asynccontextmanager, contextmanager, suppress
 from functools import partial
@@ -98,6 +99,24 @@ def test_a_request_inherits_the_deadline_of_its_attempt(call, monkeypatch):
                 assert "error" in await call(slow.url)
 
     trio.run(main)
+
+
+def test_a_request_that_is_cancelled_while_it_is_sent_leaves_no_warning(recwarn):
+    async def main():
+        async def stop_reading(stream):
+            await stream.receive_some()
+            await trio.testing.wait_all_tasks_blocked()
+            attempt.scope.cancel()
+            await trio.sleep_forever()
+
+        async with serving(stop_reading) as url:
+            with attempt_of() as attempt:
+                await std.http_request("POST", url, {"body": "x" * 30_000_000})
+        gc.collect()
+        return attempt.scope.cancelled_caught
+
+    assert trio.run(main)
+    assert not recwarn.list
 
 
 def test_an_explicit_timeout_applies_in_a_job():

@@ -10,7 +10,7 @@ import pytest
 from somart import SomaError, ops, std
 from somart.core.http.response_builder import error_reply
 from somart.core.model.row_fields import FieldSort, sort_rows
-from somart.core.std.aggregates import Aggregate
+from somart.core.queries.aggregates import Aggregate
 from somart.core.storage.index_keys import is_numeral
 from somart.core.values import Lambda
 from somart.core.values.json_codec import (

@@ -104,8 +104,9 @@ def test_each_operation_that_depends_on_a_type_is_reported(body, effect):
     ],
 )
 def test_a_generic_body_is_judged_by_the_types_of_its_calls(helpers, body):
-    [warning] = reported(body, helpers)
-    assert "the generic '_by' does not know that T is Line" in warning.message
+    warnings = reported(body, helpers)
+    assert len(warnings) == (2 if "key: String" in helpers else 1)  # a computed key is unchecked
+    assert all("the generic '_by' does not know that T is Line" in w.message for w in warnings)
 
 
 @pytest.mark.parametrize(

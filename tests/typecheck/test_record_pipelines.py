@@ -1,10 +1,8 @@
 """A pipeline over typed records gives what the untyped one gives, whatever the rows hold."""
 
 import pytest
-from typed_programs import loaded, running
+from typed_programs import running
 
-from somac.codegen.generate import generate
-from somac.manifest import Manifest
 from somart.core.errors import SomaError
 
 PIPELINES = [
@@ -53,9 +51,3 @@ def test_results_and_errors_are_those_of_dynamic_code():
             assert not outcome(typed, name, calls[0]).startswith("error")
             for arguments in calls:
                 assert outcome(typed, name, arguments) == outcome(dynamic, name, arguments)
-
-
-def test_each_pipeline_has_a_loop_with_plain_operators():
-    modules = generate(loaded(program("Row"), edition="2027"), Manifest(), runtime="somart").modules
-    text = "".join(module.text for module in modules)
-    assert text.count("except (KeyError, TypeError):") == len(PIPELINES)

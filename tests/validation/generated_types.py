@@ -54,9 +54,8 @@ class TypeGenerator:
 
     def type(self, depth=3):
         makers = [self.scalar, self.scalar, self.enum]
-        makers += [self.optional, self.list, self.map, self.record, self.sum, self.page] * (
-            depth > 0
-        )
+        if depth > 0:
+            makers += [self.optional, self.list, self.map, self.record, self.sum, self.page]
         return self.rng.choice(makers)(depth - 1)
 
     def _declare(self, body):

@@ -196,7 +196,7 @@ def client_class(text):
 
 def test_the_generated_client_follows(api):
     class Direct(client_class(PROGRAM)):
-        def _ask(self, name, given, returns, sources=client._NO_SOURCES):
+        def _request(self, name, given, returns, sources=client._NO_SOURCES):
             method, target, body, headers = client._request(name, given, sources)
             return api.ask(method, target, body or b"", self._headers | headers).json
 

@@ -34,7 +34,7 @@ class Service(Served):
         body = b""
         for name, content in parts:
             is_file = isinstance(content, bytes)
-            more = '; filename="a.png"\r\nContent-Type: image/png' * is_file
+            more = '; filename="a.png"\r\nContent-Type: image/png' if is_file else ""
             head = f'--b\r\nContent-Disposition: form-data; name="{name}"{more}\r\n\r\n'
             body += head.encode() + (content if is_file else content.encode()) + b"\r\n"
         headers = {"Content-Type": "multipart/form-data; boundary=b"}

@@ -70,9 +70,8 @@ def soma(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
 
     def run(source, *arguments, edition=True):
-        (tmp_path / "soma.toml").write_text(
-            '[package]\nname = "a"\n' + 'edition = "2027"' * edition
-        )
+        edition_line = 'edition = "2027"' if edition else ""
+        (tmp_path / "soma.toml").write_text(f'[package]\nname = "a"\n{edition_line}')
         (tmp_path / "app.cell").write_text(source)
         invoke(["run", "app.cell", *arguments])
         return "".join(capsys.readouterr()).strip()

@@ -181,9 +181,10 @@ def manifests(
     yield demands(states, initial), [], []
     yield demands(states, initial, final=list(terminal)), list(terminal), []
     plain = [(a, b) for a, b in arrows if a not in ("*", b)]
-    for source, target in plain[turn % len(plain) :][:1] if plain else ():
-        fair = [f"{source} -> {target}"]
-        yield demands(states, initial, fair=fair), [], [(source, target)]
+    if plain:
+        for source, target in plain[turn % len(plain) :][:1]:
+            fair = [f"{source} -> {target}"]
+            yield demands(states, initial, fair=fair), [], [(source, target)]
 
 
 @pytest.mark.slow

@@ -136,8 +136,14 @@ def test_symmetry_permutes_ids_inside_keys_consistently(key: str, states: int) -
     program = load_text(APPROVALS.replace("KEY", key), edition=LATEST).program
     assert program is not None
     place = ProgramExplorer(program, Manifest())
-    budget = SearchBudget(600, depth=1, thorough=True)
-    assert [place.walk(budget, alike=alike).states for alike in (False, True)] == [5, states]
+    budget = SearchBudget(600, depth=1, is_deep=True)
+    assert [
+        place.search_exhaustively(budget, use_symmetry=symmetry).states
+        for symmetry in (False, True)
+    ] == [
+        5,
+        states,
+    ]
 
 
 @pytest.mark.slow

@@ -10,7 +10,7 @@ import pytest
 from somac.explore import PriorResults, SearchBudget, explore
 from somac.explore.explorer import ProgramExplorer
 from somac.explore.replay import broken_after
-from somac.explore.search_schedule import ALONE
+from somac.explore.search_schedule import ONE_NODE
 from somac.frontend.nodes import DataRule
 from somac.frontend.program import sections
 from somac.load import load
@@ -98,9 +98,9 @@ def test_every_writing_handler_commits(tmp_path, name):
     explorer = ProgramExplorer(*written(tmp_path, name)[1:])
     with closing(explorer):
         seen = explorer.search(SearchBudget())
-        with explorer.model(ALONE, ()) as model:
+        with explorer.model(ONE_NODE, ()) as model:
             writers = {one.name for one in model.actions.entry_points}
     print(f"\n{name}:", *sorted(handler for _, handler in explorer.world.committed))
     assert writers == explorer.world.committed
-    assert not seen.broken
-    assert [one.location.line for one in seen.missed] == []
+    assert not seen.violations
+    assert [one.location.line for one in seen.uncovered_blocks] == []

@@ -175,9 +175,9 @@ def test_the_runtime_uses_the_same_merge_rule(monkeypatch: pytest.MonkeyPatch) -
 
     def outcome() -> str:
         tables: Any = SimpleNamespace(has=lambda *_: True, write=lambda *_: None)
-        replicated = state.ReplicatedState(tables, revision=2, keys={("t", "k"): 2})
+        replicated = state.ReplicatedState(tables, revision=2, key_revisions={("t", "k"): 2})
         read = proposal.Proposal(proposal.TransactionId("n", 1, 1), 1, 1, (("t", "k"),), (), (), ())
-        return replicated.apply(read).refused
+        return replicated.apply(read).rejection
 
     assert outcome() == "conflict: t[k]"
     monkeypatch.setattr(state, "find_conflicting_key", lambda read, changed, at: None)

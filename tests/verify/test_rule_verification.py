@@ -1,4 +1,4 @@
-"""The order of search and proof, the cache of verdicts, and checked hints."""
+"""The order of search and proof, the cache of the solver's replies, and suggested rules."""
 
 import json
 import sys
@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from somac.explore import SearchBudget, explore
-from somac.explore.guided_search import GuidedSearch
 from somac.load import load_text
 from somac.manifest import Manifest
 from somac.prove import program_proofs
+from somac.prove.prover import Prover
 from somac.prove.solver import Solver
 from somac.reports.suggested_rules import is_helpful
 from somac.reports.verdicts import with_verdicts
@@ -34,11 +34,11 @@ SECRET = """on open(id: String) {
 
 @pytest.fixture(autouse=True)
 def short_searches(monkeypatch):
-    def search(program, manifest, _, prior):
-        return explore(program, manifest, SearchBudget(600, 600, states=60), prior)
+    def budget(**_):
+        return SearchBudget(600, 600, states=60)
 
-    monkeypatch.setattr("somac.explore.explore", search)
-    monkeypatch.setattr("somac.reports.suggested_rules.explore", search)
+    monkeypatch.setattr("somac.explore.SearchBudget", budget)
+    monkeypatch.setattr("somac.reports.suggested_rules.SearchBudget", budget)
 
 
 def program_of(body, mark=""):
@@ -51,8 +51,9 @@ def verdict_on(body, cache=None, mark=""):
     ]
 
 
-def test_a_violated_rule_never_reaches_the_solver(monkeypatch):
-    monkeypatch.delattr(Solver, "load")
+def test_a_violated_rule_gets_no_search_for_lemmas(monkeypatch):
+    monkeypatch.delattr(Prover, "_search")
+    monkeypatch.delattr(Prover, "_with_guesses")
     assert verdict_on(COPY % "-x").verdict == "violated"
 
 
@@ -65,22 +66,17 @@ def test_a_violated_rule_never_reaches_the_solver(monkeypatch):
         (SECRET, "inconclusive"),
     ],
 )
-def test_each_verdict_outlasts_an_edit_of_other_code(body, verdict, monkeypatch):
+def test_each_verdict_outlasts_an_edit_of_other_code(body, verdict):
     first = verdict_on(body, cache := ModelCache())
     cache = ModelCache(json.loads(json.dumps(cache.results)))
-    with monkeypatch.context() as patch:
-        patch.delattr(Solver, "load")
-        patch.delattr(GuidedSearch, "run")
-        # Without a proof or a violation, the verdict also depends on all literals and fields.
-        other = "n.len" if verdict in ("proved", "violated") else "len(to_string(x))"
-        second = verdict_on(f"{body} on size(x: Int) {{ {other} }}", cache)
+    second = verdict_on(f"{body} on size(x: Int) {{ len(to_string(x)) }}", cache)
     for finding in (first, second):
         assert (finding.verdict, finding.location.line) == (verdict, first.location.line)
     assert (first.sentence, first.remarks) == (second.sentence, second.remarks)
     assert verdict_on(body + ' on lose() { n.set("b", -1) }', cache).verdict == "violated"
 
 
-def test_a_failing_call_is_replayed_when_its_search_is_cached(monkeypatch):
+def test_a_failing_call_is_reported_until_it_is_fixed():
     def sentences(sign):
         body = COPY % "floor(sqrt(x))" + f' on share() {{ 6 / ((n["a"] ?? 2) {sign} 1) }}'
         report = with_verdicts(VerifyReport(), program_of(body), Manifest(), cache=cache)
@@ -89,13 +85,11 @@ def test_a_failing_call_is_replayed_when_its_search_is_cached(monkeypatch):
     cache = ModelCache()
     rule, failure = sentences("-")
     cache = ModelCache(json.loads(json.dumps(cache.results)))
-    monkeypatch.delattr(GuidedSearch, "run")
-    monkeypatch.setattr("somac.explore.search.StateSearch._add_failure", lambda *_: None)
     assert sentences("-") == [rule, failure]
     assert sentences("+") == [rule]
 
 
-def test_a_search_is_cached_until_its_python_code_changes(monkeypatch, tmp_path):
+def test_a_verdict_follows_its_python_code(monkeypatch, tmp_path):
     def verdict(sign):
         (tmp_path / "cached_sign.py").write_text(f"SIGN = {sign}")
         for name in ("cached_sign", "cached_scale"):
@@ -109,9 +103,6 @@ def test_a_search_is_cached_until_its_python_code_changes(monkeypatch, tmp_path)
     body = COPY % "_f(x)" + ' on _f(x: Int) -> Int [python("cached_scale:f"), pure]'
     cache = ModelCache()
     assert verdict(1) == "tested"
-    with monkeypatch.context() as patch:
-        patch.delattr(GuidedSearch, "run")
-        assert verdict(1) == "tested"
     assert verdict(-1) == "violated"
 
 

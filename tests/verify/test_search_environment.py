@@ -204,7 +204,7 @@ def test_each_resumes_after_concurrent_calls(head, check, status, search, tmp_pa
         }}""")
     assert found.status == status
     titles = [step.title for step in found.trace]
-    assert titles[1:] == ["App.pay()", RESUMED] * (status == "fail")
+    assert titles[1:] == (["App.pay()", RESUMED] if status == "fail" else [])
     assert bool(broken_after(tmp_path / "app.cell", "r", titles)) == (status == "fail")
 
 
@@ -251,7 +251,7 @@ def test_try_does_not_hide_an_effect_that_was_not_performed(search):
 )
 def test_only_an_overwritten_read_modify_write_is_a_lost_update(statement, is_lost, search):
     found = search(f"{EVENTUAL}  on go(id: String, amount: Int) {{ {statement} }}")
-    assert [one.sentence.startswith("lost update") for one in found] == [True] * is_lost
+    assert [one.sentence.startswith("lost update") for one in found] == ([True] if is_lost else [])
     assert not any(one.fails_strict for one in found)
 
 
@@ -266,7 +266,9 @@ def test_suggested_calls_count_only_if_the_handlers_confirm_them(code, status, s
     calls = [ClientCall("App", "go", ("k", 5)), ClientCall("App", "go", ("k", code))]
     [found] = search(SECRET, PriorResults(candidates=[("r", calls)]), states=20)
     assert found.status == status
-    assert [step.args for step in found.trace if step.handler] == [("a", 877)] * (status == "fail")
+    assert [step.args for step in found.trace if step.handler] == (
+        [("a", 877)] if status == "fail" else []
+    )
 
 
 def test_a_rule_that_is_proved_for_one_node_is_searched_on_two(search):

@@ -1,7 +1,10 @@
 """A sample of tests/soak/verdict_campaign.py, and false verdicts that the campaign must catch."""
 
+from itertools import count
+
 import pytest
 import verdict_trial
+from verdict_hidden_programs import generate_with_hidden_rows
 from verdict_programs import generate
 from verdict_requests import RequestTrial, generate_with_requests
 from verdict_trial import Trial
@@ -12,8 +15,10 @@ from somac.explore.confirmation import Confirmation
 from somac.plan import costs
 from somac.plan.amounts import Amount, Amounts
 from somac.plan.verdicts import Cost
-from somac.prove import conversions, keys, liveness, request_values, steps
+from somac.prove import conversions, keys, liveness, policy_comparison, request_values, steps
 from somac.prove.access import AccessProver
+from somac.prove.callers import job_caller
+from somac.prove.execution import Execution
 from somac.prove.interpreter import Interpreter
 from somac.prove.liveness import MachineLiveness
 from somac.prove.tables import Tables
@@ -30,6 +35,15 @@ async def unchecked(*_):
 
 def returning(value):
     return lambda *_, **__: value
+
+
+USER_NUMBERS = count()
+
+
+def chosen_user(machine, body):
+    """Return a new caller each time, with a name that lets the proof choose it."""
+    run = Execution(f"probe user {next(USER_NUMBERS)}", machine._context.types)
+    return job_caller(run, machine._context.program, body)
 
 
 GRAPH_ONLY = verdict_trial, "with_liveness", lambda report, *_: report
@@ -78,6 +92,19 @@ REVERTED_FOR_USERS = {
     ),
     "function of a pattern": ([ANY_PARTS], "lowercase(code)", STAYS),
 }
+REVERTED_FOR_HIDDEN_ROWS = {
+    "argument of a job": (
+        [(policy_comparison._Recorder, "_hands_over", returning(False))],
+        "later admit",
+        "the policy is proved",
+    ),
+    "query behind an import": (
+        [(policy_verdicts, "_query_warnings", returning([]))],
+        "b.n == 0",
+        "the policy is proved",
+    ),
+    "user of a run": ([(MachineLiveness, "_user_of", chosen_user)], "decisions { contains", STAYS),
+}
 ANY_VALUE = steps, "can_be_sent", returning(liveness.TRUE)
 REVERTED_FOR_REQUESTS = {
     "empty id": (ANY_VALUE, 'name: String ) [POST "/orders"]'),
@@ -115,6 +142,12 @@ def test_no_run_contradicts_a_verdict(seed, generator):
     assert not trial.contradictions, trial.sample.text()
 
 
+@pytest.mark.parametrize("seed", range(6))
+def test_no_hidden_row_contradicts_a_verdict(seed):
+    trial = Trial(seed, generate_with_hidden_rows)
+    assert not trial.contradictions, trial.sample.text()
+
+
 @pytest.mark.parametrize("seed", range(10))
 def test_requests_reach_every_entity_that_a_proof_covers(seed):
     trial = RequestTrial(seed)
@@ -142,6 +175,11 @@ def test_the_law_finds_a_reverted_fix(name, monkeypatch):
 @pytest.mark.parametrize("name", REVERTED_FOR_USERS)
 def test_the_law_for_several_users_finds_a_reverted_fix(name, monkeypatch):
     check_reverted(monkeypatch, name, generate_with_users, *REVERTED_FOR_USERS[name])
+
+
+@pytest.mark.parametrize("name", REVERTED_FOR_HIDDEN_ROWS)
+def test_the_law_for_hidden_rows_finds_a_reverted_fix(name, monkeypatch):
+    check_reverted(monkeypatch, name, generate_with_hidden_rows, *REVERTED_FOR_HIDDEN_ROWS[name])
 
 
 @pytest.mark.parametrize("name", REVERTED_FOR_REQUESTS)

@@ -13,14 +13,16 @@ import pytest
 
 from somac.cli.commands import invoke
 from somac.cli.verify import Wanted, verify_files
-from somac.explore import SearchBudget, explore
+from somac.explore import SearchBudget
 from somac.load import load
 from somac.manifest import load_manifest
+from somac.prove import workers
 from somac.prove.program_proofs import ProgramProofs
 from somac.prove.results import Obstacle, Proof
-from somac.reports import rule_verification, verdicts
+from somac.reports import checked_hints, verdicts
+from somac.reports.rule_search import RuleSearch
 from somac.verify.report import VerifyReport
-from somart.core.http.dashboard.proof_panels import proofs_line
+from somart.core.operations.dashboard.proof_panels import proofs_line
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
 SMALL = SearchBudget(600, 600, states=60)
@@ -44,7 +46,7 @@ def soma(tmp_path, monkeypatch, capsys):
     """Runs a command on a program, with a small search. Returns the exit code and stdout."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
-    monkeypatch.setattr("somac.explore.explore", lambda p, m, _, prior: explore(p, m, SMALL, prior))
+    monkeypatch.setattr("somac.explore.SearchBudget", lambda **_: SMALL)
 
     def run(source, *arguments, settings=""):
         Path("app.cell").write_text(source)
@@ -84,9 +86,7 @@ def rule_in_json(soma, source, **more):
     ids=range(9),
 )
 def test_all_formats_agree(soma, monkeypatch, source, mark, verdict, codes):
-    monkeypatch.setattr(
-        rule_verification.RuleVerification, "_candidates", lambda *_: []
-    )  # most of the time
+    monkeypatch.setattr(RuleSearch, "_candidates", lambda *_: [])  # most of the time
     code, piped = soma(source, "verify")
     line = next(line for line in piped.splitlines() if "no debt" in line)
     assert line.startswith(f"  {mark} no debt — ")
@@ -115,13 +115,13 @@ def test_a_build_records_the_verdicts_and_keeps_a_proved_check(soma):
 
 
 def test_a_tested_rule_states_its_bounds_and_why_it_has_no_proof(soma, monkeypatch):
-    pretend(monkeypatch, obstacle=Obstacle("induction", "", None, 'give("a")', ('cash["a"] = 1',)))
-    found = rule_in_json(soma, till())
+    obstacle = Obstacle("induction", "of `give`", None, 'give("a")', ('cash["a"] = 1',))
+    pretend(monkeypatch, obstacle=obstacle)
+    remarks = rule_in_json(soma, till())
     assert re.fullmatch(
-        r"holds in samples of .* steps, with ids .*sampled values", found["message"]
+        r"holds in samples of .* steps, with ids .*sampled values", remarks["message"]
     )
-    assert 'may not hold after `give("a")` from a state where cash["a"] = 1' in found["hint"]
-    assert "that state may be unreachable" in found["hint"]
+    assert remarks["hint"] == "no proof, because of `give`"  # No node has confirmed that state.
     assert soma(till(), "verify", settings="require_proof = true")[0] == 1
 
 
@@ -138,8 +138,7 @@ def test_a_search_that_times_out_claims_nothing_and_is_not_cached(soma, monkeypa
 def test_a_violation_wins_over_a_proof(soma, monkeypatch):
     soma(till(TAKE), "check")
     pretend(monkeypatch)
-    monkeypatch.setattr("somac.explore.explore", explore)
-    manifest, deep = load_manifest("app.cell")[0], replace(SMALL, thorough=True)
+    manifest, deep = load_manifest("app.cell")[0], replace(SMALL, is_deep=True)
     [found] = verdicts.with_verdicts(
         VerifyReport(), load("app.cell").program, manifest, deep
     ).findings
@@ -274,7 +273,7 @@ def test_a_vacuous_rule_is_inconclusive(soma, monkeypatch):
 def test_a_suggested_rule_is_shown_on_one_line(soma, monkeypatch):
     rule = f'rule "{"long " * 30}" true'
     pretend(monkeypatch, obstacle=Obstacle("induction", "", None, "give()", suggestion=rule))
-    monkeypatch.setattr(rule_verification, "is_helpful", lambda *_: True)
+    monkeypatch.setattr(checked_hints, "is_helpful", lambda *_: True)
     assert f"      add: {rule}\n" in soma(till(), "page")[1]
 
 
@@ -282,13 +281,14 @@ def test_a_suggested_rule_is_shown_on_one_line(soma, monkeypatch):
 def test_verdicts_arrive_before_the_report_in_which_rules_come_first(soma, monkeypatch, capsys):
     soma(till('rule "few" cash.len < 1  scale { replicas: 3, consistency: strong }'), "check")
 
-    def search(program, manifest, _, prior):
-        result = explore(program, manifest, SMALL, prior)
+    def last_rounds(*args, original=RuleSearch.last_rounds):
+        result = original(*args)
         out, err = capsys.readouterr()
-        assert (out, err.splitlines()[1::2]) == ("", ["violated: few", "proved: no debt"])
+        assert (out, sorted(err.splitlines())) == ("", ["proved: no debt", "violated: few"])
         return result
 
-    monkeypatch.setattr("somac.explore.explore", search)
+    monkeypatch.setattr(workers, "WORKERS", 1)
+    monkeypatch.setattr(RuleSearch, "last_rounds", last_rounds)
     assert invoke(["verify", "app.cell"]) == 1
     out, err = capsys.readouterr()
     assert out.startswith("\n  Rules:\n")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import threading
+from collections import Counter
 from dataclasses import replace
 
 import pytest
@@ -12,24 +13,23 @@ from verify_programs import manifest_of
 
 from somac.check import check
 from somac.cli import result_cache
-from somac.cli.status_line import StatusLine
-from somac.explore import SearchBudget, explore, explorer
+from somac.explore import SearchBudget, explorer
 from somac.explore.access_search import find_faults
 from somac.explore.guided_search import GuidedSearch
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.prove import program_model, queries, workers
+from somac.prove.access import AccessProver
 from somac.prove.induction import Induction
-from somac.prove.prover import Prover
+from somac.prove.program_proofs import ProgramProofs
 from somac.prove.solver import Solver
-from somac.reports.liveness_verdicts import with_liveness
-from somac.reports.search_cache import search_literals
 from somac.reports.verdicts import with_verdicts
 from somac.verify import verify
 from somac.verify.json_report import json_report
 from somac.verify.model_cache import ModelCache
 from somac.verify.report import verdict_of
 from somart.core.protocols.capabilities import delivers
+from somart.operator_commands.status_line import StatusLine
 
 pytestmark = pytest.mark.slow
 
@@ -75,16 +75,12 @@ RULE, POLICY, LIVENESS = "positive", 'policy "own ban"', "eventually"
 
 @pytest.fixture(scope="module", autouse=True)
 def short_searches_on_one_core():
-    def of_rules(program, manifest, _, prior):
-        return explore(program, manifest, SearchBudget(600, 600, states=60), prior)
-
     def of_policies(*args):
         return find_faults(*args[:-1], replace(args[-1], seconds=0.1))
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("somac.explore.explore", of_rules)
+        patch.setattr("somac.explore.SearchBudget", lambda **_: SearchBudget(600, 600, states=60))
         patch.setattr("somac.reports.policy_verdicts.find_faults", of_policies)
-        patch.setattr("somac.reports.policy_search_cache.find_faults", of_policies)
         patch.setattr(workers, "WORKERS", 1)
         yield
 
@@ -93,8 +89,8 @@ def verified(source, cache, toml=TOML):
     """Return the JSON report, and the names of the properties that are not proved."""
     program, manifest = load_text(source, "shop.cell", edition="2028").program, manifest_of(toml)
     assert not [x.message for x in check(program, manifest) if x.severity is Severity.ERROR]
-    report = with_liveness(verify([program], manifest, delivers), program, manifest, cache)
-    report = with_verdicts(report, program, manifest, cache=cache)
+    report = verify([program], manifest, delivers)
+    report = with_verdicts(report, program, manifest, cache=cache, decides_liveness=True)
     unproved = {x.prop for x in report.findings if x.prop and x.verdict != "proved"}
     unproved |= {x.prop.kind for x in report.verdicts if x.prop and verdict_of(x) != "proved"}
     return json_report(report), unproved
@@ -155,10 +151,8 @@ def test_loose_types_in_the_manifest_end_a_cached_proof(warm):
     assert RULE in verified(SHOP, warm, TOML + '[serve]\ntypes = "loose"\n')[1]
 
 
-def test_an_edit_of_a_query_needs_no_solver_and_no_search(warm, first_run, monkeypatch):
+def test_an_edit_of_a_query_needs_no_solver(warm, first_run, monkeypatch):
     monkeypatch.delattr(Solver, "_send")
-    monkeypatch.delattr(GuidedSearch, "run")
-    monkeypatch.delattr("somac.reports.policy_search_cache.find_faults")
     assert verified(SHOP.replace("{ 1 }", "{ [1] }"), warm)[0] == first_run[0]
 
 
@@ -181,13 +175,16 @@ def test_an_obligation_that_has_held_is_built_again_only_for_the_edited_handler(
     assert not formulas
 
 
-def test_a_search_depends_on_the_claims_that_other_handlers_read():
-    def literals(claim):
-        reader = f'on version(req: Request) [GET "/version", user] {{ req.claims.{claim} }}'
-        source = SHOP.replace('on version() [GET "/version"] { 1 }', reader)
-        return search_literals(load_text(source, "shop.cell", edition="2028").program)
-
-    assert literals("org") == literals("org") != literals("team")
+def test_the_cheap_facts_are_filtered_once_for_rules_policies_and_liveness(monkeypatch):
+    inductions = calls_of(monkeypatch, Induction, "survivors")
+    assert not verified(SHOP, None)[1]
+    guesses = Counter(
+        fact.statement
+        for (induction,) in inductions
+        for fact in induction._facts
+        if not fact.is_given and fact.home == "paid"
+    )
+    assert set(guesses.values()) == {1}
 
 
 def test_a_program_is_translated_and_compiled_once_and_proved_rules_are_searched_once(monkeypatch):
@@ -212,10 +209,12 @@ def two_cores(monkeypatch):
 
 @pytest.mark.usefixtures("two_cores")
 def test_a_second_core_gives_the_same_report_and_cache(first_run, monkeypatch):
-    proofs = calls_of(monkeypatch, Prover, "prove")
+    proofs = calls_of(monkeypatch, AccessProver, "prove")
+    searches = calls_of(monkeypatch, GuidedSearch, "run")
     assert verified(SHOP, cache := ModelCache())[0] == first_run[0]
     assert json.loads(json.dumps(cache.results)) == json.loads(first_run[1])
     assert not proofs  # Those of the policies ran in another process.
+    assert not searches
 
 
 @pytest.mark.usefixtures("two_cores")
@@ -227,17 +226,52 @@ def test_a_required_policy_fails_on_a_second_core_too():
 @pytest.mark.usefixtures("two_cores")
 def test_background_work_runs_beside_a_status_line_and_survives_a_crash():
     parent = os.getpid()
-    with StatusLine(60), workers.in_background(os.getpid) as result:
-        assert result() != parent
-    with workers.in_background(lambda: os.getpid() == parent or os._exit(1)) as result:
-        assert result() is True
+    with StatusLine(60), workers.in_background([]) as background:
+        assert background.submit(note_process)() != [parent]
+    with workers.in_background([]) as background:
+        background.submit(note_process)
+        assert background.submit(crash_elsewhere, parent)() == [parent]
+
+
+def note_process(processes):
+    processes.append(os.getpid())
+    return processes
+
+
+def crash_elsewhere(processes, parent):
+    return processes if os.getpid() == parent else os._exit(1)
 
 
 def test_a_full_cache_drops_its_oldest_results(monkeypatch, tmp_path):
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path))
     monkeypatch.setattr(result_cache, "ENTRY_BYTES_MAX", 100)
-    result_cache.store_model_results(dict.fromkeys("abc", "x" * 40))
-    assert list(result_cache.load_model_results()) == ["b", "c"]
+    result_cache.store_model_results("app.cell", dict.fromkeys("abc", "x" * 40))
+    assert list(result_cache.load_model_results("app.cell")) == ["b", "c"]
+
+
+def test_programs_do_not_evict_the_results_of_each_other(monkeypatch, tmp_path):
+    monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path))
+    with result_cache.model_cache("a/main.cell") as a, result_cache.model_cache("b/main.cell") as b:
+        a.store("proof", "of a")
+        b.store("proof", "of b")
+    assert result_cache.load_model_results("a/main.cell") == {"proof": "of a"}
+    assert result_cache.load_model_results("b/main.cell") == {"proof": "of b"}
+
+
+def test_an_interruption_keeps_each_proof_that_was_shown(monkeypatch, tmp_path):
+    def interrupt(_proof):
+        raise KeyboardInterrupt
+
+    def prove(on_proof):
+        program = load_text(SHOP, "shop.cell", edition="2028").program
+        with result_cache.model_cache("shop.cell") as cache:
+            return ProgramProofs(program, manifest_of(""), cache).prove(on_proof)
+
+    monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path))
+    with pytest.raises(KeyboardInterrupt):
+        prove(interrupt)
+    monkeypatch.delattr(Solver, "_send")
+    assert prove(None)[RULE].proved
 
 
 def test_a_search_depends_on_the_literals_of_other_handlers():

@@ -82,16 +82,16 @@ def test_findings_about_data_are_numbered_with_their_calls() -> None:
         "m: 2 states, initial state 'a'; checked as declared, because no handler performs",
         "its transitions",
         "",
-        "Properties",
-        "  ✗ refunds fit (violated, see 1)",
-        "  ~ one leader, in all 9 states that two steps reach (tested)",
-        "",
         "Problems",
         "  1 ✗ `refund` breaks it",
         "      app.cell:2  rule x",
         '      refund("a", 1)',
         "  2 ⚠ no handler performs the transition a → b for an entity",
         "      app.cell:2  a -> b",
+        "",
+        "Properties",
+        "  ✗ refunds fit (violated, see 1)",
+        "  ~ one leader, in all 9 states that two steps reach (tested)",
         "",
         "Other checks passed: the state graph has no deadlocks.",
         "✗ 1 tested, 1 violated; 1 warning, 1 failure (more: --explain 1, --full)",
@@ -114,6 +114,47 @@ def test_summary_with_calls_fits_on_a_screen() -> None:
     assert len(lines) <= LINES_MAX
     assert [line for line in lines if "soma run" in line] == [f"      {c}" for c in calls[:3]]
     assert any("more: --explain" in line for line in lines)
+
+
+def crowded_page(failures, calls):
+    """Return a page whose failures follow a warning, twenty passes and ten notes."""
+    remarks = (("assumes", "something about the data"),)
+    findings = [Finding("warning", "it is open", "an open rule", verdict="inconclusive")]
+    for number in range(20):
+        findings.append(
+            Finding("pass", "holds", f"rule {number}", verdict="proved", remarks=remarks)
+        )
+    for number in range(failures):
+        trace = tuple(f"soma run app.cell step {number} {step}" for step in range(calls))
+        name = f"broken {number}" if number else ""  # a failure need not be of a property
+        findings.append(Finding("fail", f"fault {number}", name, calls=trace))
+    summary = summarize_report(replace(report_on("cell A { }"), findings=tuple(findings)))
+    return summary_from_report(summary)._replace(hints=[f"note {number}" for number in range(10)])
+
+
+@pytest.mark.parametrize(("failures", "calls"), [(2, 3), (1, 12), (9, 7)])
+def test_failures_come_first_with_all_their_calls(failures, calls):
+    lines = laid_out(crowded_page(failures, calls))
+    assert lines[0] == "Problems"
+    assert [line[:5] for line in lines[1 :: calls + 1][:failures]] == [
+        f"  {number + 1} ✗" for number in range(failures)
+    ]
+    assert sum("soma run" in line for line in lines) == failures * calls
+    assert f"  {failures + 1} ⚠ it is open" in lines
+
+
+def test_passes_and_notes_make_room_for_failures():
+    lines = laid_out(crowded_page(failures=2, calls=3))
+    assert len(lines) <= LINES_MAX
+    assert {"  ✓ and 17 more", "  → 7 more notes: --full"} <= set(lines)
+    assert not any("assumes" in line for line in lines)
+
+
+def test_a_page_without_problems_keeps_its_notes_and_the_conditions_of_its_proofs():
+    page = crowded_page(failures=0, calls=0)
+    lines = laid_out(page._replace(entries=[x for x in page.entries if x.status == "pass"]))
+    assert sum("assumes" in line for line in lines) == 8
+    assert sum("→ note" in line for line in lines) == 10
 
 
 def test_wrapping_preserves_words_and_strips_escapes() -> None:

@@ -152,7 +152,8 @@ def test_a_wait_needs_a_route_that_accepts_the_id_of_each_run(termination, id_ty
     source = source.replace("approve(id: String", f"approve(id: {id_type}")
     source = source.replace("approvals.set(id", 'approvals.set("{id}"')
     assert verdict_of(termination(source)) == "inconclusive"
-    for start in ("buy", "order") if id_type == "UUID" else ("buy",):
+    starts = ("buy", "order") if id_type == "UUID" else ("buy",)
+    for start in starts:
         source = source.replace(f"{start}(id: String", f"{start}(id: {id_type}")
         assert verdict_of(termination(source)) == "proved"
 

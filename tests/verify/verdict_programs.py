@@ -44,7 +44,7 @@ class Sample:
     def text(self, migrated=True, hides_rows=True):
         policy = self.policy if hides_rows else 'policy "open" for b in bans { true }'
         lines = ["memory {", *self.slots, "}", *self.code, policy, self.migration * migrated]
-        head = f"cell Shop {'[user] ' * bool(self.users)}{{\n"
+        head = f"cell Shop {'[user] ' if self.users else ''}{{\n"
         return self.types + head + "\n".join(lines) + "\n}\n"
 
 

@@ -16,10 +16,11 @@ from verdict_programs import Sample, mostly
 from verdict_trial import Deployment, Trial
 
 from somac.verify.report import verdict_of
-from somart.core.http.access_log import ServerLog
-from somart.core.http.application import Site, SiteOptions
+from somart.core.http.application import SiteOptions
 from somart.core.http.limits import DEFAULT_LIMITS
 from somart.core.http.request_parser import RequestParser
+from somart.core.operations.access_log import ServerLog
+from somart.core.operations.site import Site
 
 IDS = ("", " ", "7", "o1", "all", "a.csv", "a-b", "a/b", "/", "..", "%41", "a;b", '"', " a", "é\n")
 IDS += ("static", "__soma")
@@ -73,7 +74,7 @@ def generate_with_requests(seed):
     path, body = mostly(rng, ("", "name"), ("/{name}", ""))
     start = f"let id = {mostly(rng, *_ENTITIES)}\n {begin}\n id"
     sample.code.append(f'on buy({name}) [POST "/orders{path}"] {{ {start} }}')
-    sample.requests["buy"] = "/orders" + "/ID" * bool(path), "", body
+    sample.requests["buy"] = "/orders" + ("/ID" if path else ""), "", body
     params, path, target, header = rng.choice((_APPROVALS[0], *_APPROVALS))
     prefix = "" if path == "/{id}/yes" and body and rng.random() < 0.7 else "/approvals"
     sample.code.append(f'on approve({params}) [POST "{prefix}{path}"] {{ {approve} }}')
@@ -84,7 +85,8 @@ def generate_with_requests(seed):
 
 def _with_details(rng, sample, begin, approve):
     declared, default, sample.details = rng.choice(_DETAILS)
-    source, path, target, header = rng.choice(_WITH_DETAIL[2 * declared.endswith("?") :])
+    choices = _WITH_DETAIL[2:] if declared.endswith("?") else _WITH_DETAIL
+    source, path, target, header = rng.choice(choices)
     sample.types += f"{_KIND}cell type Order {{ detail: {declared} }}\n"
     sample.slots.append("orders: Map<String, Order> [persistent]")
     start = (
@@ -96,7 +98,7 @@ def _with_details(rng, sample, begin, approve):
     head = f'on approve(id: String, detail: {declared} {source}{default}) [POST "/approvals{path}"]'
     sample.code.append(f"{head} {{ {check}\n {approve} }}")
     rival = 'on other(id: String) [POST "/approvals/all/{id}"] { 1 }'
-    sample.code.append(rival * (rng.random() < 0.7))
+    sample.code.append(rival if rng.random() < 0.7 else "")
     sample.requests = {"buy": ("/orders", "", "id"), "approve": (f"/approvals{target}", header, "")}
     return sample
 
@@ -138,7 +140,7 @@ class RequestTrial(Trial):
         verdict, assumed = verdict_of(self._eventually), dict(self._eventually.remarks).get(
             "assumes"
         )
-        self.counts[f"requests {verdict}{' with an assumption' * bool(assumed)}"] += 1
+        self.counts[f"requests {verdict}{' with an assumption' if assumed else ''}"] += 1
         waiting = await self._orders_left_waiting()
         if assumed:
             is_only_empty = "an empty String" in assumed

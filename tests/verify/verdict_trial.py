@@ -80,8 +80,9 @@ class Deployment:
         for app in self.apps:
             app.close()
         self.apps, app = apps, apps[0]
-        for process in range(2) if "init" in app.cells["Shop"].soma_handlers else ():
-            await self.call(process, "init", ())
+        if "init" in app.cells["Shop"].soma_handlers:
+            for process in range(2):
+                await self.call(process, "init", ())
         app.doubles = Doubles(app) if spec.has_external_calls else None
         self._schedule, self._jobs = schedule_of(app, ignore), JobDispatcher(app, ignore)
         await begin(app, self._schedule, lambda: self.now / 1000, ignore)
@@ -264,7 +265,9 @@ class Trial:
                 self.contradictions.append(f"{name} reads {rows} rows, but is {cost}")
 
     async def _check_rules(self, nodes, after):
-        for process in range(2) if self._rules else ():
+        if not self._rules:
+            return
+        for process in range(2):
             data = await nodes.data(process)
             for name, finding in self._rules.items():
                 if finding.verdict in ("proved", "enforced") and not self.sample.rules[name](data):
@@ -273,10 +276,13 @@ class Trial:
     async def _check_eventually(self, nodes):
         verdict = self._eventually
         needs_client = not verdict.is_about_graph and "needs" in dict(verdict.remarks)
-        self.counts[f"eventually {verdict_of(verdict)}{' if clients call' * needs_client}"] += 1
+        self.counts[
+            f"eventually {verdict_of(verdict)}{' if clients call' if needs_client else ''}"
+        ] += 1
         if verdict_of(verdict) == "proved" and (self.sample.is_workflow or not needs_client):
-            for entity in self.sample.ids if needs_client else ():
-                await nodes.call(0, "decide", (entity, True), self.sample.users[0])
+            if needs_client:
+                for entity in self.sample.ids:
+                    await nodes.call(0, "decide", (entity, True), self.sample.users[0])
             await nodes.settle()
             for entity in self.sample.ids:
                 if await nodes.status(entity) in ("paying", "waiting", "again"):
@@ -288,6 +294,7 @@ class Trial:
         self.counts[f"policies {verdict}"] += 1
         for spec in (self._spec, _compiled(_program(self.sample.text(hides_rows=False)))):
             await (nodes := Deployment()).start(spec)
+            await nodes.load(self.sample.imports)
             await nodes.call(0, "ban", ("bob",), "mod")
             await nodes.call(1, "enter", (), "bob")
             await nodes.run_jobs()

@@ -29,8 +29,9 @@ class Reading:
         with suppress(Ended):
             exec(python, {"run": self._run, "flow": self})
             self.end("done")
-        for undo in reversed(self._undos) if self.state == "failed" else ():
-            undo()
+        if self.state == "failed":
+            for undo in reversed(self._undos):
+                undo()
 
     def _choose(self):
         self.choices.append(next(self._planned, False))

@@ -224,7 +224,7 @@ def test_operators_see_no_secret(memory, monkeypatch, capsys):
             return str(content)
 
         node.check()
-        node.overrides = {"dashboard_everywhere": True}
+        node.overrides = {"dashboard_behind_proxy": True}
         node.launch()
         node.send(Call("POST", "/go", "{}"))
         wait_until(lambda: "pay.b" in calls() and "may hold" in calls(), "the second step fails")

@@ -504,3 +504,79 @@ def test_the_results_of_ended_parts_must_fit(field, result, is_refused):
 
     findings = compare(program("n: Int", "{ n: 2 }"), program(field, result))
     assert any("results of another type" in x.text for x in findings) == is_refused
+
+
+def saga(charge, head="flow(id: Int)", param=""):
+    """A charge and its refund, which both pass `charge` after their amount."""
+    calls = [f'post("{action}", 5{charge}) [tries forever, pause 1h]' for action in ("in", "out")]
+    request = 'http_request("POST", "https://a.example/", { json: [action, unit, call_key()] })'
+    unit = "" if param else 'let unit = "EUR"\n'
+    post = f"on post(action: String, cents: Int{param}) [outside] {{ {unit}{request} }}"
+    return spec(f"undo {{ step refund: {calls[1]} }}\nstep a: {calls[0]}\n{W}", post, head)
+
+
+UNIT = ', unit: String = "EUR"'
+
+
+def posted(requests):
+    return [re.search(r"\b(in|out)\W+([A-Z]{3})", str(request)).groups() for request in requests]
+
+
+@pytest.mark.parametrize("status", [200, 503], ids=["waiting", "calling"])
+def test_passing_a_default_changes_no_call(tmp_path, status):
+    attempts = begin(saga(""), tmp_path, status)
+    new = saga(', "EUR"', param=UNIT)
+    assert {finding.weight for finding in compare(saga(""), new)} == {"adds"}
+    deploy(new, tmp_path)
+    requests = finish(new, tmp_path)[1]
+    assert posted(requests) == [("in", "EUR"), ("out", "EUR")][status == 200 :]
+    assert status == 200 or requests[0] == attempts[0]
+
+
+def accepting(program, data):
+    with pytest.raises(SomaError, match="mark the workflow") as refusal:
+        finish(program, data)
+    (annotation,) = set(re.findall("mark the workflow `(.*?)`", str(refusal.value)))
+    return f"flow(id: Int) {annotation}"
+
+
+@pytest.mark.parametrize("status", [200, 503], ids=["waiting", "calling"])
+def test_one_annotation_accepts_a_further_argument(tmp_path, status):
+    attempts = begin(saga(""), tmp_path, status)
+    head = accepting(saga(', "USD"', param=UNIT), tmp_path)
+    new = saga(', "USD"', head, UNIT)
+    findings = compare(saga(""), new)
+    assert {finding.weight for finding in findings} == {"adds"}
+    assert any(finding.is_warning and "keep the arguments" in finding.text for finding in findings)
+    deploy(new, tmp_path)
+    requests = finish(new, tmp_path)[1]
+    assert posted(requests) == [("in", "EUR"), ("out", "USD")][status == 200 :]
+    assert status == 200 or requests[0] == attempts[0]
+
+
+def test_an_acceptance_ends_with_the_next_edit(tmp_path):
+    begin(saga(""), tmp_path)
+    head = accepting(saga(', "USD"', param=UNIT), tmp_path)
+    assert accepting(saga(', "CHF"', head, UNIT), tmp_path) != head
+
+
+def test_an_accepted_call_needs_a_default_for_the_jobs_that_lack_an_argument(tmp_path):
+    begin(saga(""), tmp_path, status=503)
+    head = accepting(saga(', "USD"', param=", unit: String"), tmp_path)
+    with pytest.raises(SomaError, match="pending jobs would never run"):
+        finish(saga(', "USD"', head, ", unit: String"), tmp_path)
+
+
+@pytest.mark.parametrize("body", [W + B, W + A + B, A + B])
+def test_lost_or_repeated_steps_cannot_be_accepted(tmp_path, body):
+    begin(spec(A + W + B), tmp_path)
+    with pytest.raises(SomaError) as refusal:
+        finish(spec(body), tmp_path)
+    assert "accepts" not in str(refusal.value)
+
+
+def test_a_renamed_parameter_cannot_be_accepted(tmp_path):
+    begin(paying("bank(id, 500)"), tmp_path, status=503)
+    with pytest.raises(SomaError, match="are calling") as refusal:
+        finish(paying("bank(id, 5)", "bank(id: Int, euros: Int)"), tmp_path)
+    assert "accepts" not in str(refusal.value)

@@ -19,9 +19,10 @@ from workflow_operator import Operator, Progress
 from workflow_programs import WINDOW, RandomWorkflow
 from workflow_trial import Provider, on_postgres, run_quietly, run_script, version_of
 
+from somart.core.backends.backup_file import BackupReader
 from somart.core.base import limits
 from somart.sim.simulated_app import StandaloneProcess
-from somart.standalone.restore import BackupReader, restore
+from somart.standalone.restore import restore
 
 CLUSTER_KILL_SHARE = 0.06
 LAW_BACKENDS = BACKENDS | {

@@ -53,8 +53,9 @@ class Operator:
         has_faults = bool(self._trial.backend.faults and new_runs)
         async with trio.open_nursery() as nursery, aclosing(self._rounds(new_runs)) as rounds:
             self._nodes.attach(cluster, nursery)
-            for id_ in (1, 2) if new_runs else ():
-                await self._begin(id_, new_runs.pop())
+            if new_runs:
+                for id_ in (1, 2):
+                    await self._begin(id_, new_runs.pop())
             async for reports in rounds:
                 for id_, report in reports.items():
                     await self._attend(id_, report, new_runs)

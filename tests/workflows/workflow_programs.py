@@ -129,7 +129,9 @@ class RandomWorkflow:
     def _block(self, size, depth, in_loop, names):
         names = [*names]
         kinds = [self._call, self._call, self._wait, self._exit, self._fan_out] * 2
-        kinds += [self._undo] * 3 * (not in_loop) + [self._branch, self._loop] * (2 - depth)
+        if not in_loop:
+            kinds += [self._undo] * 3
+        kinds += [self._branch, self._loop] * (2 - depth)
         pairs = []
         for _ in range(size):
             k, x = next(self._numbers), self._rng.choice(names)

@@ -198,7 +198,7 @@ class _EventRows:
         flow, body = self._flow, self._body
         for slot, args in self._writes:
             if args[-1] == name and (args[1:] or slot.type.name == "List"):
-                by_value = f"row {name.name} of {slot.name}" * flow.judges_values(slot)
+                by_value = f"row {name.name} of {slot.name}" if flow.judges_values(slot) else ""
                 return [(_keyed(slot, args[0]) if args[1:] else "") or by_value]
         if typed := flow.slot_of_parameter(body, name):
             return [f"row {name.name} of {typed.name}"]

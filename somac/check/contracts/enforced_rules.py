@@ -43,15 +43,16 @@ def enforcement_errors(program: Program) -> Iterator[Diagnostic]:
                     node,
                     f"store the value in a handler and read it in the rule, {_REMOVE}",
                 )
-            for node in () if found.effects else found.other_uses[:1]:
-                yield error(
-                    "E115",
-                    _KIND,
-                    f"{head}: this use of `_id` does not determine which ids a write affects",
-                    node,
-                    "use `_id` as a key, as in `slot.get(_id)`, or to select rows, as in"
-                    f" `slot.values |> filter(row => row.field == _id)`, {_REMOVE}",
-                )
+            if not found.effects:
+                for node in found.other_uses[:1]:
+                    yield error(
+                        "E115",
+                        _KIND,
+                        f"{head}: this use of `_id` does not determine which ids a write affects",
+                        node,
+                        "use `_id` as a key, as in `slot.get(_id)`, or to select rows, as in"
+                        f" `slot.values |> filter(row => row.field == _id)`, {_REMOVE}",
+                    )
             if unguarded := next(_unguarded_changes(program, found.reads), None):
                 read, reason, fix = unguarded
                 other = "or remove `references`" if REFERENCES in rule.annotations else _REMOVE

@@ -15,7 +15,9 @@ from ..context import CheckContext, warning
 def check_hidden_rows(context: CheckContext) -> Iterator[Diagnostic]:
     """Report each read once, for the first handler that it misleads."""
     program, reported = context.program, set()
-    for check in absence_checks(program) if policies_of(program) else ():
+    if not policies_of(program):
+        return
+    for check in absence_checks(program):
         node, name, slot = check.read.nodes[0], check.entry.name, check.read.slot.name
         if id(node) in reported or (policy := defeating_policy(program, check)) is None:
             continue

@@ -36,12 +36,14 @@ def check_identity_handlers(context: CheckContext) -> Iterator[Diagnostic]:
     """Report invalid handlers, and the handlers and routes that `[auth.login]` leaves unused."""
     program, providers = context.program, context.manifest.login
     yield from identity_errors(program)
-    for _, handler in () if providers else identity_handlers(program, LOGIN, FIRST_LOGIN):
-        message = f"handler '{handler.name}' never runs: soma.toml has no login provider"
-        fix = (
-            "add `[auth.login.NAME]` with `issuer` and `client_id`; to require a user, write `user`"
-        )
-        yield error("E406", _KIND, message, handler, fix)
+    if not providers:
+        for _, handler in identity_handlers(program, LOGIN, FIRST_LOGIN):
+            message = f"handler '{handler.name}' never runs: soma.toml has no login provider"
+            fix = (
+                "add `[auth.login.NAME]` with `issuer` and `client_id`; "
+                "to require a user, write `user`"
+            )
+            yield error("E406", _KIND, message, handler, fix)
     paths = {f"/auth/{name}/{step}" for name in providers for step in ("login", "callback")}
     for route in (handler.routes[0] for _, handler in routed_handlers(program)):
         if route.path in paths:

@@ -31,10 +31,11 @@ def check_policies(context: CheckContext) -> Iterator[Diagnostic]:
 def policy_errors(program: Program) -> Iterator[Diagnostic]:
     """Yield the errors of policies. They also keep a program from running."""
     policies = policies_of(program)
-    problems = [problem for one in policies for problem in _condition(program, one)]
-    for cell in program.all_cells if policies else ():
-        own = [one for one in policies if one.body.cell is cell]
-        problems += [*_coverage(cell, own), *_machines(cell, own)]
+    problems = [problem for row_policy in policies for problem in _condition(program, row_policy)]
+    if policies:
+        for cell in program.all_cells:
+            own = [row_policy for row_policy in policies if row_policy.body.cell is cell]
+            problems += [*_coverage(cell, own), *_machines(cell, own)]
     yield from (error("E119", "invalid_policy", *problem) for problem in problems)
     yield from audience_errors(program)
 

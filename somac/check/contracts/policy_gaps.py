@@ -13,24 +13,43 @@ from ...frontend.foreign_keys import CASCADE, KEY, VALUE, ForeignKey, foreign_ke
 from ...frontend.policies import EXCEPT_CASCADE, READ
 from ...frontend.program import slots_of
 from ...frontend.text_edits import Edit
+from ...resolve.absence_checks import absence_checks
 from ...resolve.access_control import PUBLIC
 from ...resolve.audiences import is_public_slot
 from ...resolve.claims import claims_record
-from ...resolve.policies import RowPolicy, bypasses, policies_of
+from ...resolve.defeated_checks import is_scoped_query
+from ...resolve.policies import PER_USER, RowPolicy, bypasses, is_per_user, policies_of
 from ...resolve.routes import is_published
-from ..context import CheckContext, warning
+from ..context import CheckContext, advice, warning
 
 _POLICY_HEAD = re.compile(r'policy\s*"(?:[^"\\]|\\.)*"(\s*\[[\w\s,]*\w)?')
 
 
 def check_policy_gaps(context: CheckContext) -> Iterator[Diagnostic]:
-    """Report the gaps, if the program has any policy."""
+    """Report the gaps, if the program has any policy, and each needless `[per_user]`."""
+    yield from _needless_annotations(context)
     if policies := policies_of(context.program):
         for cell in (cell for cell in context.program.all_cells if cell.kind != "test"):
             yield from _open_slots(cell, policies)
             for key in (key for key in foreign_keys(cell) if key.on_delete):
                 yield from _stricter_policies(context, key, policies)
         yield from _untyped_claims(context, policies)
+
+
+def _needless_annotations(context: CheckContext) -> Iterator[Diagnostic]:
+    program = context.program
+    annotated = [body for body in context.effects.graph.bodies if is_per_user(body)]
+    if not annotated:
+        return
+    scoped = (check for check in absence_checks(program) if is_scoped_query(program, check))
+    used = {id(body.root) for check in scoped for body in check.per_user}
+    for body in annotated:
+        if body.handler and id(body.root) not in used:
+            message = (
+                f"'{PER_USER}' has no effect on handler '{body.name}', which checks no query that"
+                " a policy narrows"
+            )
+            yield advice("A107", message, body.handler, f"remove `{PER_USER}`")
 
 
 def _open_slots(cell: n.Cell, policies: list[RowPolicy]) -> Iterator[Diagnostic]:
@@ -96,7 +115,9 @@ def _implies(parent: RowPolicy, key: ForeignKey, child: RowPolicy) -> bool:
     reference = row if key.path == VALUE else reference
     reference = "?" if key.target_field else reference  # the child lacks the parent's key
     # A caller who could read the parent has written the child, so they have the same tenant.
-    subjects = [f"{key.target}[{reference}]", *[row] * (READ in parent.operations)]
+    subjects = [f"{key.target}[{reference}]"]
+    if READ in parent.operations:
+        subjects.append(row)
     exists = f"{key.target}.has({reference})&&"
     allowed = {text.removeprefix(exists) for text in _alternatives(child, {})}
     names = (dict(zip(parent.body.params[1:], (reference, x), strict=False)) for x in subjects)
@@ -124,7 +145,9 @@ def _alternatives(policy: RowPolicy, names: dict[str, str]) -> set[str]:
 
 def _untyped_claims(context: CheckContext, policies: list[RowPolicy]) -> Iterator[Diagnostic]:
     """Report the policies whose claims the type checker cannot verify."""
-    for policy in () if claims_record(context.program) else policies:
+    if claims_record(context.program):
+        return
+    for policy in policies:
         bodies = context.effects.graph.reachable([policy.body])
         nodes = [node for body in bodies for node in context.resolution.nodes(body)]
         requests = {

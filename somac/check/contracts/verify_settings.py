@@ -38,10 +38,13 @@ def _section(
         if key not in known and (not isinstance(value, dict) or misspelt(key, known)):
             yield _unknown(context, section, key, known)
     after = table.get("after", {})
-    for state, rules in after.items() if isinstance(after, dict) else ():
-        for key in rules if isinstance(rules, dict) else ():
-            if key not in AFTER_KEYS:
-                yield _unknown(context, f"{section}.after.{state}", key, AFTER_KEYS)
+    if not isinstance(after, dict):
+        return
+    for state, rules in after.items():
+        if isinstance(rules, dict):
+            for key in rules:
+                if key not in AFTER_KEYS:
+                    yield _unknown(context, f"{section}.after.{state}", key, AFTER_KEYS)
 
 
 def _unknown(context: CheckContext, section: str, key: str, known: frozenset[str]) -> Diagnostic:

@@ -102,7 +102,9 @@ def _params(callee: Body) -> str:
 
 def _direct_outside_calls(context: CheckContext) -> Iterator[Diagnostic]:
     """Advise on `[outside]` handlers that are called directly from a transaction."""
-    for body in context.bodies if any(map(is_outside, context.bodies)) else ():
+    if not any(map(is_outside, context.bodies)):
+        return
+    for body in context.bodies:
         if is_outside(body) or body.kind not in STORING:
             continue
         for step in context.effects.graph.steps(body):

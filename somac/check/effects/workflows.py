@@ -6,13 +6,13 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 
-from somart.core.model.workflow_spec import in_steps, is_generated
+from somart.core.model.workflow_spec import digest_of_calls, in_steps, is_generated
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic, Severity
-from ...frontend.program import Program, sections
+from ...frontend.program import LoweredWorkflow, Program, sections
 from ...resolve.bodies import Body
 from ...resolve.effects import effects_of
 from ...resolve.jobs import job_calls
@@ -39,9 +39,20 @@ def check_workflows(context: CheckContext) -> Iterator[Diagnostic]:
             yield error("E265", "other", "this name is reserved for workflows", node, "rename it")
     for flow in program.workflows:
         yield from check_compensation(context, flow)
+        yield from _outdated_acceptance(flow)
     yield from check_workflow_secrets(context)
     yield from _unnamed_forgets(context)
     yield from _cancelled_starts(program)
+
+
+def _outdated_acceptance(flow: LoweredWorkflow) -> Iterator[Diagnostic]:
+    """Warn of an `accepts` that has lapsed, since the oldest runs would be refused again."""
+    for prop in flow.node.properties:
+        if prop.name == "accepts" and not flow.spec.accepts_edit:
+            message = f"the calls or `undo` blocks of '{flow.node.name}' have changed since this"
+            current = f'accepts("{digest_of_calls(flow.spec.steps)}")'
+            fix = f"if they suit all waiting runs, write `{current}`; if none is left, remove it"
+            yield advice("A510", message, prop, fix)
 
 
 def foreign_transitions(program: Program, body: Body) -> Iterator[n.Node]:

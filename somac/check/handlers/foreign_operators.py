@@ -65,7 +65,9 @@ def _quotients(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
         numeric = (counts or bool(closed)) and known in ("Any", *NUMBERS)
         if (name in variables and known in ("Any", *NUMBERS)) or (name is None and numeric):
             text = node.span.source.text[node.span.start : node.span.end]
-            made = f"{text} = " * bool(assigns) + f"idiv({text}, {divisor})"
+            made = f"idiv({text}, {divisor})"
+            if assigns:
+                made = f"{text} = {made}"
             message = f"`//` starts a comment, so this does not divide by {divisor}"
             yield advice(
                 "A343", message, node, f"write `{made}`", "for integer division, use `idiv(a, b)`"

@@ -30,7 +30,9 @@ def edge_annotation_errors(program: Program) -> Iterator[Diagnostic]:
         yield from _rate_limit_errors(program, cell, None)
         for handler in sections(cell, n.Handler):
             yield from _rate_limit_errors(program, cell, handler)
-        for note in cell.annotations if cell.kind != "type" else ():
+        if cell.kind == "type":
+            continue
+        for note in cell.annotations:
             if note.word == HEADER and (problem := _header_problem(note)):
                 message = f"header of cell '{cell.name}': {problem[0]}"
                 yield error("E400", "invalid_route", message, note, problem[1])

@@ -51,7 +51,9 @@ def route_errors(program: Program) -> tuple[Diagnostic, ...]:
 def check_token_issuer(context: CheckContext) -> Iterator[Diagnostic]:
     """Report the calls of `issue_token` if soma.toml has no `[auth.jwt]`."""
     resolution = context.resolution
-    for body in context.bodies if context.manifest.jwt is None else ():
+    if context.manifest.jwt is not None:
+        return
+    for body in context.bodies:
         for node in calls(resolution.nodes(body)):
             if node.name == "issue_token" and resolution.builtin(body, node):
                 message = "`issue_token` needs a secret, and soma.toml has no [auth.jwt]"
@@ -116,7 +118,9 @@ def _unserved(program: Program, served: set[int]) -> Iterator[Diagnostic]:
 def _unknown_options(program: Program) -> Iterator[Diagnostic]:
     """Report options such as a misspelt `prefix`, with which routes would be served elsewhere."""
     for cell in {cell.name: cell for cell, _ in routed_handlers(program)}.values():
-        for name, _ in cell.agent_options if cell.kind == "cell" else ():
+        if cell.kind != "cell":
+            continue
+        for name, _ in cell.agent_options:
             if name not in (PREFIX, TAG):
                 message = f"unknown option '{name}' of cell '{cell.name}'"
                 fix = f"the options are `{PREFIX}` and `{TAG}`"
@@ -171,7 +175,8 @@ def _path_problem(path: str) -> tuple[str, str] | None:
     segments = path[1:].split("/")
     if segments[0] == _RESERVED:
         return f"paths under /{_RESERVED} are reserved for the runtime", "choose another path"
-    for segment in segments if segments[-1] else segments[:-1]:
+    without_trailing_slash = segments if segments[-1] else segments[:-1]
+    for segment in without_trailing_slash:
         if REMAINDER in segment and not (VARIABLE.fullmatch(segment) and path.endswith(segment)):
             return f"invalid path segment '{segment}'", "end the path with `/{...parameter}`"
         if "}{" in segment or not _LITERAL.fullmatch(VARIABLE.sub("x", segment)):

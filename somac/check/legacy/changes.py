@@ -141,7 +141,8 @@ def _propagations(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
             before = span.source.text[: span.start].split()[-1]
             is_safe = not before[-1].isalnum() or before in ("return", "if", "in", "match")
             message = "this `?` propagates an error, and `?.` skips `()` in edition 2028"
-            yield quiet(trap("A439", message, node, "write `(x?).name`", *edits * is_safe))
+            safe_edits = edits if is_safe else ()
+            yield quiet(trap("A439", message, node, "write `(x?).name`", *safe_edits))
         elif isinstance(node, n.Propagate) and not body.is_test:
             fields = context.types.of(node.value).fields or {}
             if fields.keys() == {"value", "error"}:

@@ -48,7 +48,8 @@ def _imported_handlers(program: Program) -> Iterator[Diagnostic]:
         return
     # `on request` and routes take the paths at which other cells would be served.
     is_alone = any(one.routes or one.name == "request" for one in handlers_of(served).values())
-    for cell in (served,) if is_alone else program.live:
+    reachable_cells = (served,) if is_alone else program.live
+    for cell in reachable_cells:
         exposed = [
             handler
             for name, handler in handlers_of(cell).items()

@@ -81,10 +81,12 @@ def changes_to_tests(context: CheckContext) -> Iterator[Diagnostic]:
     has_blocks = any(one.kind == "test" for one in tests)
     timers = [one for one in entries if has_blocks and one.kind != "handler"]
     graph, jobs = context.effects.graph, job_targets(context.program)
-    bodies = graph.reachable(
-        [*tests, *hooks, *timers],
-        lambda one: [*graph.callees(one), *jobs[id(one.root)] * has_blocks],
-    )
+
+    def successors(body: Body) -> list[Body]:
+        enqueued = jobs[id(body.root)] if has_blocks else []
+        return [*graph.callees(body), *enqueued]
+
+    bodies = graph.reachable([*tests, *hooks, *timers], successors)
     for one in context.effects.in_bodies(bodies, Effect.NETWORK | Effect.SEND):
         message = "edition 2028 fails a test that makes this call without a stub"
         yield quiet(trap("A439", message, one.node, "use `stub` or `passthrough` in the test"))

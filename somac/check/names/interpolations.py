@@ -42,9 +42,10 @@ def literal_interpolations(context: CheckContext) -> Iterator[n.Hole]:
     for body in context.bodies:
         nodes, scopes = context.nodes(body.root), context.resolution.scopes(body)
         left = _templates(nodes)
-        for node in () if body.native else nodes:
-            if isinstance(node, n.Hole) and not scopes.runs(node) and id(node) not in left:
-                yield node
+        if not body.native:
+            for node in nodes:
+                if isinstance(node, n.Hole) and not scopes.runs(node) and id(node) not in left:
+                    yield node
 
 
 def _check_interpolation(

@@ -99,7 +99,9 @@ class NameChecker:
         kinds = set(map(type, self.context.nodes(self.body.root)))
         if n.Try in kinds:
             yield from self._caught()
-        for node in walk(self.body.root, _outside_loops) if kinds & _LEAVE_LOOPS else ():
+        if not kinds & _LEAVE_LOOPS:
+            return
+        for node in walk(self.body.root, _outside_loops):
             if isinstance(node, (n.Break, n.Continue)):
                 word = "break" if isinstance(node, n.Break) else "continue"
                 fix = f"move `{word}` into a loop, or leave the handler with `return`"

@@ -24,7 +24,7 @@ from ...resolve.access_control import (
     names_of,
 )
 from ...resolve.jobs import OUTSIDE
-from ...resolve.policies import BYPASS, ROWS, policies_of
+from ...resolve.policies import BYPASS, PER_USER, ROWS, policies_of
 from ...resolve.routes import is_route_annotation
 from ...resolve.scale_settings import BOUNDED, SCAN, SINGLE_SHARD
 from ..context import CheckContext, advice, error
@@ -35,6 +35,7 @@ from .duplicate_declarations import signatures
 OF_HANDLERS = (
     *("native", "record", "deterministic", OUTSIDE, SINGLE_SHARD, SCAN, BOUNDED, BYPASS),
     *KINDS,
+    PER_USER,
 )
 OF_PYTHON = ("python", "pure", "process", "timeout", "raises")
 """Additional annotations of Python handlers, which the grammar has already parsed."""
@@ -183,7 +184,9 @@ def check_definitions(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _rule(cell: n.Cell, rule: n.NameRule, table: PropertyTable) -> Iterator[Diagnostic]:
-    for name in rule.names if rule.kind != "mutex_group" else ():
+    if rule.kind == "mutex_group":
+        return
+    for name in rule.names:
         near = None if name in table.by_name else misspelt(name, table.by_name)
         if near is not None:
             yield misspelt_property(name, near, f"cell '{cell.name}'", rule)

@@ -51,12 +51,13 @@ def is_private_use(use: Reference) -> bool:
 def references(context: CheckContext) -> list[Reference]:
     """Return the uses of top-level names, handlers and slots in a program of several files."""
     uses = list(context.program.imports.references)
-    for body in context.bodies if len(context.program.sources) > 1 else ():
-        uses += (
-            Reference(node.site, member.name, member, body.cell.kind == "test")
-            for node, _, member in _members_used(context, body)
-            if member.name in node.site.text  # and not only in an expansion
-        )
+    if len(context.program.sources) > 1:
+        for body in context.bodies:
+            uses += (
+                Reference(node.site, member.name, member, body.cell.kind == "test")
+                for node, _, member in _members_used(context, body)
+                if member.name in node.site.text  # and not only in an expansion
+            )
     return uses
 
 

@@ -104,7 +104,12 @@ def _default(field: n.Param, program: Program) -> Iterator[Diagnostic]:
     problem = _evaluation_problem(field, program)
     if problem or field.default == n.Unit():
         message = f"invalid default for '{field.name}': {problem or 'it is `()`'}"
-        fix = "write a constant of its type" if problem else "make the type optional instead"
+        if problem:
+            fix = "write a constant of its type"
+        elif field.type.optional or field.type.name == "Any":
+            fix = "remove `= ()`: this field is already `()` if it is omitted"
+        else:
+            fix = "make the type optional instead"
         yield error("E382", "other", message, field.default, fix)
     for misfit in type_mismatches(field.type, field.default, program):
         message = f"invalid default for '{field.name}': {misfit.problem}"

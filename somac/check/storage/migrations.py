@@ -103,7 +103,9 @@ def _holes(cell: n.Cell, migration: n.Migration, _context: CheckContext) -> Iter
 def _moved(cell: n.Cell, migration: n.Migration, context: CheckContext) -> Iterator[Diagnostic]:
     """Report the steps of a file whose subject is now in another cell, and so has another fence."""
     names, program = stored_names(context.program), context.program
-    for step in migration.steps if migration.cell else ():
+    if not migration.cell:
+        return
+    for step in migration.steps:
         kind: type[n.Slot | n.Handler | n.Machine]
         if isinstance(step, n.StateConversion):
             kind, name = n.Machine, MACHINE + step.machine

@@ -10,7 +10,7 @@ from functools import cache
 from ...frontend import nodes as n
 from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic, Severity
-from ...frontend.program import Program
+from ...frontend.program import Program, per_program
 from ...frontend.text_edits import Edit
 from ...plan.code import text_of
 from ...plan.costs import CHOSEN, ENTRIES, NO_RANGE, ProgramCosts
@@ -32,18 +32,24 @@ _ANNOTATION = re.compile(
 )
 
 
+@per_program
 def costs_of(program: Program) -> ProgramCosts:
-    """Return the program's costs, creating and caching them on first use."""
-    found = program.analyses.get(ProgramCosts)
-    if not isinstance(found, ProgramCosts):
-        table = property_table(program)
+    """Return the program's costs, for every combination of optional conditions."""
+    table = property_table(program)
 
-        @cache
-        def properties(slot: n.Slot) -> tuple[str, ...]:
-            return *(one.name for one in slot.properties), *implied_properties(slot, table)
+    @cache
+    def properties(slot: n.Slot) -> tuple[str, ...]:
+        return *(
+            declared_property.name for declared_property in slot.properties
+        ), *implied_properties(slot, table)
 
-        found = program.analyses[ProgramCosts] = ProgramCosts(plans_of(program), properties)
-    return found
+    return ProgramCosts(plans_of(program), properties)
+
+
+@per_program
+def _warning_costs(program: Program) -> ProgramCosts:
+    costs = costs_of(program)
+    return ProgramCosts(costs.plans, costs.properties, warnings_only=True)
 
 
 def cost_of_call(program: Program, body: Body) -> Cost:
@@ -95,7 +101,9 @@ def check_queries(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _scans(program: Program, body: Body) -> Iterator[Diagnostic]:
-    for cause in costs_of(program).of(body).causes:
+    # The cases of one query may differ only in their advice.
+    causes = {x._replace(advice=""): x for x in _warning_costs(program).of(body).causes}
+    for cause in causes.values():
         if cause.warns:
             work = "visit all of them" if ENTRIES in cause.text else "read all of its rows"
             message = f"handler '{body.name}' {cause.text}: a request may {work}"
@@ -104,8 +112,13 @@ def _scans(program: Program, body: Body) -> Iterator[Diagnostic]:
 
 
 def _remedy(cause: Cause) -> str:
+    if cause.advice:
+        return cause.advice
     if cause.text.endswith(NO_RANGE):
-        return "compare a field with the caller in the policy"
+        return (
+            "compare a field with the caller in the policy, filter with `==` by each field that the"
+            " policy looks up"
+        )
     if cause.text.endswith(CHOSEN):
         return "give the parameter a maximum, as in `limit: Int [ge(0), le(100)]`"
     if ENTRIES in cause.text:
@@ -113,8 +126,8 @@ def _remedy(cause: Cause) -> str:
     if cause.compiles:
         return "use a Map that has this value as its key"
     if cause.growth is Growth.PAGE:
-        return "add a condition that an index serves"
-    return "limit each query with `take` after conditions that an index serves"
+        return "repeat it with a `for` over a `range` of fixed length"
+    return "read a page with `filter` and `take(n)` before using the rows"
 
 
 def _unbounded(program: Program, body: Body) -> Iterator[Diagnostic]:
@@ -166,7 +179,9 @@ def _sort_keys(program: Program, body: Body) -> Iterator[Diagnostic]:
     code = pipelines_of(program).code
     for node in code.resolution.nodes(body):
         name, args = code.builtin(body, node)
-        for key in args[1:] if name in KEYED else ():
+        if name not in KEYED:
+            continue
+        for key in args[1:]:
             function = code.function(body, key)
             if function and code.effects_in(body, function) & Effect.CHANGES:
                 message = f"a key of `{name}` must not change anything"

@@ -142,7 +142,9 @@ class BodyTerms:
                 self._repeated.add(id(node))
             self._define(node)
             arms = {} if repeated else _arms(node)
-            for child in children(node) if self._scopes.runs(node) else ():
+            if not self._scopes.runs(node):
+                continue
+            for child in children(node):
                 loops = isinstance(node, n.While | n.Lambda) or (
                     isinstance(node, n.For) and child is node.body
                 )

@@ -88,7 +88,8 @@ class Routing(NamedTuple):
     @property
     def reason(self) -> str:
         look_alike = len({str(cause.shard) for cause in self.causes}) < len(self.causes)
-        return ", and ".join(map(str, self.causes)) + ", whose value may differ" * look_alike
+        causes = ", and ".join(map(str, self.causes))
+        return f"{causes}, whose value may differ" if look_alike else causes
 
     @property
     def verdict(self) -> str:
@@ -173,11 +174,13 @@ class _Analysis:
     def __init__(self, program: Program, lenient: bool = False) -> None:
         self.effects = effects_of(program)
         self.ignored = Effect.FORGET if lenient else Effect.NONE
-        self.rules = [
-            (rule.name, rule_reads(program, cell, rule).reads)
-            for cell in (() if lenient else program.all_cells)
-            for rule in enforced_rules(cell)
-        ]
+        self.rules = []
+        if not lenient:
+            self.rules = [
+                (rule.name, rule_reads(program, cell, rule).reads)
+                for cell in program.all_cells
+                for rule in enforced_rules(cell)
+            ]
         self.program = program
         self.graph = call_graph(program)
         self.resolution = self.graph.resolution
@@ -282,9 +285,10 @@ class _Analysis:
         for name, reads in self.rules:
             affected = {x.rows for x in reads if id(x.member) in written and x.is_affected_by(one)}
             key = terms.term(one.args[0]) if affected == {"key"} else VARYING
-            for read in reads if affected else ():
-                if (location := self._rule_read(read, key)) is not None:
-                    yield location, f'to enforce rule "{name}"'
+            if affected:
+                for read in reads:
+                    if (location := self._rule_read(read, key)) is not None:
+                        yield location, f'to enforce rule "{name}"'
 
     def _policies(self, one: Operation) -> Shards:
         """Yield what row policies read. Any row of a sharded slot may be on another database."""
@@ -300,12 +304,15 @@ class _Analysis:
     def _ended_states(self, write: Operation, terms: BodyTerms) -> Shards:
         """Yield the states that end with a row. They are sharded even if the row is not."""
         is_keyed = write.name in ("set", "delete") and write.args and policies_of(self.program)
-        for change in (write, *self.effects.cascades(write)) if is_keyed else ():
-            assert change.slot is not None
-            cell, slot = change.slot
-            is_followed = any(followed_slot(cell, m) is slot for m in sections(cell, n.Machine))
-            if is_followed and shards_of(cell) and self._storage(change.slot) != "sharded":
-                yield terms.term(change.args[0]) if change.args else VARYING, "for the row's state"
+        if is_keyed:
+            for change in (write, *self.effects.cascades(write)):
+                assert change.slot is not None
+                cell, slot = change.slot
+                is_followed = any(followed_slot(cell, m) is slot for m in sections(cell, n.Machine))
+                if is_followed and shards_of(cell) and self._storage(change.slot) != "sharded":
+                    yield (
+                        terms.term(change.args[0]) if change.args else VARYING
+                    ), "for the row's state"
 
     def _rule_read(self, read: Read, key: Term) -> Term | None:
         if isinstance(read.member, n.Slot):
@@ -347,7 +354,8 @@ class _Analysis:
         if storage == "local" or operation.name == "backend" or len(args) < operation.arguments:
             return
         if storage == "first":
-            yield FIRST, "because the slot has `evict`" * (slot.name in shards_of(found[0]))
+            is_sharded = slot.name in shards_of(found[0])
+            yield FIRST, "because the slot has `evict`" if is_sharded else ""
         elif operation.name == "append":
             yield FIRST, "for the slot's log"
         elif storage == "sharded" and id(node) in terms.prefixes:
@@ -391,6 +399,8 @@ class _Analysis:
             yield from self._job_status()
         elif effects & Effect.SIGN_OUT:
             yield EVERY, "to revoke the session"
+        elif effects & Effect.ENQUEUE:
+            yield EVERY, "to hand over the run"
 
     # --- Jobs and timers --------------------------------------------------------------------------
 

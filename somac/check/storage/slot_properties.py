@@ -147,7 +147,9 @@ def implied_properties(slot: n.Slot, table: PropertyTable) -> tuple[str, ...]:
     queue = list(written)
     while queue:
         info = table.by_name.get(queue.pop(0))
-        for name in info.implies if info else ():
+        if not info:
+            continue
+        for name in info.implies:
             known = name in written or name in added
             if not known and not any(table.excludes(name, other) for other in written):
                 added.append(name)
@@ -259,7 +261,9 @@ def _implications(slot: n.Slot, table: PropertyTable) -> Iterator[Diagnostic]:
     written = [p.name for p in slot.properties]
     for prop in slot.properties:
         info = table.by_name.get(prop.name)
-        for implied in info.implies if info else ():
+        if not info:
+            continue
+        for implied in info.implies:
             if implied in written:
                 continue
             if any(table.excludes(implied, other) for other in written):
@@ -286,7 +290,9 @@ def _requirements(slot: n.Slot, table: PropertyTable) -> Iterator[Diagnostic]:
     written = {p.name for p in slot.properties}
     for prop in slot.properties:
         info = table.by_name.get(prop.name)
-        for required in info.requires if info else ():
+        if not info:
+            continue
+        for required in info.requires:
             if required not in written:
                 yield _invalid(
                     "E103",
@@ -324,7 +330,9 @@ def check_key_components(cell: n.Cell, program: Program) -> Iterator[Diagnostic]
     )
     allowed = {"Int", "String", *formatted_types(program), *enums}
     for slot in (slot for memory in sections(cell, n.Memory) for slot in memory.slots):
-        for part in slot.type.args[0].args if tuple_key(slot) else ():
+        if not tuple_key(slot):
+            continue
+        for part in slot.type.args[0].args:
             if part.name not in allowed or part.optional or part.args:
                 message = f"a component of the key of '{slot.name}' must be an Int or a String"
                 fix = "write `Int`, `String` or an enum; edition 2028 also allows UUIDs and dates"

@@ -68,9 +68,12 @@ def job_misreadings(
 ) -> Iterator[t.TypeChange]:
     """Yield the changes of a handler's parameters that need a conversion of its jobs."""
     sources = argument_sources(old, new)
+    has_new_parameter = len(new.types) > len(old.types)
     for name, declared in new.types.items():
         if name in sources:
-            yield from misreadings(changes, old.types[sources[name]], declared)
+            for change in misreadings(changes, old.types[sources[name]], declared):
+                if has_new_parameter or not change.is_dropped_on_read:
+                    yield change
         elif name not in new.optional:
             yield t.TypeChange(f"parameter '{name}' is new, and has no default")
     removed = (name for name in old.types if name not in sources.values())

@@ -126,7 +126,9 @@ def _hidden_variables(context: CheckContext, body: Body) -> Iterator[Diagnostic]
     nodes = context.resolution.nodes(body)
     lets = (one for one in nodes if type(one) is n.Let and isinstance(one.value, n.Lambda))
     starts = {one.name: one.span.end for one in lets}
-    for node in calls(nodes) if starts else ():
+    if not starts:
+        return
+    for node in calls(nodes):
         is_visible = node.name in starts and starts[node.name] <= node.site.start
         target = context.resolution.call(body, node)
         if is_visible and isinstance(target, BuiltinCall | HandlerCall):
@@ -142,7 +144,7 @@ def _ambiguous_machine(use: BuiltinUse) -> Iterator[Diagnostic]:
         is_named = can_name and resolution.named_machine(use.body.cell, use.args)
         if len(use.context.machines) > 1 and not is_named:
             message = f"`{use.name}` is ambiguous: several state machines are in other cells"
-            naming = f'name the machine, as in `{use.name}(id, "name")`, or ' * can_name
+            naming = f'name the machine, as in `{use.name}(id, "name")`, or ' if can_name else ""
             yield trap("A429", message, use.node, f"{naming}call a handler of the machine's cell")
         return
     first, *others = sections(owner, n.Machine)

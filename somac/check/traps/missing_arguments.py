@@ -1,32 +1,21 @@
-"""Calls of builtins that fail whenever they run, because an argument is missing."""
+"""Calls of builtins that fail whenever they run, because an argument is missing.
+
+A program can catch the failure, so such a call is not an error.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
+from ...frontend.builtins import BUILTINS
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.bodies import Body
 from ...typecheck.orders import key_count
 from ..context import CheckContext
 from .findings import BuiltinUse, builtin_uses, trap
 
-REQUIRED_ARGUMENTS = {
-    name: count
-    for count, names in {
-        1: """concat join with without read_file read_csv get_status valid_transitions
-            http_get escape_html word_count par_word_count render""",
-        2: """idiv split contains starts_with ends_with index_of nth zip top take drop slice bottom
-            merge sort_by group_by sum_by avg_by min_by max_by pluck select render_each
-            write_file write_csv transition delegate publish http_post is_type is_a""",
-        3: "clamp replace substring reduce agg count_by filter_by inner_join left_join",
-    }.items()
-    for name in names.split()
-}
-"""The builtins that need more arguments than their `min_args`, which decides only whether a call
-resolves to them. A program can catch the failure, so such a call is not an error."""
-
-_MEASURES = (":sum", ":avg", ":min", ":max", ":count")
+_MEASURES = (":sum", ":avg", ":min", ":max", ":count", ":distinct", ":median")
 
 
 def check_missing_arguments(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
@@ -34,9 +23,11 @@ def check_missing_arguments(context: CheckContext, body: Body) -> Iterator[Diagn
     attempts = (node for node in context.resolution.nodes(body) if isinstance(node, n.Try))
     caught = {id(node) for attempt in attempts for node in context.nodes(attempt)}
     for use in builtin_uses(context, body):
-        if id(use.node) in caught:
+        if id(use.node) in caught or use.name not in BUILTINS:
             continue
-        required, given = REQUIRED_ARGUMENTS.get(use.name, 0), len(use.args)
+        if use.name in ("pow", "range"):  # `calls.py` reports these, with what to write instead
+            continue
+        required, given = BUILTINS[use.name].required_args, len(use.args)
         if use.name == "agg" and given > 1:
             yield from _measures(use)
         elif given < required:

@@ -25,7 +25,9 @@ def check_propagation(context: CheckContext) -> Iterator[Diagnostic]:
     for body in bodies:
         yield from _failing_lambdas(context, body)
     passing = [body for body in bodies if _propagations(context, body)]
-    for body in context.effects.graph.reaching(passing) if passing else ():
+    if not passing:
+        return
+    for body in context.effects.graph.reaching(passing):
         if not (body.is_test or is_step_job(context.program, body)):
             yield from _ignored_failures(context, body)
             yield from _failing_receivers(context, body)

@@ -25,8 +25,12 @@ _KEEP_HOST = frozenset(
 
 def check_redirects(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield each redirect without a fallback whose address may come from a request."""
-    for body in context.bodies if context.program.has.client_responses else ():
-        for use in () if body.native else builtin_uses(context, body):
+    if not context.program.has.client_responses:
+        return
+    for body in context.bodies:
+        if body.native:
+            continue
+        for use in builtin_uses(context, body):
             if any(_RequestFlow(context).reaches(body, to) for to in _unchecked_addresses(use)):
                 message = "a client can choose the site to which this redirects"
                 fix = 'write `redirect(…, "/")`, which uses "/" for an address on another site'

@@ -38,7 +38,9 @@ def check_responses(context: CheckContext) -> Iterator[Diagnostic]:
 def check_searched_messages(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield the searches that keep an error handler's messages in the runtime's own words."""
     program = context.program
-    for node in searched_messages(program) if program.has.client_responses else ():
+    if not program.has.client_responses:
+        return
+    for node in searched_messages(program):
         message = "because of this search, `message` names slots and constructs of the language"
         fix = "search in `detail`, which always does; `message` is then worded for clients"
         edit = Edit(node.span.end - len(node.name), node.span.end, "detail")

@@ -194,7 +194,9 @@ class ResultUses:
 
     def _reads(self, var: Var | None, carrier: _Carrier) -> Iterator[_Flow]:
         yield from ((self, name, carrier) for name in self._names(var))
-        for call in calls(self._nodes) if carrier is _Carrier.LAMBDA else ():
+        if carrier is not _Carrier.LAMBDA:
+            return
+        for call in calls(self._nodes):
             target = self._context.resolution.call(self._body, call)
             if isinstance(target, LocalCall) and target.var is var:
                 yield self, call, _Carrier.VALUE

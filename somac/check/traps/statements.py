@@ -31,12 +31,15 @@ def check_statements(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
         yield from _assignments(context.resolution.scopes(body), nodes)
     if n.If in kinds and not context.program.has.modern_syntax:
         yield from _returns(body, nodes)
-    for value in () if body.native else discarded(body, nodes):
-        if _has_no_effect(context, body, value):
-            fix = "assign or return it: values are immutable; `let _ = …` discards it"
-            yield trap("A428", "the result of this expression is not used", value, fix)
+    if not body.native:
+        for value in discarded(body, nodes):
+            if _has_no_effect(context, body, value):
+                fix = "assign or return it: values are immutable; `let _ = …` discards it"
+                yield trap("A428", "the result of this expression is not used", value, fix)
     yield from _reordered_arguments(context, body, nodes)
-    for node in nodes if kinds & {n.Match, n.For} else ():
+    if not kinds & {n.Match, n.For}:
+        return
+    for node in nodes:
         if isinstance(node, n.Match) and not node.sugar:
             yield from _unreachable_arms(node)
         elif isinstance(node, n.For):

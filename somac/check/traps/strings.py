@@ -52,8 +52,9 @@ def check_strings(context: CheckContext) -> Iterator[Diagnostic]:
             elif place and (found := _holes(span, legacy=False)):
                 message = f"a string in {place} is not interpolated"
                 yield trap("A425", message, found[0], f"use `+`, or {_LITERAL}")
-    for source in () if program.has.modern_syntax else program.sources:
-        yield from _unknown_escapes(source)
+    if not program.has.modern_syntax:
+        for source in program.sources:
+            yield from _unknown_escapes(source)
 
 
 def _has_items(node: n.Node) -> bool:
@@ -76,7 +77,9 @@ def _literals(nodes: Sequence[n.Node], is_native: bool) -> Iterator[tuple[Span, 
         span = node.span
         if isinstance(node, n.Str) and "{" in node.value and id(node) not in covered:
             covered.update(map(id, walk(node)))
-            place = "a pattern" if id(node) in patterns else "a [native] handler" * is_native
+            place = "a [native] handler" if is_native else ""
+            if id(node) in patterns:
+                place = "a pattern"
             if node.type is None:
                 yield span, place
         elif isinstance(node, n.Require) and "{" in node.otherwise and id(node) not in covered:
@@ -119,7 +122,9 @@ def _changed_braces(
         name, is_called = _FIRST_NAME.findall(hole.text.strip())[0]
         is_code = name in variables or bool(hole.expr and (is_called or place == "a pattern"))
         if is_code and hole.span not in evaluated and hole.span.text.endswith("}"):
-            message = f"'{{{hole.text}}}' is not interpolated" + f" in {place}" * bool(place)
+            message = f"'{{{hole.text}}}' is not interpolated"
+            if place:
+                message += f" in {place}"
             yield trap("A424", message, hole, "use `+`" if place else interpolation_fix(hole))
             return
     edits = _doubled_braces(value, offsets, kept)

@@ -25,6 +25,7 @@ from ...resolve.bodies import Body
 from ...resolve.call_syntax import calls, literal_string
 from ...resolve.name_resolution import may_hold_function
 from ...typecheck.model import MAPS, SCALARS, Type
+from ...typecheck.record_sizes import has_fixed_fields
 from ..context import CheckContext
 from .calls import hidden_handler, is_update, may_append
 from .findings import BuiltinUse, builtin_uses, insert, trap
@@ -45,7 +46,9 @@ class _NoEquivalent(Exception):
 
 def check_synonyms(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield a warning for each deprecated spelling."""
-    for body in context.bodies if context.program.has.deprecations else ():
+    if not context.program.has.deprecations:
+        return
+    for body in context.bodies:
         if body.native:
             continue
         for use in builtin_uses(context, body):
@@ -86,8 +89,10 @@ def _member(context: CheckContext, body: Body, node: n.Field | n.Method) -> Iter
 
 def _is_size(context: CheckContext, node: n.Field | n.Method) -> bool:
     owner = context.types.of(node.target)
-    fields = context.types.declarations.fields(owner)
-    if fields is not None:
+    declarations = context.types.declarations
+    if has_fixed_fields(declarations, owner):
+        return False  # `len` would count the fields, which A499 reports
+    if (fields := declarations.fields(owner)) is not None:
         return node.name in _SIZES["Bytes"] and node.name not in fields
     return node.name in _SIZES.get(owner.kind, ())
 
@@ -149,7 +154,10 @@ def _literal(use: BuiltinUse, opening: str, items: list[str], closing: str) -> E
     if code[last - 1] in ",(" or not inside[-1:].isspace():
         inside += span.source.text[last - (code[last - 1] == ",") : span.end - 1]
     if opening == "{" and items:
-        inside = " " * (not inside[0].isspace()) + inside + " " * (not inside[-1].isspace())
+        if not inside[0].isspace():
+            inside = " " + inside
+        if not inside[-1].isspace():
+            inside += " "
     text, before = opening + inside + closing, code[max(0, start - 200) : start]
     if _ABSORBS[opening].search(before) or re.match(r"\s*\n\s*-", code[span.end : span.end + 200]):
         return None

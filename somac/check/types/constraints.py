@@ -36,7 +36,9 @@ def check_constraints(context: CheckContext) -> Iterator[Diagnostic]:
     reported = set()  # a shared field occurs in several records
     for cell in context.program.cells:
         for ref in context.nodes(cell):
-            for constraint in ref.constraints if isinstance(ref, n.TypeRef) else ():
+            if not isinstance(ref, n.TypeRef):
+                continue
+            for constraint in ref.constraints:
                 assert isinstance(ref, n.TypeRef)
                 problem = _problem(constraint, ref)
                 if problem is not None and constraint.span not in reported:
@@ -112,9 +114,11 @@ def _problem(constraint: n.Property, ref: n.TypeRef) -> tuple[str, str] | None:
     """Return the message and the fix for an invalid constraint."""
     name = constraint.name
     if name in (*OF_FIELDS, *OF_PARAMETERS):
-        places = ["a field"] * (name in OF_FIELDS) + ["a route's parameter"] * (
-            name in OF_PARAMETERS
-        )
+        places = []
+        if name in OF_FIELDS:
+            places.append("a field")
+        if name in OF_PARAMETERS:
+            places.append("a route's parameter")
         return f"`{name}` has no effect here", f"put it after the type of {' or '.join(places)}"
     if name not in _CONSTRAINTS:
         near = nearest(name, (*_CONSTRAINTS, *OF_FIELDS, *OF_PARAMETERS)) if len(name) > 3 else None

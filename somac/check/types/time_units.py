@@ -50,11 +50,14 @@ def check_time_units(context: CheckContext) -> Iterator[Diagnostic]:
         own = context.nodes(body.root)
         if not (shared or any(type(node) is n.Duration or _is_clock_call(node) for node in own)):
             continue
-        local = {one.span: one for one in _findings(context, body, _Units(context, body, {}))}
+        local = {
+            finding.span: finding for finding in _findings(context, body, _Units(context, body, {}))
+        }
         yield from local.values()
-        for one in _findings(context, body, _Units(context, body, shared)) if shared else ():
-            if one.span not in local:
-                yield replace(one, code="A450", counted=False)
+        if shared:
+            for finding in _findings(context, body, _Units(context, body, shared)):
+                if finding.span not in local:
+                    yield replace(finding, code="A450", counted=False)
 
 
 def _findings(context: CheckContext, body: Body, units: _Units) -> Iterator[Diagnostic]:
@@ -101,9 +104,10 @@ def _flows(context: CheckContext, body: Body) -> Iterator[tuple[Hashable, n.Node
             slot = context.resolution.slot(body, node.target)
             if slot is not None:
                 yield id(slot[1]), node.args[-1]
-    for last in body.block.statements[-1:] if body.handler else ():
-        if isinstance(last, n.ExprStmt | n.Return):
-            yield id(body.root), last.value
+    if body.handler:
+        for last in body.block.statements[-1:]:
+            if isinstance(last, n.ExprStmt | n.Return):
+                yield id(body.root), last.value
     for node in calls(nodes):
         target = context.resolution.call(body, node)
         if isinstance(target, HandlerCall):

@@ -13,7 +13,6 @@ from ...frontend.source import Source, Span
 from ...frontend.text_edits import Edit
 from ...typecheck.context import quoted, truth_test
 from ...typecheck.findings import ABSENT, CONDITION, INFERRED, Trap
-from ...typecheck.lost_types import lost_types
 from ...typecheck.members import POSITIONAL_INDEX
 from ..context import CheckContext, advice
 
@@ -21,8 +20,10 @@ _FOREIGN_SYNTAX = ("A340", "A342", "A347")
 """Advice that explains a type error as a habit from another language, and knows the edit."""
 
 
-def with_type_errors(found: Sequence[Diagnostic], context: CheckContext) -> list[Diagnostic]:
-    """Return `found` with the type errors added, at most one for each line.
+def with_type_errors(
+    found: Sequence[Diagnostic], context: CheckContext, lost: list[Trap]
+) -> list[Diagnostic]:
+    """Return `found` with the type errors and the `lost` types added, at most one error per line.
 
     A line that already has an error gets none, because that error is usually the cause. A
     value that may be missing has the lowest priority, as it fails only sometimes.
@@ -46,7 +47,7 @@ def with_type_errors(found: Sequence[Diagnostic], context: CheckContext) -> list
             result[advised[line]] = replace(found[advised[line]], code=code, kind="type")
     if not context.program.has.trap_errors:
         reported.update(advised)
-    traps = [trap for trap in context.types.traps if trap.message] + lost_types(context.program)
+    traps = [trap for trap in context.types.traps if trap.message] + lost
     return result + [_diagnostic(trap) for trap in traps if _line(trap.node.site) not in reported]
 
 

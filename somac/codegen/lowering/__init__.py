@@ -7,7 +7,6 @@ calls the runtime's `ops`. A statement's value is computed only where it is used
 `routine.py` selects the module for each construct, whose functions take a `state.Lowering`.
 """
 
-from .calls import specialized_method
 from .context import ModuleContext
 from .routine import RoutineLowering
 from .straight_line import SNAPSHOT, StraightLineLowering
@@ -17,5 +16,4 @@ __all__ = [
     "ModuleContext",
     "RoutineLowering",
     "StraightLineLowering",
-    "specialized_method",
 ]

@@ -15,7 +15,7 @@ from ...resolve.each_sources import RowSource
 from ...resolve.name_resolution import BuiltinCall
 from .. import type_inference as k
 from ..code_writer import CodeWriter, Method
-from ..continuations import Continuation, continuation_of
+from ..continuations import Continuation, continuation_of, former_loop
 from ..literals import string
 from ..py_expr import (
     DROP,
@@ -88,6 +88,13 @@ def _call_continuation(
     typed = [f"{param}: {lowering.use('Value')}" for param in params]
     lowering.continuations[continuation.loop] = Method(name, typed, lowering.out.lines)
     lowering.out = outer
+
+    # A job that an earlier version began must find its continuation under the stored digest.
+    former = former_loop(lowering.routine, lowering.each_sources, node, lowering.kinds)
+    if former is not None and former != continuation.loop:
+        alias = CodeWriter(node.span)
+        alias.add(f"return self.{name}({', '.join(params)})")
+        lowering.continuations[former] = Method(f"_each_{former.digest}", typed, alias.lines)
 
 
 def _return_plan(lowering: Lowering, node: n.Each, items: str, source: RowSource | None) -> None:

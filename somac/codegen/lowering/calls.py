@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from somart.core.errors import several_transactions
 
 from ...frontend import nodes as n
-from ...frontend.builtins import HIGHER_ORDER, suggest
+from ...frontend.builtins import suggest
 from ...plan.pipelines import Instance
 from ...resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
 from .. import type_inference as k
@@ -20,9 +20,7 @@ from ..py_expr import (
     PyExpr,
     argument_list,
 )
-from ..record_pipelines import RecordPipeline
 from ..routines import Routine
-from ..specialization import SpecializedTypes
 from ..typed_values import as_argument
 from .cell_operations import context_call, run_operation
 from .constructors import variant
@@ -31,10 +29,6 @@ from .state import Lowering
 
 def call(lowering: Lowering, node: n.Call) -> PyExpr:
     name, args, piped = node.name, node.args, node.piped
-    if name in HIGHER_ORDER and lowering.routines.program.records and not lowering.trusted:
-        fused = RecordPipeline(lowering).lower(node)
-        if fused is not None:
-            return fused
     target = lowering.routines.call(lowering.routine, node)
     if isinstance(target, BuiltinCall):
         if not target.builtin.supported:
@@ -96,18 +90,9 @@ def handler_call(
     method = lowering.routines.names.of(routine.cell).handlers[routine.source.name]
     if routine.in_steps:
         return _call_in_steps(lowering, routine, name, values)
-    listed, kinds = _handler_arguments(lowering, routine, values), lowering.kinds
+    listed = _handler_arguments(lowering, routine, values)
     static = lowering.module.parameters.types.result(routine)
-    if (
-        isinstance(kinds, SpecializedTypes)
-        and kinds.routine is routine
-        and kinds.fits([v.kind for v in values])
-    ):
-        text = f"self.{specialized_method(method)}({listed})"
-        return lowering.awaited(text, routine.is_async, kinds.result or k.ANY)._replace(
-            static=static
-        )
-    kind = kinds.call_result(routine)
+    kind = lowering.kinds.call_result(routine)
     kind = k.ANY if kind in (k.UNIT, k.NONE) else kind
     return lowering.method_call(routine, method, listed, kind)._replace(static=static)
 
@@ -153,8 +138,3 @@ def python_call(lowering: Lowering, node: n.PythonCall) -> PyExpr:
         options.append(f"limit={node.timeout:_}")
     listed = ", ".join(["self", *own, *(v.text for v in lowering.operands(node.args)), *options])
     return lowering.awaited(f"{lowering.use('call_python')}({listed})", True)
-
-
-def specialized_method(method: str) -> str:
-    """Return the name of a handler's specialization for arguments of the declared types."""
-    return f"_{method.strip('_')}_checked"

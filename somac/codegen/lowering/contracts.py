@@ -1,6 +1,6 @@
 """Lowers `require` and `ensure`.
 
-require n > 0 else 400 "empty"  →       if n <= 0: raise ops.refused(400, "empty")
+require n > 0 else 400 "empty"  →       if n <= 0: raise ops.rejected(400, "empty")
 ensure total >= 0               →       ops.ensure(total >= 0)
 """
 
@@ -38,7 +38,7 @@ def _refuse(lowering: Lowering, node: n.Require) -> bool:
         message = string(f"{node.otherwise}: constraint violated")
         return lowering.deliver(lowering.fail(f"require_failed({message})"), DROP)
     value = lowering.expr(node.refusal.value).text
-    return lowering.deliver(lowering.fail(f"ops.refused({node.refusal.status}, {value})"), DROP)
+    return lowering.deliver(lowering.fail(f"ops.rejected({node.refusal.status}, {value})"), DROP)
 
 
 def _constraint(lowering: Lowering, node: n.Constraint) -> PyExpr:

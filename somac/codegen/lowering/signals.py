@@ -17,6 +17,7 @@ from ..py_expr import (
     DROP,
     Dest,
     PyExpr,
+    async_suffix,
 )
 from .state import Lowering
 
@@ -53,7 +54,7 @@ def with_audience(
         waits |= slot is not None and kind == "row" and lowering.routines.shares(*slot)
     to = ", ".join(specs)
     if name != "later":
-        to = lowering.awaited(f"self.soma_listeners{'_async' * waits}({to})", waits).text
+        to = lowering.awaited(f"self.soma_listeners{async_suffix(waits)}({to})", waits).text
     return [values[id(arg)] for arg in args], f", to={to}", waits
 
 

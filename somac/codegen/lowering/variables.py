@@ -8,6 +8,7 @@ total += 1                      total += 1
 from __future__ import annotations
 
 from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
 from ...resolve.scopes import Var
 from .. import type_inference as k
 from ..literals import string
@@ -126,6 +127,9 @@ def _assignment(lowering: Lowering, node: n.Assign, var: Var | None) -> bool:
     if var is not None and form is not None:
         _update(lowering, node, var, *form)
         return False
+    if var is not None and (suffix := _possible_suffix(lowering, node, var)) is not None:
+        _append_if_strings(lowering, var, suffix)
+        return False
     if node.op == "=" and not lowering.routines.program.truncates(node):
         return lowering.store(var, node.value)
     op = node.op[0]
@@ -145,6 +149,43 @@ def _assignment(lowering: Lowering, node: n.Assign, var: Var | None) -> bool:
     )
     lowering.out.add(ex.text if ex.level < 0 else f"{lowering.py(var)} = {ex.text}")
     return False
+
+
+def _possible_suffix(lowering: Lowering, node: n.Assign, var: Var) -> n.Expr | None:
+    """Return `e` of `s += e` or `s = s + e` in a loop, if `s` is a String without proof."""
+    if lowering.trusted or lowering.routine.native or not lowering.loops:
+        return None
+    if lowering.kinds.variable(var) != k.ANY or lowering.types.time_function(node):
+        return None
+    # Reading an `assigned` variable can fail, and must do so before `e` is evaluated.
+    if var.origin not in ("let", "param"):
+        return None
+    match node:
+        case n.Assign(op="+="):
+            suffix = node.value
+        case n.Assign(op="=", value=n.Binary(op="+", left=n.Name() as left, right=suffix)):
+            is_converted = lowering.types.conversion(node.value) or lowering.types.conversion(left)
+            if is_converted or lowering.routine.scopes.var(left) is not var:
+                return None
+        case _:
+            return None
+    if any(isinstance(inner, n.Assign) for inner in walk(suffix)):
+        return None  # it may change `s`, whose earlier value is the operand
+    return suffix if lowering.types.of(suffix).kind == k.STRING else None
+
+
+def _append_if_strings(lowering: Lowering, var: Var, suffix: n.Expr) -> None:
+    """Use Python's `+=` for two strings, which appends in place. `ops.add` would copy `var`."""
+    name, value = lowering.py(var), lowering.expr(suffix)
+    test = f"type({name}) is str"
+    if not value.text.isidentifier():
+        value = lowering.spill(value, "suffix")
+    if value.kind != k.STRING:
+        test += f" and type({value.text}) is str"
+    with lowering.out.suite(f"if {test}:"):
+        lowering.out.add(f"{name} += {value.text}")
+    with lowering.out.suite("else:"):
+        lowering.out.add(f"{name} = {lowering.use('ops')}.add({name}, {value.text})")
 
 
 def _quotient(lowering: Lowering, left: PyExpr, right: PyExpr) -> PyExpr:
@@ -171,7 +212,7 @@ def _update(
     kind = lowering.kinds.variable(var)
     in_place = lowering.fresh.allows(node)
     if name == "with":
-        _update_map(lowering, var, args, in_place and kind == k.MAP)
+        _update_map(lowering, var, args, in_place)
         return
     values = lowering.operands(args)
     if in_place and kind == k.LIST:
@@ -189,11 +230,25 @@ def _update(
 
 def _update_map(lowering: Lowering, var: Var, args: tuple[n.Expr, ...], in_place: bool) -> None:
     key, value = lowering.operands(args[:2])
-    if in_place:
-        lowering.out.add(f"{lowering.py(var)}[{lowering.string_of(key).text}] = {value.text}")
+    name, kind = lowering.py(var), lowering.kinds.variable(var)
+
+    def set_in_place() -> None:
+        lowering.out.add(f"{name}[{lowering.string_of(key).text}] = {value.text}")
+
+    def set_in_copy() -> None:
+        lowering.out.add(f"{name} = {lowering.use('std')}.with_({name}, {key.text}, {value.text})")
+
+    # Without types, `map(a, b)` may be a Map or a mapped List.
+    may_be_map = kind == k.ANY and var.origin == "let" and not lowering.trusted
+    if in_place and kind == k.MAP:
+        set_in_place()
+    elif in_place and may_be_map and lowering.loops:
+        with lowering.out.suite(f"if type({name}) is dict:"):
+            set_in_place()
+        with lowering.out.suite("else:"):
+            set_in_copy()
     else:
-        text = f"{lowering.use('std')}.with_({lowering.py(var)}, {key.text}, {value.text})"
-        lowering.out.add(f"{lowering.py(var)} = {text}")
+        set_in_copy()
 
 
 def _convert_variable(lowering: Lowering, var: Var | None, node: n.Param | n.Assign) -> None:

@@ -107,7 +107,7 @@ class BackupRows:
                 return ""
         if (table := self._schema.tables.get(base)) is not None:
             name = export_name(table)
-        return name + suffix * (base != stored)
+        return name if base == stored else name + suffix
 
     def _type_of(self, slot: str) -> str:
         """Return the type of a slot, or "" if there is no such slot."""

@@ -74,16 +74,19 @@ def with_constraints(table: DeclaredTable, schema: Schema, stored: str) -> Decla
         return table
     declaration = (schema.declarations or {}).get(stored)
     uniques, references = [], []
-    for declared in declaration.properties if declaration else ():
-        name, _, inside = declared.removesuffix(")").partition("(")
-        first, *rest = inside.split(", ")
-        if name == "unique" and first:
-            uniques.append((first, *rest))
-        elif name == REFERENCES and ARROW in first:
-            path, _, target = first.partition(ARROW)
-            target, _, field = target.partition(".")
-            action = _ACTIONS.get("".join(rest), "")
-            references.append(Reference((path,), _table_of(schema, slot, target), field, action))
+    if declaration:
+        for declared in declaration.properties:
+            name, _, inside = declared.removesuffix(")").partition("(")
+            first, *rest = inside.split(", ")
+            if name == "unique" and first:
+                uniques.append((first, *rest))
+            elif name == REFERENCES and ARROW in first:
+                path, _, target = first.partition(ARROW)
+                target, _, field = target.partition(".")
+                action = _ACTIONS.get("".join(rest), "")
+                references.append(
+                    Reference((path,), _table_of(schema, slot, target), field, action)
+                )
     titles = (_RULE.fullmatch(title) for title, _ in slot.constraints)
     for title in (x for x in titles if x and _table_of(schema, slot, x[1]) == export_name(slot)):
         if match := _TUPLE_REFERENCE.fullmatch(title[2]):

@@ -109,11 +109,15 @@ class Layout:
         self._has_value = has_values and bool(self._to_cell or not self.fields)
         self._has_exact = self._is_inexact_json if self.fields else self._is_inexact_cell
         self._exact.classes = {str}
-        last = [("json" if self.fields else "value", self.value)] * self._has_value
         taken = {*self.keys, *(("json", EXACT) if self._to_cell else ())}
         fields = (self.fields or {}).items()
         named = [(f"field_{name}" if name.lower() in taken else name, x) for name, x in fields]
-        return [*self.keys.items(), *named, *last, *[(EXACT, self._exact)] * self._has_exact]
+        columns = [*self.keys.items(), *named]
+        if self._has_value:
+            columns.append(("json" if self.fields else "value", self.value))
+        if self._has_exact:
+            columns.append((EXACT, self._exact))
+        return columns
 
     def cells(self, batch: Batch) -> list[list[Value]]:
         """Return the values of each column that `finish` has returned."""

@@ -186,8 +186,9 @@ def assign_names(tables: Sequence[Table]) -> None:
         table.slot, fields = slots.add(snake_case(table.name, "table")), Namespace()
         for name in sorted(table.columns, key=lambda one: snake_case(one, "column") != one):
             wanted = snake_case(name, "column")
-            cannot_refer = wanted in HIDDEN_FIELDS and name in linked_columns(table, tables)
-            table.columns[name].field = fields.add(wanted + "_" * cannot_refer)
+            if wanted in HIDDEN_FIELDS and name in linked_columns(table, tables):
+                wanted += "_"  # a reference could not name the field otherwise
+            table.columns[name].field = fields.add(wanted)
         table.row_number = fields.add("row_number")
 
 

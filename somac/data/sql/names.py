@@ -68,7 +68,8 @@ class Namespace:
 
     def add(self, wanted: str) -> str:
         """Return `wanted`, or a numbered form of it if that is taken."""
-        name, number = wanted + self._suffix * (wanted in self._reserved), 1
+        name = wanted + self._suffix if wanted in self._reserved else wanted
+        number = 1
         while name in self._taken or name in self._reserved:
             number += 1
             name = f"{wanted}_{number}"

@@ -108,7 +108,9 @@ class PostgresSource:
         listed, self._by_oid = self._query(_TABLES), dict[int, Table]()
         names = [name for _, _, name, *_ in listed]
         for oid, schema, name, is_plain, unreadable in listed:
-            relation = f"{'only ' * is_plain}{quoted(schema)}.{quoted(name)}"
+            relation = f"{quoted(schema)}.{quoted(name)}"
+            if is_plain:
+                relation = f"only {relation}"
             shown = f"{schema}.{name}" if schema != "public" and names.count(name) > 1 else name
             self._by_oid[oid] = Table(shown, relation, schema=schema, unreadable=unreadable)
         for oid, table in self._by_oid.items():
@@ -140,7 +142,9 @@ class PostgresSource:
 
         def spelled(owner: Table, names: Sequence[str]) -> str:
             columns = (owner.columns[name] for name in names)
-            texts = (f"rtrim({quoted(x.name)}::text, '{' ' * x.is_padded}')" for x in columns)
+            texts = (
+                f"rtrim({quoted(x.name)}::text, '{' ' if x.is_padded else ''}')" for x in columns
+            )
             listed = ", ".join(f'{text} collate "C"' for text in texts)
             present = " and ".join(f"{quoted(name)} is not null" for name in names)
             return f"select {listed} from {owner.relation} where {present}"
@@ -241,7 +245,8 @@ def _read_base_type(table: Table, column: Column, name: str, modifier: int) -> N
     column.is_padded, column.ignores_case = name == "bpchar", name == "citext"
     column.is_oid = name == "oid"
     if name == "money":  # its text depends on the locale
-        column.expression = f"{quoted(column.name)}::numeric" + "[]" * column.is_array
+        cast = "numeric[]" if column.is_array else "numeric"
+        column.expression = f"{quoted(column.name)}::{cast}"
     if column.type == "String" and size > 0:
         column.max_length = size
     elif name == "numeric" and size > 0 and size & 0xFFFF <= size >> 16:

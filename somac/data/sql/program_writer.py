@@ -99,7 +99,10 @@ class ProgramWriter:
             default = self._default(model, field)
             # `Any` admits `()`, but a default would replace it.
             is_optional = bool(default) if field.type == "Any" else field.column.nullable
-            declared = self._type(model, field) + "?" * is_optional + field.constraint_list
+            declared = self._type(model, field)
+            if is_optional:
+                declared += "?"
+            declared += field.constraint_list
             lines.append(f"{field.name}: {declared}{default}")
         return "\n    ".join([f"cell type {self._records[model]} {{", *lines]) + "\n}"
 
@@ -188,6 +191,6 @@ def _django_login(model: SlotModel) -> str:
         name=name,
         lookup=f"{slot}.values |> filter(u => {is_same}) |> first()",
         user=f"row?.{name} ?? {name}" if name in folded else name,
-        is_active=" && (row?.is_active ?? false)" * (types.get("is_active") == "Bool"),
+        is_active=" && (row?.is_active ?? false)" if types.get("is_active") == "Bool" else "",
         roles="".join(roles),
     )

@@ -15,6 +15,9 @@ from .field_types import converter, declared_type, sampled_types
 UNPADDED = "(^|[^ ])$"
 """The pattern of a String without trailing spaces. The import trims the values of such a field."""
 
+_REFERENCE = re.compile(r"(?i:^id_|_(id|pk|fk|ref|by)$|^(parent|owner|author)$)|[a-z](Id|ID)$")
+"""The usual names of a reference, such as `object_id`, `created_by` or `userId`."""
+
 
 def literal(value: Value) -> str:
     """Return a number, String, Bool, List or Map as source text."""
@@ -103,7 +106,7 @@ def fields_of(database: Database, table: Table) -> dict[str, Field]:
         elif own.type == "String":
             _limit_string(table, own, name in too_long)
         else:
-            _limit_number(table, own)
+            _limit_number(database, table, own)
         if column.unix_unit and own.type in ("Date", "DateTime"):
             read = f"its numbers, which become times as with --date-format {column.unix_unit}"
             table.omit(Impact.BEHAVIOUR, name, read)
@@ -138,7 +141,7 @@ def _limit_string(table: Table, own: Field, is_too_long: bool) -> None:
         table.omit(Impact.BEHAVIOUR, column.name, lookups)
 
 
-def _limit_number(table: Table, own: Field) -> None:
+def _limit_number(database: Database, table: Table, own: Field) -> None:
     column = own.column
     if column.digits and own.type in ("Decimal", "Int"):
         precision, scale = column.digits
@@ -146,11 +149,23 @@ def _limit_number(table: Table, own: Field) -> None:
         own.constrain("lt", 10 ** (precision - scale))
         rounding = f"the rounding of {column.sql_type}; more decimal places are rejected"
         table.omit(Impact.BEHAVIOUR, column.name, rounding)
-    # After a restore or in a cluster, `next_id()` exceeds 32 bits.
-    refers = any(column.name in key.columns for key in table.foreign_keys)
-    if column.bits and not (refers or is_generated_key(table, column)):
+    # Ids exceed 32 bits after a restore.
+    if column.bits and not _may_hold_ids(database, table, column):
         own.constrain("ge", -(2 ** (column.bits - 1)))
         own.constrain("le", 2 ** (column.bits - 1) - 1)
+
+
+def _may_hold_ids(database: Database, table: Table, column: Column) -> bool:
+    """Return whether a column is likely to get results of `next_id()`."""
+    if is_generated_key(table, column) or any(
+        column.name in key.columns for key in table.foreign_keys
+    ):
+        return True
+    # Polymorphic and unchecked references have no foreign key, so only their names show them.
+    names = {other.name.lower().rpartition(".")[2] for other in database.tables.values()}
+    name = column.name.lower()
+    is_reference = bool(_REFERENCE.search(column.name) or names & {name, f"{name}s"})
+    return is_reference and column.bits < 64
 
 
 def is_generated_key(table: Table, column: Column) -> bool:

@@ -222,7 +222,7 @@ class SlotModel:
             parts = ", ".join(f"row.{own[part.column.name].name}" for part in parent.key)
             self._add_check(f"{parent.table.slot}.has(({parts}))", *own.values())
         else:
-            target = parent.table.slot + f".{referenced.name}" * (not is_key)
+            target = parent.table.slot if is_key else f"{parent.table.slot}.{referenced.name}"
             self.properties.append(f"references({first.name} -> {target}{action})")
 
 

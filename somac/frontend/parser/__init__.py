@@ -25,7 +25,6 @@ from .ast_builder import AstBuilder, InvalidSyntax
 from .error_hints import hint_for
 from .error_recovery import Brackets
 from .expected_tokens import expectation
-from .fast_matcher import match, token_stream
 from .parse_tree import RuleMismatch
 
 _TOP_LEVEL = {
@@ -112,7 +111,6 @@ class _Parser:
         self.scan: ScanResult = scanned or scan(source.text, nested_strings=not legacy)
         self.problems: list[SyntaxProblem] = list(self.scan.problems)
         self.clean = self.scan.clean
-        self.tokens = token_stream(self.scan)
         self.builder = AstBuilder(source, self.clean, legacy=legacy)
         self.failures = 0  # failures, including those whose diagnostic was suppressed
         self._brackets: Brackets | None = None
@@ -138,7 +136,7 @@ class _Parser:
                 self.unexpected(index)
                 index = self.next_item(index + 1)
                 continue
-            end = self.one(rule, index)
+            end = self.parse_item(rule, index)
             if end is None:
                 stop = self.item_end(index)
                 self.recover(rule, index, stop)
@@ -146,10 +144,12 @@ class _Parser:
             else:
                 index = self.scan.token_at(end)
 
-    def one(self, rule: str, index: int) -> int | None:
+    def parse_item(self, rule: str, index: int) -> int | None:
         """Parse a `use`, cell or protocol at a token. Return its end offset, or None on error."""
+        from . import packrat  # importing parsimonious would slow commands that parse nothing
+
         try:
-            tree = match(rule, self.tokens, index)
+            tree = packrat.match(rule, self.clean, self.scan.tokens[index].start)
             node = self.builder.build(tree)
         except RuleMismatch as mismatch:
             self.report(self.mismatch(mismatch))
@@ -247,7 +247,7 @@ class _Parser:
 
     def _retry(self, rule: str, text: str, start: int) -> SyntaxProblem | None:
         """Reparse a partly blanked text. Return the next error, unless it may be a follow-on."""
-        from . import packrat  # not needed for valid programs
+        from . import packrat
 
         try:
             tree = packrat.match(rule, text, start)

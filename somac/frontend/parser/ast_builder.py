@@ -15,7 +15,7 @@ from ..lexer import HARD_KEYWORDS, SyntaxProblem, describe_token, scan
 from ..operators import PRECEDENCE
 from ..shorthands import lambda_of, map_literal, type_value, whole_name
 from ..source import Source, Span
-from . import braces, fast_matcher, workflows
+from . import braces, workflows
 from .error_hints import reserved_word_error
 from .expected_tokens import STATEMENT, expectation
 from .grammar import plain_transition_pattern
@@ -177,8 +177,8 @@ class AstBuilder:
         outer, self.cell_name = self.cell_name, cell.name
         sections = self.all(parts)
         self.cell_name = outer
-        for part in parts if cell.kind != "test" else ():
-            if part.name == "test":
+        for part in parts:
+            if part.name == "test" and cell.kind != "test":
                 message = "a test belongs at the top level of a file, or in a `cell test`"
                 raise self.reject("E027", message, part.kids[0])
         return replace(cell, sections=sections)
@@ -436,7 +436,7 @@ class AstBuilder:
             )
         return transitions
 
-    def visit_plain_arrows(self, tree: ParseTree) -> list[n.Transition]:
+    def visit_plain_transitions(self, tree: ParseTree) -> list[n.Transition]:
         """Build a run of simple `a -> b` transitions. Large machines have thousands of these."""
         return [
             n.Transition(found[1], found[2], None, None, span=self.span_between(*found.span()))
@@ -1187,7 +1187,7 @@ class AstBuilder:
         """Build a string literal without interpolation."""
         value = self.plain_string(tree) if self.legacy else self.visit_string(tree).value
         triple = word(tree).startswith('"""')
-        return n.Str(value, (value,) * bool(value), triple, span=self.span(tree))
+        return n.Str(value, (value,) if value else (), triple, span=self.span(tree))
 
     def visit_wildcard(self, tree: ParseTree) -> n.Wildcard:
         return n.Wildcard(span=self.span(tree))
@@ -1292,7 +1292,7 @@ class AstBuilder:
         triple = word(tree).startswith('"""')
         value, offsets = self._string_value(tree)
         if "{" not in value:
-            return n.Str(value, (value,) * bool(value), triple, span=self.span(tree))
+            return n.Str(value, (value,) if value else (), triple, span=self.span(tree))
         if self.offsets is not None:
             offsets = [self.offsets[i] for i in offsets]
         parts = interpolate(self.source, value, offsets, self.legacy)
@@ -1340,7 +1340,8 @@ def interpolate(
             _MASKS.get(c, c) if e else c for c, e in zip(value, escaped, strict=False)
         )
     parts: list[str | n.Hole] = []
-    for piece in braces.legacy_pieces(value) if legacy else braces.pieces(visible):
+    pieces = braces.legacy_pieces(value) if legacy else braces.pieces(visible)
+    for piece in pieces:
         if isinstance(piece, str):
             parts.append(piece if visible is value else piece.translate(_UNMASK))
             continue
@@ -1376,8 +1377,12 @@ def _parse_interpolation(source: Source, text: str, offsets: Sequence[int], lega
         return n.Hole(text, None, scanned.problems[0].message, span=span)
     if legacy and (error := reserved_word_error(scanned, source.text)):
         return n.Hole(text, None, error, span=span)
+    from . import packrat  # importing parsimonious would slow commands that parse nothing
+
     try:
-        tree = fast_matcher.match("hole", fast_matcher.token_stream(scanned))
+        tree = packrat.match(
+            "hole", scanned.clean, scanned.tokens[0].start if scanned.tokens else 0
+        )
         if tree.kids[1:] and not legacy:
             raise RuleMismatch("END", tree.kids[1].start)
         builder = AstBuilder(source, scanned.clean, inner, legacy)

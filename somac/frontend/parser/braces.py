@@ -10,7 +10,7 @@ Piece = str | tuple[int, int]
 
 _STOP = re.compile(r"[}:;]")
 _BRACE = re.compile(r"[{}]")
-_TOKEN = re.compile(r'"(?:[^"\\]|\\.)*+"?|[(){}\[\]:;]', re.DOTALL)
+_TOKEN = re.compile(r'"(?>[^"\\]|\\.)*+"?|[(){}\[\]:;]', re.DOTALL)
 _REGEX_SYNTAX = re.compile(r"\{[0-9]+,[0-9]*\}|(?<=\\[pP])\{\^?[A-Z]\w*\}")
 _EMPTY = re.compile(r"\{\s*(?:\}|\Z)")
 _FORMAT_SPEC = re.compile(r"\{\s*[\w.]+:[<>^+0-9]*[.,<>^][0-9.,]*[a-z%]?\s*\}")

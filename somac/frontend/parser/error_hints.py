@@ -69,6 +69,8 @@ def hint_for(rule: str, scan: ScanResult, index: int) -> str | None:
     word = scan.word(index)
     if index >= len(scan.tokens):
         return _unclosed(scan)
+    if _is_in_braces_of_rule(scan, index):
+        return 'a rule without `for` takes no braces: write `rule "…" condition`'
     declared = scan.word(index + 1) == ":" and scan.word(index - 1) in ("(", ",", "{")
     if (rule in _NAME_RULES or declared) and word in RESERVED:
         return f"`{word}` is a keyword and cannot be a name"
@@ -99,6 +101,19 @@ def hint_for(rule: str, scan: ScanResult, index: int) -> str | None:
     if word == "=" and rule != "BLOCK_END":
         return None
     return _WORDS.get(word) or _SIGNS.get(word)
+
+
+def _is_in_braces_of_rule(scan: ScanResult, index: int) -> bool:
+    """Return whether a token is inside `rule "…" { … }`, which is parsed as a record."""
+    at = index - 1
+    while at > 0 and scan.word(at) not in ("{", "}"):
+        at -= 1
+    if at < 2 or scan.word(at) != "{":
+        return False
+    if scan.word(at - 1) == "]":  # marks, such as `[enforced]`
+        while at > 0 and scan.word(at) != "[":
+            at -= 1
+    return at >= 2 and scan.word(at - 2) == "rule" and scan.word(at - 1).startswith('"')
 
 
 def _unclosed(scan: ScanResult) -> str | None:

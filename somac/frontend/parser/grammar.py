@@ -19,7 +19,7 @@ _REGEX_TOKEN = re.compile(r"""^([A-Za-z_]+ *= ~r)(["'])(.*)\2s? _$""", re.MULTIL
 _TEXT_TOKEN = re.compile(r"""^([A-Za-z_]+ *= )"([^"]+)" _$""", re.MULTILINE)
 _UNREAD = re.compile(r"^#.*\n|^\n", re.MULTILINE)
 _STATE_NAME = re.compile(r"""^any_name *= ~r"(.*)" _$""", re.MULTILINE)
-_MACHINE_ITEMS = "(initial / transition)*"
+_MACHINE_ITEMS = "(initial / renamed_state / transition)*"
 
 
 def fast_text() -> str:
@@ -29,22 +29,24 @@ def fast_text() -> str:
     parse time. Runs of simple transitions are merged too, which speeds up large state machines.
     """
     text = _UNREAD.sub("", grammar_text())
-    text = text.replace(_MACHINE_ITEMS, "(initial / plain_arrows / transition)*")
-    text += f'plain_arrows = ~r"(?:{_plain_transition()})++" _\n'
+    text = text.replace(
+        _MACHINE_ITEMS, "(initial / plain_transitions / renamed_state / transition)*"
+    )
+    text += f'plain_transitions = ~r"(?>{_plain_transition()})++" _\n'
     text = _REGEX_TOKEN.sub(r"\1\2(?:\3)\\s*\2s", text)
     return _TEXT_TOKEN.sub(lambda m: f'{m[1]}~r"{re.escape(m[2])}\\s*"', text)
 
 
 def _plain_transition() -> str:
     """Return a regular expression for a transition `a -> b` without a block or a chain."""
-    found = _STATE_NAME.search(grammar_text())
-    assert found is not None
-    name = rf"{found[1]}\b"
+    state_name = _STATE_NAME.search(grammar_text())
+    assert state_name is not None
+    name = rf"{state_name[1]}\b"
     return rf"\s*(?:\*(?!=)|{name})\s*->\s*{name}(?!\s*(?:->|\{{))"
 
 
 @cache
 def plain_transition_pattern() -> re.Pattern[str]:
-    """Return the pattern for one transition in `plain_arrows`. The groups are the state names."""
+    """Return the pattern for one transition in `plain_transitions`, with its two states."""
     name = "[A-Za-z_][A-Za-z0-9_]*"
     return re.compile(rf"(\*|{name})\s*->\s*({name})")

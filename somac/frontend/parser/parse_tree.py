@@ -1,4 +1,4 @@
-"""Parse trees: the output of both grammar matchers and the input of the AST builder."""
+"""Parse trees: the output of `packrat.py` and the input of the AST builder."""
 
 from __future__ import annotations
 

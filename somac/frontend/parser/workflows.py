@@ -21,7 +21,9 @@ class Builder(Protocol):
 
 
 def _was(builder: Builder, brackets: ParseTree | None) -> n.Was | None:
-    notes = (kid for kid in (brackets.kids if brackets else ()) if kid.name == "was")
+    if brackets is None:
+        return None
+    notes = (kid for kid in brackets.kids if kid.name == "was")
     return next((n.Was(note.kids[0].text, span=builder.span(note)) for note in notes), None)
 
 

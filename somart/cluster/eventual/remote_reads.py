@@ -11,13 +11,13 @@ from .replica_state import Replica
 from .shard_search import ShardQuery
 
 T = TypeVar("T")
-GotOne = Callable[[Write | SomaError | None], None]
+KeyCallback = Callable[[Write | SomaError | None], None]
 """Takes a key's newest state, including the local one; None if it is unknown; or an error."""
-GotMany = Callable[[list[Write] | SomaError], None]
+EntriesCallback = Callable[[list[Write] | SomaError], None]
 """Takes entries in any order, possibly with tombstones, or an error. It is never partial."""
-GotRows = Callable[[tuple[list[Write], int] | SomaError | None], None]
+SearchCallback = Callable[[tuple[list[Write], int] | SomaError | None], None]
 """Takes the rows of a search in order, an error, or None if the table must be scanned instead."""
-GotCount = Callable[[int | SomaError], None]
+CountCallback = Callable[[int | SomaError], None]
 
 
 class RemoteReader(Protocol):
@@ -27,17 +27,17 @@ class RemoteReader(Protocol):
     everything that this node has seen.
     """
 
-    def settled(self, table: str, key: str) -> bool:
+    def can_read_locally(self, table: str, key: str) -> bool:
         """Return whether this node serves the key's segment and knows the key."""
 
-    def whole(self, table: str) -> bool:
+    def has_whole_table(self, table: str) -> bool:
         """Return whether this node has all of a table, and no connected owner may have newer
         rows."""
 
-    def get(self, table: str, key: str, on_result: GotOne) -> None:
+    def get(self, table: str, key: str, on_result: KeyCallback) -> None:
         """Read a key from its owners."""
 
-    def entries(self, table: str, values: bool, on_result: GotMany) -> None:
+    def entries(self, table: str, values: bool, on_result: EntriesCallback) -> None:
         """Read all entries except reserved keys, or only their keys if `values` is false."""
 
     def search(
@@ -46,11 +46,11 @@ class RemoteReader(Protocol):
         query: ShardQuery,
         after: str | None,
         limit: int | None,
-        on_result: GotRows,
+        on_result: SearchCallback,
     ) -> None:
         """Read the first `limit` rows after a key that may match, from the owners' indexes."""
 
-    def count(self, table: str, on_result: GotCount) -> None:
+    def count(self, table: str, on_result: CountCallback) -> None:
         """Count the entries of a table."""
 
 
@@ -83,10 +83,10 @@ async def await_response(
     request(respond)
     if not responses:
         await event.wait()
-    found = responses[0]
-    if isinstance(found, SomaError):
-        raise found
-    return found
+    response = responses[0]
+    if isinstance(response, SomaError):
+        raise response
+    return response
 
 
 class RemoteFetcher:

@@ -2,6 +2,10 @@
 
 The replica decides what changes, and the backend applies it (`ReplicaStore.apply`). Entries and
 versions change atomically in memory and are stored in one commit. Nothing here blocks.
+
+Merging is last-writer-wins by hybrid logical clock (HLC) timestamp. Increments are counted per
+origin on top of the last write, so concurrent ones add up: if a adds 1 and b adds 2 to a written
+10, both reach 13. Replicas that have merged the same writes, in any order, are equal.
 """
 
 from __future__ import annotations
@@ -39,7 +43,7 @@ from ..ids.system_rows import SystemRows as SystemRows
 from .shard_search import Position, ShardQuery, search
 from .version_table import VersionsInMemory, VersionTable
 
-DRIFT_MS = 3_600_000
+MAX_CLOCK_DRIFT_MS = 3_600_000
 """Timestamps further ahead of the local clock than this are rejected, so that one wrong clock
 cannot win every conflict for years.
 """
@@ -47,7 +51,7 @@ EXPIRED_MS = 60_000
 """How long the version of an expired entry is retained. This must exceed the clock skew between
 nodes.
 """
-COLLECTED = 1_000
+MAX_TOMBSTONES_PER_PURGE = 1_000
 """The maximum number of tombstones that one call of `collect` discards."""
 
 NODE = "node"
@@ -104,7 +108,7 @@ class MergeResult:
     """The (table, key) pairs of entities whose earlier transitions have not arrived here."""
     unknown: int = 0
     """The number of writes to tables that this program does not have."""
-    refused: str = ""
+    rejection: str = ""
     """If all writes were rejected, the reason, for the log. The sender must retain them."""
 
 
@@ -125,6 +129,7 @@ class Replica:
         epoch of the data directory, and is set before the first write.
         """
         self.last = BEGINNING
+        """The HLC: the latest timestamp that this node has issued or observed."""
         self.floor = BEGINNING
         """Tombstones older than this have been or are about to be collected, so incoming ones are
         ignored.
@@ -132,7 +137,7 @@ class Replica:
         self.lifetimes: dict[str, Lifetime] = {}
         """The lifetime of each slot's tables. Incoming rows may predate it."""
         self._store = store
-        self._namer: OriginProvider | None = None
+        self._origin_provider: OriginProvider | None = None
 
     # --- queries ----------------------------------------------------------------------------------
 
@@ -189,54 +194,54 @@ class Replica:
 
     def write_of(self, table: str, key: str) -> Write | None:
         """Return the local state of a key as a `Write`, or None if the key is unknown."""
-        found = self._tables(table)
-        return None if found is None else _write_of(*found, key)
+        replicated = self._replicated(table)
+        return None if replicated is None else _write_of(*replicated, key)
 
     def writes_of(self, table: str, keys: Iterable[str]) -> list[Write]:
         """Return the local state of several keys as writes, omitting unknown keys."""
-        found = self._tables(table)
-        if found is None:
+        replicated = self._replicated(table)
+        if replicated is None:
             return []
-        return [write for key in keys if (write := _write_of(*found, key)) is not None]
+        return [write for key in keys if (write := _write_of(*replicated, key)) is not None]
 
     def states_of(self, table: str, keys: Iterable[str], values: bool) -> list[Write]:
         """Return the same as `writes_of`, but with values only if `values` is set."""
         if values:
             return self.writes_of(table, keys)
         versions = self._versions(table)
-        return [
-            Write(
-                table, key, to_wire(info.version), "" if info.present else None, "", 0, info.expires
-            )
-            for key in keys
-            if (info := versions.held(key)) is not None
-        ]
+        writes = []
+        for key in keys:
+            if (info := versions.info(key)) is not None:
+                kind = "" if info.present else None  # None marks a tombstone
+                writes.append(Write(table, key, to_wire(info.version), kind, "", 0, info.expires))
+        return writes
 
     def index_range(self, table: str, text: str, low: bytes, high: bytes) -> IndexRange:
         """Return a range of an index that a peer names. Raises IndexUnusable if it is unknown."""
-        found = self._tables(table)
-        if found is None or found[0].indexes is None or text not in found[0].indexes:
+        replicated = self._replicated(table)
+        indexes = None if replicated is None else replicated[0].indexes
+        if indexes is None or text not in indexes:
             raise IndexUnusable
-        return IndexRange(found[0].indexes[text].index, low, high)
+        return IndexRange(indexes[text].index, low, high)
 
     def search(
         self,
         table: str,
         query: ShardQuery,
         after: Position | None,
-        most: int,
-        room: int,
+        limit: int,
+        max_bytes: int,
         segments: Container[int] | None = None,
     ) -> tuple[list[Write], Position | None, int]:
-        """Examine up to `most` positions after `after`, for about `room` bytes of matching rows.
+        """Examine up to `limit` positions after `after`, for about `max_bytes` of matching rows.
 
         Returns the rows, only those of `segments` if given; the last position examined, or None if
         there are no more; and the type flags of the index. Raises IndexUnusable.
         """
-        found = self._tables(table)
-        if found is None or most <= 0:
+        replicated = self._replicated(table)
+        if replicated is None or limit <= 0:
             return [], None, 0
-        positions, flags = search(found[0], query, after, most)
+        positions, flags = search(replicated[0], query, after, limit)
         writes: list[Write] = []
         for position in positions:
             key = position[1]
@@ -244,10 +249,10 @@ class Replica:
                 continue
             for write in self.states_of(table, (key,), query.values):
                 writes.append(write)
-                room -= size_of(write)
-            if room <= 0:
+                max_bytes -= size_of(write)
+            if max_bytes <= 0:
                 return writes, position, flags
-        return writes, positions[-1] if len(positions) == most else None, flags
+        return writes, positions[-1] if len(positions) == limit else None, flags
 
     def count(self, table: str, segment: int) -> int:
         """Return the number of keys in a segment that have an entry, excluding reserved keys."""
@@ -255,44 +260,46 @@ class Replica:
 
     def visible(self, table: str, segment: int) -> Iterator[str]:
         """Yield, in order, the keys of a segment that a slot's `keys` would list."""
-        found = self._tables(table)
-        if found is not None:
-            held = found[0]
-            keys = found[1].keys_of(segment)
-            yield from (key for key in keys if held.has(key) and key[:2] != "__")
+        replicated = self._replicated(table)
+        if replicated is not None:
+            rows, versions = replicated
+            keys = versions.keys_of(segment)
+            yield from (key for key in keys if rows.has(key) and key[:2] != "__")
 
-    def shows(self, table: str, key: str) -> bool:
+    def has_entry(self, table: str, key: str) -> bool:
         """Return whether a key has an entry."""
-        found = self._tables(table)
-        return found is not None and found[0].has(key)
+        replicated = self._replicated(table)
+        return replicated is not None and replicated[0].has(key)
 
     def contents(self, table: str) -> dict[str, tuple[Version | None, Value]]:
         """Return the version and value of every entry, for the simulator's checks."""
-        found = self._tables(table)
-        if found is None:
+        replicated = self._replicated(table)
+        if replicated is None:
             return {}
-        return {key: (found[1].get(key), entry.value) for key, entry in found[0].scan()}
+        rows, versions = replicated
+        return {key: (versions.get(key), entry.value) for key, entry in rows.scan()}
 
-    def _tables(self, name: str) -> tuple[Table, VersionTable] | None:
+    def _replicated(self, name: str) -> tuple[Table, VersionTable] | None:
         return self._store.replicated(name)
 
     def _versions(self, name: str) -> VersionTable:
-        found = self._store.replicated(name)
-        return VersionsInMemory(name) if found is None else found[1]
+        """Return the versions of a table, which are empty if it is not replicated."""
+        replicated = self._store.replicated(name)
+        return VersionsInMemory(name) if replicated is None else replicated[1]
 
     # --- timestamps -------------------------------------------------------------------------------
 
-    def doubt(self, namer: OriginProvider) -> None:
-        """Consult `namer` before each write from now on.
+    def set_origin_provider(self, provider: OriginProvider) -> None:
+        """Consult `provider` before each write from now on.
 
         Used when `origin` may have written more than the local data records.
         """
-        self._namer = namer
+        self._origin_provider = provider
 
     def tick(self, after: HlcTimestamp = BEGINNING) -> HlcTimestamp:
         """Return a timestamp for a local write, later than `after` and all timestamps seen."""
-        if self._namer is not None:
-            self._namer.claim()
+        if self._origin_provider is not None:
+            self._origin_provider.claim()
         return self.now(after)
 
     def now(self, after: HlcTimestamp = BEGINNING) -> HlcTimestamp:
@@ -309,14 +316,14 @@ class Replica:
         clocks come close.
         """
         ahead = self.last.physical - self.clock.wall()
-        return max(0, ahead - DRIFT_MS) if self.placements else 0
+        return max(0, ahead - MAX_CLOCK_DRIFT_MS) if self.placements else 0
 
     def observe(self, stamp: HlcTimestamp) -> bool:
         """Advance the HLC so that all future timestamps are later than `stamp`.
 
         Returns False, and does nothing, if `stamp` is too far in the future.
         """
-        if stamp.physical - self.clock.wall() > DRIFT_MS:
+        if stamp.physical - self.clock.wall() > MAX_CLOCK_DRIFT_MS:
             return False
         if stamp > self.last:
             self.last = stamp
@@ -334,20 +341,20 @@ class Replica:
         if not self.observe(HlcTimestamp(*latest)):
             ahead = latest[0] - self.clock.wall()
             return MergeResult(
-                refused=(
+                rejection=(
                     f"writes of '{latest[2]}' are {ahead // 1000} s ahead of this node's clock: "
-                    f"they will be accepted in {(ahead - DRIFT_MS) // 1000} s, or once this clock "
-                    "is corrected"
+                    f"they will be accepted in {(ahead - MAX_CLOCK_DRIFT_MS) // 1000} s, "
+                    "or once this clock is corrected"
                 )
             )
         result = MergeResult(stale=[])
         changes: dict[tuple[str, str], KeyChange] = {}
         for write in writes:
-            found = self._tables(write.table)
-            if found is None:
+            replicated = self._replicated(write.table)
+            if replicated is None:
                 result.unknown += 1
             else:
-                self._merge(write, *found, changes, result)
+                self._merge(write, *replicated, changes, result)
         result.applied = len(changes)
         if changes or rows:
             result.ticket = self._store.apply(list(changes.values()), rows or {})
@@ -361,40 +368,55 @@ class Replica:
         changes: dict[tuple[str, str], KeyChange],
         result: MergeResult,
     ) -> None:
+        """Merge one write into `changes`, the uncommitted result of the writes before it."""
         row_id = (write.table, write.key)
         pending = changes.get(row_id)
-        held = versions.get(write.key) if pending is None else pending.version
-        theirs = from_wire(write.version)
-        if held is None and 0 < write.expires < self.clock.wall() - EXPIRED_MS:
+        local_version = versions.get(write.key) if pending is None else pending.version
+        remote_version = from_wire(write.version)
+        if local_version is None and 0 < write.expires < self.clock.wall() - EXPIRED_MS:
             return  # already discarded here, as it will be on the sender
-        if self._is_collected_tombstone(write, held, theirs):
+        if self._is_collected_tombstone(write, local_version, remote_version):
             return
         if write.past and table.beside is not None:
             table.beside.hear(write.past)  # even a superseded transition happened
-            if write.after > version_ordinal(held):
+            # The transition follows a version that this node has not seen, so its history has a
+            # gap.
+            if write.after > version_ordinal(local_version):
                 result.lacking.append(row_id)
-        if held is not None and covers(held, theirs):
-            if held != theirs and result.stale is not None:
+        if local_version is not None and covers(local_version, remote_version):
+            if local_version != remote_version and result.stale is not None:
                 result.stale.append(row_id)
             return
         entry = table.entry(write.key) if pending is None else pending.entry
-        mine = NEVER if held is None else state_of(held, entry)
-        merged = merge(mine, _state_of_write(write, theirs))
-        if merged.version != theirs and result.stale is not None:
+        local_state = NEVER if local_version is None else state_of(local_version, entry)
+        merged = merge(local_state, _state_of_write(write, remote_version))
+        if merged.version != remote_version and result.stale is not None:
             result.stale.append(row_id)
-        if entry is not None and merged.version.stamp != mine.version.stamp and held is not None:
-            result.conflicts += merged.value is ABSENT or merged.value != entry.value
+        is_overwritten = (
+            local_version is not None and merged.version.stamp != local_state.version.stamp
+        )
+        if (
+            is_overwritten
+            and entry is not None
+            and (merged.value is ABSENT or merged.value != entry.value)
+        ):
+            result.conflicts += 1
         written, expires = write.written, write.expires
-        if mine.stamp > theirs.stamp and (own := pending or versions.held(write.key)):
+        if local_state.stamp > remote_version.stamp and (
+            own := pending or versions.info(write.key)
+        ):
             # Only its increments are new: this node has changed the expiry time since.
-            written, expires = 0 if entry is None else entry.written, own.expires
+            written = 0 if entry is None else entry.written
+            expires = own.expires
         after = None if merged.value is ABSENT else TableEntry(merged.value, written, expires)
         change = KeyChange(table, versions, write.key, after, merged.version, expires)
         if (expires or table.timed) and write.table in self.lifetimes:
             change = _with_lifetime(change, self.lifetimes[write.table], self.clock.wall())
         changes[row_id] = change
 
-    def _is_collected_tombstone(self, write: Write, held: Version | None, theirs: Version) -> bool:
+    def _is_collected_tombstone(
+        self, write: Write, local_version: Version | None, remote_version: Version
+    ) -> bool:
         """Return whether a write is a tombstone that all members saw and that may be collected.
 
         Such a write must not delete increments that this node has made since.
@@ -402,32 +424,37 @@ class Replica:
         return (
             write.kind is None
             and not write.expires
-            and theirs.stamp < self.floor
-            and (held is None or write_stamp(held.stamp) == BEGINNING)
+            and remote_version.stamp < self.floor
+            and (local_version is None or write_stamp(local_version.stamp) == BEGINNING)
         )
 
-    def hear(self, write: Write) -> None:
+    def merge_history(self, write: Write) -> None:
         """Take only the history lines from a write. They are stored with the next commit."""
-        found = self._tables(write.table)
-        if found is not None and found[0].beside is not None:
-            found[0].beside.hear(write.past)
+        replicated = self._replicated(write.table)
+        if replicated is not None and replicated[0].beside is not None:
+            replicated[0].beside.hear(write.past)
 
     # --- a changed `ttl` --------------------------------------------------------------------------
 
     def page(self, table: str, after: str | None) -> list[Item]:
         """Return the next rows of a table that this node holds, in key order."""
-        found = self._tables(table)
-        return [] if found is None else found[0].items(after, limits.VALIDATION_ROWS)
+        replicated = self._replicated(table)
+        return [] if replicated is None else replicated[0].items(after, limits.VALIDATION_ROWS)
 
     def retime(self, table: str, page: list[Item], lifetime: Lifetime, time: int) -> bool:
         """Apply a lifetime to a page that was just read, and return whether any row changed.
 
         Nothing is sent: every node does the same, and anti-entropy settles the differences.
         """
-        found = self._tables(table)
-        assert found is not None
-        rows = (KeyChange(*found, key, row, found[1].get(key), row.expires) for key, row in page)
-        changes = [new for old in rows if (new := _with_lifetime(old, lifetime, time)) is not old]
+        replicated = self._replicated(table)
+        assert replicated is not None
+        rows, versions = replicated
+        changes = []
+        for key, entry in page:
+            old = KeyChange(rows, versions, key, entry, versions.get(key), entry.expires)
+            new = _with_lifetime(old, lifetime, time)
+            if new is not old:
+                changes.append(new)
         if changes:
             self._store.apply(changes, {})
         return bool(changes)
@@ -436,43 +463,46 @@ class Replica:
 
     def forget(self, table: str, keys: Iterable[str], rows: SystemRows | None = None) -> int:
         """Remove keys that other nodes hold, without leaving tombstones. Returns the ticket."""
-        found = self._tables(table)
-        if found is None:
+        replicated = self._replicated(table)
+        if replicated is None:
             return 0
-        held, versions = found
-        gone = [
-            KeyChange(held, versions, key, None, None, 0)
+        local_table, versions = replicated
+        removals = [
+            KeyChange(local_table, versions, key, None, None, 0)
             for key in keys
             if versions.get(key) is not None
         ]
-        return self._store.apply(gone, rows or {}) if gone or rows else 0
+        return self._store.apply(removals, rows or {}) if removals or rows else 0
 
     def collect(
-        self, before: HlcTimestamp, note: Callable[[list[Deletion]], SystemRows] = lambda gone: {}
+        self,
+        before: HlcTimestamp,
+        rows_for: Callable[[list[Deletion]], SystemRows] = lambda removals: {},
     ) -> int:
-        """Discard up to COLLECTED tombstones older than `before`, and return how many.
+        """Discard a bounded number of tombstones older than `before`, and return how many.
 
-        All members must already have these tombstones. The rows that `note` builds from them are
-        stored in the same commit.
+        All members must already have these tombstones. The rows that `rows_for` builds from them
+        are stored in the same commit.
         """
-        gone: list[KeyChange] = []
+        removals: list[KeyChange] = []
         deletions: list[Deletion] = []
         for name in self.tables:
-            found = self._tables(name)
-            if found is not None:
-                taken = found[1].take_deleted(before, COLLECTED - len(gone))
-                for key in taken:
-                    version = found[1].get(key)
-                    if not found[0].has(key) and version is not None:
-                        gone.append(KeyChange(*found, key, None, None, 0))
-                        deletions.append((name, key, version.stamp))
-        rows = dict(note(deletions))
+            replicated = self._replicated(name)
+            if replicated is None:
+                continue
+            table, versions = replicated
+            for key in versions.take_deleted(before, MAX_TOMBSTONES_PER_PURGE - len(removals)):
+                version = versions.get(key)
+                if not table.has(key) and version is not None:
+                    removals.append(KeyChange(table, versions, key, None, None, 0))
+                    deletions.append((name, key, version.stamp))
+        rows = dict(rows_for(deletions))
         if before > self.floor:
             self.floor = before
             rows[NODE, "floor"] = encode_version(Version(before))
-        if gone or rows:
-            self._store.apply(gone, rows)
-        return len(gone)
+        if removals or rows:
+            self._store.apply(removals, rows)
+        return len(removals)
 
     def expire(self) -> int:
         """Discard the versions of entries that expired over EXPIRED_MS ago, and return how many.
@@ -480,17 +510,19 @@ class Replica:
         Every node does this at about the same time, without coordination.
         """
         before = self.clock.wall() - EXPIRED_MS
-        gone: list[KeyChange] = []
+        removals: list[KeyChange] = []
         for name in self.tables:
-            found = self._tables(name)
-            if found is not None:
-                keys = list(found[1].take_expired(before))
-                if found[0].rules.ttl is None:  # removed, so the remaining rows stay
-                    keys = [key for key in keys if not found[0].has(key)]
-                gone += [KeyChange(*found, key, None, None, 0) for key in keys]
-        if gone:
-            self._store.apply(gone, {})
-        return len(gone)
+            replicated = self._replicated(name)
+            if replicated is None:
+                continue
+            table, versions = replicated
+            keys = list(versions.take_expired(before))
+            if table.rules.ttl is None:  # the `ttl` was removed, so the remaining rows stay
+                keys = [key for key in keys if not table.has(key)]
+            removals += [KeyChange(table, versions, key, None, None, 0) for key in keys]
+        if removals:
+            self._store.apply(removals, {})
+        return len(removals)
 
 
 def _with_lifetime(row: KeyChange, lifetime: Lifetime, time: int) -> KeyChange:
@@ -524,6 +556,7 @@ def covers(mine: Version, other: Version) -> bool:
     """Return whether `mine` includes every change in `other`."""
     if mine.stamp < other.stamp:
         return False
+    # Increments count only on top of the same write. A later write supersedes them.
     if not (other.added and is_same_write(mine, other)):
         return True
     known = mine.added or {}
@@ -579,9 +612,10 @@ def version_ordinal(version: Version | None) -> int:
 
 
 def _write_of(table: Table, versions: VersionTable, key: str) -> Write | None:
-    held = versions.held(key)
-    if held is None:
+    """Return the state of a key with its entity history as a `Write`, or None if unknown."""
+    info = versions.info(key)
+    if info is None:
         return None
     entry = table.entry(key)
     past = "" if table.beside is None else table.beside.lines(key)
-    return write_from(table.name, key, held.version, entry, held.expires, past)
+    return write_from(table.name, key, info.version, entry, info.expires, past)

@@ -59,7 +59,7 @@ from .replica_state import (
 )
 from .sharded_reader import ShardedReader
 from .standalone_import import VersionedTable, adopt, convert_to_string_keys
-from .version_storage import Steps, VersionStore
+from .version_storage import VersionChanges, VersionStore
 from .version_table import VersionChange, VersionTable
 
 if TYPE_CHECKING:
@@ -67,7 +67,7 @@ if TYPE_CHECKING:
 
 BOOTS_SINCE = 1_577_836_800
 """The epoch (2020) of boot numbers, which count seconds but grow by at least one per start."""
-_SUM_MOST = (1 << 63) - 1
+_MAX_INCREMENT_SUM = (1 << 63) - 1
 """The largest sum of increments that a message can carry. Beyond it, an increment is a write."""
 _DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
 
@@ -112,17 +112,19 @@ class ReplicatedStore:
         local: StandaloneEngine,
         clock: Clock,
         config: ClusterConfig,
-        elsewhere: RemoteFetcher,
+        remote_fetcher: RemoteFetcher,
         id_source: IdSource | None,
     ) -> None:
         self.node_id = node_id
         self._local = local
         self._commits = local.commits
         self.clock = clock.wall
-        self._elsewhere = elsewhere
+        self._remote_fetcher = remote_fetcher
         self._id_source = id_source
         self.placements: Mapping[str, Placement] = placements_of(spec)
-        self.has_sharded_tables = any(one.copies is not None for one in self.placements.values())
+        self.has_sharded_tables = any(
+            placement.copies is not None for placement in self.placements.values()
+        )
         self._counters: dict[Table, bool] = {}
         self._early_floors: dict[Table, int] | None = {}
         """The floors that tables report while they open. None once the counters are restored."""
@@ -138,9 +140,9 @@ class ReplicatedStore:
         """Increases with each start on this directory, even if it was restored from an older copy.
         """
         self._identity = ""
-        self._own = LocalIncrements()
-        self._versioning = VersionStore(local)
-        self._versions = self._versioning.tables
+        self._local_increments = LocalIncrements()
+        self._version_store = VersionStore(local)
+        self._versions = self._version_store.tables
         self.system_table(NODE)
         self.system_table(OWN_TABLE)
 
@@ -148,7 +150,7 @@ class ReplicatedStore:
         """Attach the core, which is created once the data is open. Until then nothing is sent."""
         self._core = core
         if core.reads is not None:
-            self._elsewhere.attach(core.reads, self.replica)
+            self._remote_fetcher.attach(core.reads, self.replica)
 
     @property
     def origin(self) -> str:
@@ -174,9 +176,10 @@ class ReplicatedStore:
         if table.name in self._counter_names:
             self._counters[table] = True
         if placement is not None:
-            table.textual, table.merges_increments = placement.stamped, True
+            table.textual = placement.stamped
+            table.merges_increments = True
             table.remote = placement.copies is not None
-            self._versioning.add(table)
+            self._version_store.add(table)
             if table.durable:
                 self._local.internal_table(_version_table_name(table.name))
 
@@ -202,13 +205,15 @@ class ReplicatedStore:
     def reader(self, reads: ReadSet | None = None) -> TableReader:
         """Return a reader of this node's tables, which also fetches the keys of sharded ones."""
         if self.has_sharded_tables:
-            return ShardedReader(self.clock, reads, self._elsewhere)
+            return ShardedReader(self.clock, reads, self._remote_fetcher)
         return TableReader(self.clock, reads)
 
     @staticmethod
     def attach_remote_states(reader: TableReader, writes: Mapping[Table, TableWrites]) -> None:
         """Give the increments of remote keys the replication states that they were read with."""
-        for (table, key), state in reader.states.items() if type(reader) is ShardedReader else ():
+        if type(reader) is not ShardedReader:
+            return
+        for (table, key), state in reader.states.items():
             entry = writes[table].data.get(key) if table in writes else None
             if isinstance(entry, IncrementEntry):
                 entry.base = state
@@ -221,7 +226,9 @@ class ReplicatedStore:
         """Return the id after `last`. The counters of cells with `scale` are cluster-wide."""
         if table not in self._counters:
             return self._local.id_after(table, last)
-        return (self._id_source or self.ids).after(table.name, last)
+        if self._id_source is not None:
+            return self._id_source.after(table.name, last)
+        return self.ids.next_id(table.name, last)
 
     def skip_ids(self, table: Table, floor: int) -> None:
         """See `Store.skip_ids`."""
@@ -229,10 +236,10 @@ class ReplicatedStore:
             self._local.skip_ids(table, floor)
         elif self._early_floors is not None:
             self._early_floors[table] = floor
-        elif self._id_source is not None:
-            self._id_source.used(table.name, floor)
         else:
             self.ids.skip(table.name, floor)
+            if self._id_source is not None:
+                self._id_source.used(table.name, floor)
 
     def record_key(self, table: Table) -> Key:
         """Return the key for the next record of a log."""
@@ -269,51 +276,71 @@ class ReplicatedStore:
             raise
 
     def _open_node(self) -> None:
+        """Load the node's metadata, version any unversioned rows, and record this start."""
         database = self._local.database
         assert database is not None
-        known = {key: str(value) for key, value in self.stored_rows(NODE)}
+        metadata = {key: str(value) for key, value in self.stored_rows(NODE)}
         self.system_table(ID_TABLE)
-        self._own = LocalIncrements({key: str(row) for key, row in self.stored_rows(OWN_TABLE)})
-        self.replica.origin = known.get("origin") or self._directory_marker()
-        self.replica.last = decode_version(known["clock"]).stamp if "clock" in known else BEGINNING
-        self.replica.floor = decode_version(known["floor"]).stamp if "floor" in known else BEGINNING
-        self._identity = known.get("identity", self.replica.origin)
-        self.boot = max(int(known.get("boot", 0)) + 1, self.clock() // 1_000 - BOOTS_SINCE)
+        self._local_increments = LocalIncrements(
+            {key: str(row) for key, row in self.stored_rows(OWN_TABLE)}
+        )
+        self.replica.origin = metadata.get("origin") or self._directory_marker()
+        self.replica.last = (
+            decode_version(metadata["clock"]).stamp if "clock" in metadata else BEGINNING
+        )
+        self.replica.floor = (
+            decode_version(metadata["floor"]).stamp if "floor" in metadata else BEGINNING
+        )
+        self._identity = metadata.get("identity", self.replica.origin)
+        self.boot = max(int(metadata.get("boot", 0)) + 1, self.clock() // 1_000 - BOOTS_SINCE)
         versioned = self._versioned_tables()
         for table, _, stamped in versioned:
             if stamped:
                 convert_to_string_keys(database, table, self.replica.origin)
         changes: Changes = {}
-        alone = known.get("opens") != str(database.opens - 1)
-        if alone:
-            stamp_for = self._new_timestamp if known else self._backdated_timestamp
+        # The database counts every opening. A gap means that a process has opened it outside the
+        # cluster.
+        was_used_standalone = metadata.get("opens") != str(database.opens - 1)
+        if was_used_standalone:
+            # Rows from before the node's first start get old timestamps, so that they do not
+            # overwrite the cluster's. Later changes get new ones.
+            stamp_for = self._new_timestamp if metadata else self._backdated_timestamp
             changes = adopt(database, versioned, stamp_for, self.clock())
-        changes |= self._versioning.renew(
-            versioned, None if alone else known.get("boot"), self.boot
+        changes |= self._version_store.renew(
+            versioned, None if was_used_standalone else metadata.get("boot"), self.boot
         )
         rows = {"origin": self.replica.origin, "boot": str(self.boot), "opens": str(database.opens)}
         ticket = self._finish(changes, [], {(NODE, key): row for key, row in rows.items()}, [])
         self._local.flush()
         self._local.check(ticket)
-        self._versioning.open(versioned)
-        self._restore_ids({key: str(value) for key, value in self.stored_rows(ID_TABLE)}, alone)
+        self._version_store.open(versioned)
+        self._restore_ids(
+            {key: str(value) for key, value in self.stored_rows(ID_TABLE)}, was_used_standalone
+        )
 
     def _restore_ids(self, rows: Mapping[str, str], alone: bool) -> None:
+        """Restore the id counters. `alone`: the directory has been used outside the cluster."""
         used: dict[str, int | None] = {}
         for table in self._counters:
             table.ready()
             entry = table.entry("next_id")
-            forgotten = entry is None and not table.durable
-            used[table.name] = None if forgotten else 0 if entry is None else int(entry.value)
+            if entry is not None:
+                used[table.name] = int(entry.value)
+            elif table.durable:
+                used[table.name] = 0
+            else:
+                used[table.name] = None  # its last id was lost with the process
         self.ids.restore(rows, used, self.boot, alone)
         if self._id_source is not None:
             for name, last in used.items():
                 self._id_source.watch(name, last or 0)
-        floors, self._early_floors = self._early_floors or {}, None
+        floors = self._early_floors or {}
+        self._early_floors = None
         for table, floor in floors.items():
             self.skip_ids(table, floor)
 
     def _versioned_tables(self) -> list[VersionedTable]:
+        """Return the durable replicated tables, each with the table of its versions."""
         return [
             VersionedTable(
                 table, self._version_table_of(table), self.placements[table.name].stamped
@@ -328,7 +355,8 @@ class ReplicatedStore:
     def _directory_marker(self) -> str:
         """Return the node's id with a marker of the time at which this directory became a
         node's."""
-        time, mark = self.clock(), ""
+        time = self.clock()
+        mark = ""
         while time:
             time, digit = divmod(time, 36)
             mark = _DIGITS[digit] + mark
@@ -350,12 +378,13 @@ class ReplicatedStore:
                 continue
             entry = pending.data.get("next_id")
             if entry is not None:
-                self.ids.used(table.name, int(entry.value))
+                self.ids.mark_used(table.name, int(entry.value))
                 if self._id_source is not None:
                     self._id_source.used(table.name, int(entry.value))
         return ticket
 
     def _commit(self, transaction: Commit[Table, TableReader]) -> int:
+        """Version, journal and apply a transaction's writes, and return the ticket to wait for."""
         if not any(table in self._versions for table in transaction.writes):
             return self._local.commit(transaction)
         reader: TableReader = transaction.base
@@ -367,20 +396,20 @@ class ReplicatedStore:
         writes = [self._to_write(change, changes) for change in plan]
         if sum(map(size_of, writes)) > limits.REPLICATED_BYTES // 4:  # up to 4 bytes per character
             _check_size_limit(writes)
-        expected = self.next_ticket
+        expected_ticket = self.next_ticket
         rows = {} if self._core is None else self._core.on_batch(writes)
         undo = self._local.apply(transaction, self._versions)
         for change, write in zip(plan, writes, strict=True):
             if write.past and (beside := change.table.beside) is not None:
-                beside.add(write.past, expected)
+                beside.add(write.past, expected_ticket)
         ticket = self._finish(changes, plan, rows, undo)
-        assert ticket in (expected, DURABLE), "on_batch must not make a commit of its own"
+        assert ticket in (expected_ticket, DURABLE), "on_batch must not make a commit of its own"
         ticket = max(ticket, reader.wait_for)
         return ticket if ticket > self._commits.settled or self._commits.failed else DURABLE
 
     def _plan(self, transaction: Commit[Table, TableReader]) -> list[KeyChange]:
         """Return the transaction's writes to replicated tables, versioned with one timestamp."""
-        found: list[tuple[Table, VersionTable, TableWrites, Key, Version | None]] = []
+        written_keys: list[tuple[Table, VersionTable, TableWrites, Key, Version | None]] = []
         latest = BEGINNING
         for table, pending in transaction.writes.items():
             versions = self._versions.get(table)
@@ -388,12 +417,12 @@ class ReplicatedStore:
                 versions.ready()
                 for key in pending.data:
                     check_key(key)
-                    held = versions.get(key)
-                    found.append((table, versions, pending, key, held))
-                    if held is not None and held.stamp > latest:
-                        latest = held.stamp
-        plain = Version(self.replica.tick(latest))
-        return [self._plan_change(*each, plain) for each in found]
+                    old_version = versions.get(key)
+                    written_keys.append((table, versions, pending, key, old_version))
+                    if old_version is not None and old_version.stamp > latest:
+                        latest = old_version.stamp
+        version = Version(self.replica.tick(latest))
+        return [self._plan_change(*written_key, version) for written_key in written_keys]
 
     def _plan_change(
         self,
@@ -401,34 +430,41 @@ class ReplicatedStore:
         versions: VersionTable,
         pending: TableWrites,
         key: Key,
-        held: Version | None,
+        old_version: Version | None,
         version: Version,
     ) -> KeyChange:
+        """Return the new state of a written key. `version` is this commit's for plain writes."""
         entry = pending.data[key]
         if isinstance(entry, IncrementEntry):
-            entry, version = self._apply_increment(table, key, held, entry, version)
+            entry, version = self._apply_increment(table, key, old_version, entry, version)
             pending.data[key] = entry
-        elif table.textual and held is None and entry is not None:
+        # The key of a new log record is its timestamp.
+        elif table.textual and old_version is None and entry is not None:
             version = Version(record_timestamp(key))
         return KeyChange(
             table, versions, key, entry, version, 0 if entry is None else entry.expires
         )
 
     def _apply_increment(
-        self, table: Table, key: str, held: Version | None, added: IncrementEntry, plain: Version
+        self,
+        table: Table,
+        key: str,
+        old_version: Version | None,
+        added: IncrementEntry,
+        plain: Version,
     ) -> tuple[TableEntry, Version]:
         """Apply an increment to the key's current state, which may have changed since it was
         read."""
-        state = NEVER if held is None else state_of(held, table.entry(key))
+        state = NEVER if old_version is None else state_of(old_version, table.entry(key))
         if added.base is not None:
             state = merge(state, added.base)
-        state = self._own.joined(table.name, key, state)
+        state = self._local_increments.merge_into(table.name, key, state)
         if state.value is not ABSENT and state.value.__class__ is not int:
-            return TableEntry(added.value), plain
+            return TableEntry(added.value), plain  # only integers are merged as counters
         name = self._increment_origin(table)
         state = increment(state, name, added.amount, added.default)
         assert state.version.added is not None
-        too_large = abs(state.version.added[name][1]) > _SUM_MOST
+        too_large = abs(state.version.added[name][1]) > _MAX_INCREMENT_SUM
         return TableEntry(state.value), plain if too_large else state.version
 
     def _increment_origin(self, table: Table) -> str:
@@ -441,15 +477,15 @@ class ReplicatedStore:
 
     @staticmethod
     def _to_write(change: KeyChange, changes: Changes) -> Write:
+        """Return the wire form of a change, reusing its encoded row in `changes`, if any."""
         table, versions, key, entry, version, _ = change
         assert version is not None
         row = None if table.rules.encrypted else changes.get((table.name, key))
         if entry.__class__ is TransitionEntry and table.beside is not None:
-            past, entry.transitions = (
-                table.beside.encode_transitions(entry.transitions),
-                (),
-            )  # stored locally as the same lines
-            wire, after = to_wire(version), version_ordinal(versions.get(key))
+            past = table.beside.encode_transitions(entry.transitions)
+            entry.transitions = ()  # they are stored locally as the same lines
+            wire = to_wire(version)
+            after = version_ordinal(versions.get(key))
             return Write(
                 table.name, key, wire, "string", entry.value, entry.written, 0, past, after
             )
@@ -474,14 +510,15 @@ class ReplicatedStore:
         undo: Undo = []
         for table, _, key, entry, _, _ in changes:
             if entry is None:
-                gone = None if table.resident else table.entry(key)
-                undo.append((table, key, table.drop(key) or gone, None))
+                old_entry = None if table.resident else table.entry(key)
+                undo.append((table, key, table.drop(key) or old_entry, None))
             else:
                 entry.revision = revision
                 undo.append((table, key, table.put(key, entry), entry))
         return self._finish(stored, changes, rows, undo)
 
     def _stage(self, change: KeyChange, stored: Changes) -> None:
+        """Add a change's row to `stored`, with the table's pending deletions."""
         table, _, key, entry, _, _ = change
         database = self._local.database
         if database is not None and table.durable:
@@ -500,22 +537,25 @@ class ReplicatedStore:
     ) -> int:
         """Apply the new versions, queue all rows for the disk, and return the ticket."""
         durable = self._local.database is not None
-        steps: Steps = {}
+        version_changes: VersionChanges = {}
         for number, (table, versions, key, entry, version, expires) in enumerate(changes):
-            held = versions.held(key)
+            old_info = versions.info(key)
             after = None if version is None else VersionInfo(version, expires, entry is not None)
-            step = VersionChange(key, held, after)
-            versions.step(step)
-            steps.setdefault(versions, []).append(step)
+            version_change = VersionChange(key, old_info, after)
+            versions.apply(version_change)
+            version_changes.setdefault(versions, []).append(version_change)
+            # The key is dropped without a tombstone, but this node's increments must be remembered.
             if version is None:
-                before = None if held is None else held.version
-                gone = undo[number][2]
-                value = ABSENT if gone is None else gone.value
-                own = self._own.forgotten(
+                before = None if old_info is None else old_info.version
+                old_entry = undo[number][2]
+                value = ABSENT if old_entry is None else old_entry.value
+                increments_row = self._local_increments.remember(
                     table.name, key, before, self._increment_origin(table), value
                 )
-                if own is not None and table.durable:
-                    stored[_system_table_name(OWN_TABLE), own[0]] = _system_row(*own)
+                if increments_row is not None and table.durable:
+                    stored[_system_table_name(OWN_TABLE), increments_row[0]] = _system_row(
+                        *increments_row
+                    )
             if durable and table.durable:
                 row_id = (_version_table_name(table.name), key)
                 if version is None or (table.textual and key_encodes_version(key, version, entry)):
@@ -533,7 +573,7 @@ class ReplicatedStore:
         stored[_system_table_name(NODE), "clock"] = _system_row(
             "clock", encode_version(Version(self.replica.last))
         )
-        return self._versioning.enqueue(stored, undo, steps)
+        return self._version_store.enqueue(stored, undo, version_changes)
 
     def on_durable(self, ticket: int, callback: DurableCallback) -> None:
         """Call `callback` when a ticket is stored or lost, possibly at once. Calls are in ticket

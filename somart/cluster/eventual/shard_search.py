@@ -32,16 +32,17 @@ class ShardQuery(NamedTuple):
     before: str | None = None
 
     def position(self, key: str, row: TableEntry | None) -> tuple[Position | None, int]:
-        """Return a row's position if it is in the range, and its type flags."""
+        """Return a row's position, or None if it is outside the range, and its type flags."""
         if (wanted := self.entries) is None:
-            return (0, key) if self.before is None or key < self.before else None, 0
+            is_inside = self.before is None or key < self.before
+            return (0, key) if is_inside else None, 0
         entries = wanted.index.entries(key, row)
-        inside = (_position(one) for one in entries if wanted.low <= one < wanted.high)
-        return next(inside, None), sum(flags_of(one) for one in entries if one < FIRST)
+        inside = (_position(entry) for entry in entries if wanted.low <= entry < wanted.high)
+        return next(inside, None), sum(flags_of(entry) for entry in entries if entry < FIRST)
 
-    def precedes(self, one: Position, other: Position) -> bool:
-        """Return whether position `one` comes strictly before `other`."""
-        return one > other if self.descending else one < other
+    def precedes(self, position: Position, other: Position) -> bool:
+        """Return whether `position` comes strictly before `other`."""
+        return position > other if self.descending else position < other
 
     def sorted(self, items: Iterable[tuple[Position, T]]) -> list[tuple[Position, T]]:
         """Return `items` in the order of their positions."""
@@ -57,15 +58,15 @@ def entry_at(position: Position) -> bytes:
 
 
 def search(
-    table: Table, query: ShardQuery, after: Position | None, most: int
+    table: Table, query: ShardQuery, after: Position | None, limit: int
 ) -> tuple[list[Position], int]:
-    """Return the next `most` positions, and the type flags of the index.
+    """Return the next `limit` positions, and the type flags of the index.
 
     Raises IndexUnusable, or SomaError if the table is corrupt.
     """
     if query.entries is None:
-        keys = table.keys(None if after is None else after[1], most, query.descending)
+        keys = table.keys(None if after is None else after[1], limit, query.descending)
         return [(0, key) for key in keys if query.before is None or key < query.before], 0
-    wanted = query.entries.reading("keys", most, query.descending)
+    wanted = query.entries.reading("keys", limit, query.descending)
     matches, flags = read_page(table, wanted if after is None else wanted.after(entry_at(after)))
     return [_position(entry) for entry, _ in matches], flags

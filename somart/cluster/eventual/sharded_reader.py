@@ -21,7 +21,7 @@ from ...core.storage.index_ranges import IndexPage, IndexRange, IndexUnusable
 from ...core.storage.interface import ALL, KeyRange, NotFetched
 from ...core.storage.rows import Item, Key, TableEntry, is_reserved_key
 from ...core.txn.transaction import CURRENT
-from .remote_reads import GotOne, RemoteFetcher, RemoteReader, await_response
+from .remote_reads import KeyCallback, RemoteFetcher, RemoteReader, await_response
 from .replica_state import entry_of_write, from_wire, state_of
 from .shard_search import Position, ShardQuery, entry_at
 
@@ -37,7 +37,7 @@ Search = tuple[Table, ShardQuery, Key | None]
 """A table, a query and the key after which it starts."""
 
 
-class _Fetched(NamedTuple):
+class _SearchResult(NamedTuple):
     """The result of a search. `end` is the position of its last row if there may be more."""
 
     rows: Rows
@@ -71,27 +71,30 @@ class ShardedReader(TableReader):
         self.states: dict[tuple[Table, Key], KeyState] = {}
         """The replication states of the single keys that were fetched."""
         self._copies: dict[Table, Table] = {}
+        """Per table, a copy of all its keys as fetched from the owners."""
         self._with_values: set[Table] = set()
+        """The tables whose copies have values too."""
         self._counts: dict[Table, int] = {}
-        self._searches: dict[Hashable, _Fetched | None] = {}
+        self._searches: dict[Hashable, _SearchResult | None] = {}
         """The results of searches. None means that the table has to be scanned."""
         self._unused: set[Search] = set()
         """The searches that were fetched last, until one of their results is read."""
 
     def _owners(self, table: Table) -> RemoteReader | None:
-        """Return whom to ask about a whole table, or None if this node knows all of it."""
+        """Return the reader for the owners of a table, or None if this node has all of it."""
         remote = self._fetcher.remote if table.remote else None
-        if remote is None or (table not in self._copies and remote.whole(table.name)):
+        if remote is None or (table not in self._copies and remote.has_whole_table(table.name)):
             return None
         return remote
 
     # --- single keys ------------------------------------------------------------------------------
 
     def get(self, table: Table, key: Key) -> TableEntry | None:
+        """Return a key's entry. Raises NotFetched if its owners must be read first."""
         if table.remote and (remote := self._fetcher.remote) is not None:
             if (table, key) in self._entries:
                 return self._entries[table, key]
-            if not remote.settled(table.name, key):
+            if not remote.can_read_locally(table.name, key):
                 raise NotFetched(partial(self._fetch_key, remote, table, key))
         return super().get(table, key)
 
@@ -102,16 +105,18 @@ class ShardedReader(TableReader):
         return [
             NotFetched(partial(self._fetch_key, remote, table, key))
             for table, key in rows
-            if (table, key) not in self._entries and not remote.settled(table.name, key)
+            if (table, key) not in self._entries and not remote.can_read_locally(table.name, key)
         ]
 
     async def _fetch_key(self, remote: RemoteReader, table: Table, key: Key) -> None:
-        def request(on_result: GotOne) -> None:
-            def on_response(found: Write | SomaError | None) -> None:
+        """Fetch one key from its owners into `_entries`. Raises SomaError."""
+
+        def request(on_result: KeyCallback) -> None:
+            def on_response(response: Write | SomaError | None) -> None:
                 # The answer includes this node's writes so far. A later one is a conflict.
-                if self.reads is not None and not isinstance(found, SomaError):
+                if self.reads is not None and not isinstance(response, SomaError):
                     self.reads.keys.setdefault((table, key), table.revision(key))
-                on_result(found)
+                on_result(response)
 
             remote.get(table.name, key, on_response)
 
@@ -129,15 +134,19 @@ class ShardedReader(TableReader):
     # --- ranges -----------------------------------------------------------------------------------
 
     def _range(self, table: Table, wanted: KeyRange, values: bool) -> list[Any]:
+        """Return a range of keys or rows, by a search if possible, or else from a full copy."""
         if (remote := self._owners(table)) is None:
             return super()._range(table, wanted, values)
         if wanted != ALL:
-            after, before, limit, last = wanted
-            query = ShardQuery(None, last, values, before)
+            after, before, limit, descending, _ = wanted
+            query = ShardQuery(None, descending, values, before)
             with suppress(IndexUnusable):
-                found, _ = self._search(remote, table, query, before if last else after, limit)
-                rows = [(key, row) for (_, key), row in found if after is None or key > after]
-                rows = rows[::-1] if last else rows
+                matches, _ = self._search(
+                    remote, table, query, before if descending else after, limit
+                )
+                rows = [(key, row) for (_, key), row in matches if after is None or key > after]
+                if descending:
+                    rows.reverse()
                 return rows if values else [key for key, _ in rows]
         return read_range(self._copy(remote, table, values), wanted, values)
 
@@ -162,6 +171,7 @@ class ShardedReader(TableReader):
         return self._copies[table]
 
     async def _fetch_table(self, remote: RemoteReader, table: Table, values: bool) -> None:
+        """Fetch all keys of a table, and with `values` their entries, into `_copies`."""
         request = partial(remote.entries, table.name, values)
         writes = await await_response(request, self._fetcher.waiter)
         self._open(table)
@@ -189,50 +199,59 @@ class ShardedReader(TableReader):
         limit: int | None,
     ) -> tuple[Rows, int]:
         """Return the first rows from the owners, and their type flags. Raises IndexUnusable."""
+        # The whole table is already here, so the caller reads that copy.
         if table in (self._with_values if query.values else self._copies):
             raise IndexUnusable
-        name = table, query, after
-        if name not in self._searches:
+        search = table, query, after
+        if search not in self._searches:
             # Outside a batch, this means that its bounds change with each attempt, like the time.
             if self._unused and not ((running := CURRENT.get(None)) and running.in_batch):
                 self._unused.clear()
                 raise IndexUnusable
-            raise NotFetched(partial(self._fetch_rows, remote, name, limit))
-        if name in self._unused:
+            raise NotFetched(partial(self._fetch_rows, remote, search, limit))
+        if search in self._unused:
             self._unused.clear()
-        if (fetched := self._searches[name]) is None:
+        if (fetched := self._searches[search]) is None:
             raise IndexUnusable
-        rows, flags = self._with_known_rows(name, fetched)
+        rows, flags = self._with_known_rows(search, fetched)
         if fetched.end is None or (limit is not None and len(rows) >= limit):
             return rows[:limit], flags
-        most = None if limit is None else max(limit, _GROWTH * len(fetched.rows))
-        raise NotFetched(partial(self._fetch_rows, remote, name, most))
+        next_limit = None if limit is None else max(limit, _GROWTH * len(fetched.rows))
+        raise NotFetched(partial(self._fetch_rows, remote, search, next_limit))
 
-    async def _fetch_rows(self, remote: RemoteReader, name: Search, most: int | None) -> None:
-        table, query, after = name
-        most = None if most is None else max(most, 1)
-        request = partial(remote.search, table.name, query, after, most)
-        found = await await_response(request, self._fetcher.waiter)
+    async def _fetch_rows(self, remote: RemoteReader, search: Search, limit: int | None) -> None:
+        """Fetch up to `limit` rows of a search into `_searches`."""
+        table, query, after = search
+        limit = None if limit is None else max(limit, 1)
+        request = partial(remote.search, table.name, query, after, limit)
+        response = await await_response(request, self._fetcher.waiter)
         self._open(table)
-        self._searches[name] = None
-        self._unused.add(name)
-        if found is None:
+        self._searches[search] = None
+        self._unused.add(search)
+        if response is None:
             return
-        (writes, flags), rows = found, []
+        writes, flags = response
+        rows = []
         for write in writes:
             entry = entry_of_write(write) if query.values else _KEY_ONLY
             if entry and (position := query.position(write.key, entry)[0]):
                 rows.append((position, entry))
-        self._searches[name] = _Fetched(rows, rows[-1][0] if len(rows) == most else None, flags)
+        self._searches[search] = _SearchResult(
+            rows, rows[-1][0] if len(rows) == limit else None, flags
+        )
 
-    def _with_known_rows(self, name: Search, fetched: _Fetched) -> tuple[Rows, int]:
-        """Return a search's rows and flags, with the keys that were read singly as they were."""
-        (table, query, after), (rows, end, flags) = name, fetched
+    def _with_known_rows(self, search: Search, fetched: _SearchResult) -> tuple[Rows, int]:
+        """Return a search's rows and flags, overlaid with the keys that were fetched one by one.
+
+        Those keep the values that the transaction has already read.
+        """
+        table, query, after = search
+        rows, end, flags = fetched
         known = {key: entry for (other, key), entry in self._entries.items() if other is table}
         rows = [row for row in rows if row[0][1] not in known]
         for key, entry in known.items():
-            position, own = query.position(key, entry)
-            flags |= own
+            position, row_flags = query.position(key, entry)
+            flags |= row_flags
             if not (entry and position) or is_reserved_key(key):
                 continue
             follows = after is None or query.precedes((0, after), position)
@@ -243,6 +262,7 @@ class ShardedReader(TableReader):
     # --- counts -----------------------------------------------------------------------------------
 
     def count(self, table: Table, local: bool = False) -> int:
+        """Count a table's entries, or with `local` only this node's. May raise NotFetched."""
         if local or (remote := self._owners(table)) is None:
             return super().count(table)
         if table in self._copies:
@@ -257,6 +277,10 @@ class ShardedReader(TableReader):
         self._open(table)
 
     def has(self, table: Table, key: Key, local: bool = False) -> bool:
+        """Return whether a key exists, or with `local` whether it does here.
+
+        After a few single keys, it fetches all keys of the table. May raise NotFetched.
+        """
         if local or (remote := self._owners(table)) is None:
             return super().has(table, key)
         known = (table, key) in self._entries or is_reserved_key(key)

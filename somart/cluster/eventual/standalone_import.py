@@ -33,6 +33,7 @@ class VersionedTable(NamedTuple):
     table: Table
     stamps: Table
     stamped: bool
+    """Whether the table is a log, whose record keys are their versions."""
 
 
 def adopt(
@@ -47,22 +48,25 @@ def adopt(
     """
     changes: Changes = {}
     for table, stamps, stamped in tables:
-        known = dict(database.load(stamps))
+        stamp_rows = dict(database.load(stamps))
         present: set[Key] = set()
         for row in database.rows(table):
-            key, check = row[0], row_checksum(row)
+            key = row[0]
+            checksum = row_checksum(row)
             present.add(key)
-            found = known.get(key)
-            if found is None and stamped:
+            stamp = stamp_rows.get(key)
+            if stamp is None and stamped:
                 continue  # its key is its version
-            if found is None or found.written != check:
+            # A version row holds the checksum of its data row in `written`.
+            if stamp is None or stamp.written != checksum:
                 version = Version(stamp_for(row[3]))
-                changes[stamps.name, key] = version_row(key, version, check, row[4])
-            elif found.expires != row[4]:
-                version = retimed(decode_version(found.value), row[4])
-                changes[stamps.name, key] = version_row(key, version, check, row[4])
-        for key, found in known.items():
-            if key not in present and found.written != GONE and not 0 < found.expires <= now:
+                changes[stamps.name, key] = version_row(key, version, checksum, row[4])
+            elif stamp.expires != row[4]:
+                version = retimed(decode_version(stamp.value), row[4])
+                changes[stamps.name, key] = version_row(key, version, checksum, row[4])
+        # Rows that were deleted standalone get tombstones.
+        for key, stamp in stamp_rows.items():
+            if key not in present and stamp.written != GONE and not 0 < stamp.expires <= now:
                 version = Version(stamp_for(0))
                 changes[stamps.name, key] = version_row(key, version, GONE, 0)
     return changes
@@ -90,7 +94,7 @@ def record_keys(entries: Iterable[TableEntry], origin: str) -> list[str]:
         logical = last.logical + 1 if physical == last.physical else 0
         last = carry_counter_overflow(HlcTimestamp(physical, logical, origin))
         keys.append(record_key(last))
-    assert all(one < other for one, other in pairwise(keys))
+    assert all(earlier < later for earlier, later in pairwise(keys))
     return keys
 
 

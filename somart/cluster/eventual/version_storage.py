@@ -36,11 +36,11 @@ if TYPE_CHECKING:
 
 VERSION_BYTES = 400
 """The approximate size of a version in memory."""
-RECENT_MOST = 10_000
+MAX_CACHED_VERSIONS = 10_000
 """The maximum number of cached versions per table on disk."""
-LOOK_EVERY = 1_000
+WRITES_PER_SIZE_CHECK = 1_000
 """The maximum number of writes between two counts of the versions in memory."""
-PACE = 4
+SPILL_PACE = 4
 """The number of versions that a commit moves to disk per written key, rounded up to segments."""
 
 _COPY = "#cluster.versions."
@@ -50,7 +50,7 @@ the directory forgets its cluster.
 _MARK = "!"
 _Records = Callable[[Table], Iterator[tuple[Key, TableEntry]]]
 
-Steps = dict[VersionTable, list[VersionChange]]
+VersionChanges = dict[VersionTable, list[VersionChange]]
 """The version changes of one commit."""
 
 
@@ -77,11 +77,11 @@ class VersionStore:
     def __init__(self, local: StandaloneEngine) -> None:
         self.tables: dict[Table, VersionTable] = {}
         self._local = local
-        self._room = local.cache.bound // 4 // VERSION_BYTES
-        self._movable: dict[Table, RowStore] = {}
+        self._max_in_memory = local.cache.bound // 4 // VERSION_BYTES
+        self._spillable: dict[Table, RowStore] = {}
         """The durable tables whose versions are in memory, each with its empty table on disk."""
-        self._move: _DiskSpill | None = None
-        self._until_look = 0
+        self._spill: _DiskSpill | None = None
+        self._writes_until_check = 0
         self._boot = 0
 
     def add(self, table: Table) -> None:
@@ -92,67 +92,70 @@ class VersionStore:
 
     # --- opening ---------------------------------------------------------------------------------
 
-    def renew(
-        self, retained: Sequence[VersionedTable], last_boot: str | None, boot: int
-    ) -> Changes:
+    def renew(self, tables: Sequence[VersionedTable], last_boot: str | None, boot: int) -> Changes:
         """Adopt the copies left by the start `last_boot`, unless their tables have become small.
 
         `last_boot` is None if another process has written since. Returns the new marks, which must
         be stored together with the number of this start.
         """
-        self._boot, self._movable, self._move = boot, {}, None
+        self._boot = boot
+        self._spillable = {}
+        self._spill = None
         marks: Changes = {}
-        for one in retained:
-            self.tables[one.table] = VersionsInMemory(one.table.name)
+        for versioned in tables:
+            self.tables[versioned.table] = VersionsInMemory(versioned.table.name)
             with suppress(SomaError):  # the database reports corruption
-                rows = self._rows(one.table)
+                rows = self._rows(versioned.table)
                 mark = None if rows is None else rows.read(_MARK)
                 if rows is None or mark is None or mark.value != last_boot:
                     continue
-                versions = self._open_disk_versions(one.table, rows)
-                if len(versions) > self._room // 8:
-                    self.tables[one.table] = versions
-                    self._mark(one.table.name, marks)
+                versions = self._open_disk_versions(versioned.table, rows)
+                # A table that has become small goes back to memory.
+                if len(versions) > self._max_in_memory // 8:
+                    self.tables[versioned.table] = versions
+                    self._mark(versioned.table.name, marks)
         return marks
 
-    def open(self, retained: Sequence[VersionedTable]) -> None:
+    def open(self, tables: Sequence[VersionedTable]) -> None:
         """Load the remaining tables' versions on first use, or copy them now if they are large."""
-        for one in retained:
-            versions = self.tables[one.table]
+        for versioned in tables:
+            versions = self.tables[versioned.table]
             if isinstance(versions, VersionsInMemory):
-                versions.load_lazily(partial(self._stored, one, _scan))
+                versions.load_lazily(partial(self._stored, versioned, _scan))
                 with suppress(SomaError):  # full or corrupt: stay in memory until a restart
-                    self._rebuild(one)
+                    self._rebuild(versioned)
 
-    def _rebuild(self, retained: VersionedTable) -> None:
-        table, rows = retained.table, self._rows(retained.table)
+    def _rebuild(self, versioned: VersionedTable) -> None:
+        """Discard a table's outdated copy on disk, and build a new one if the table is large."""
+        table = versioned.table
+        rows = self._rows(versioned.table)
         if rows is None:
             return
         copy = self._local.internal_table(_COPY + table.name)
         if rows.more_than(0):
             self._database.rewrite(copy, [])
-        if not self._is_large(retained):
-            self._movable[table] = rows
+        if not self._is_large(versioned):
+            self._spillable[table] = rows
             return
         self._local.notify(f"cluster: building the version index of '{table.name}' on disk")
         try:
-            self.tables[table] = self._copy_all(retained, rows)
+            self.tables[table] = self._copy_all(versioned, rows)
         except SomaError:
             self._database.rewrite(copy, [])  # free the space of the partial copy
             raise
 
-    def _copy_all(self, retained: VersionedTable, rows: RowStore) -> VersionsOnDisk:
-        table = retained.table
-        target, stored = self._open_disk_versions(table, rows), self._stored(
-            retained, self._database.load
-        )
-        while page := list(islice(stored, max(self._room // 4, limits.ROWS_PER_PAGE))):
+    def _copy_all(self, versioned: VersionedTable, rows: RowStore) -> VersionsOnDisk:
+        """Write all versions of a table to its empty copy, and then mark the copy as valid."""
+        table = versioned.table
+        target = self._open_disk_versions(table, rows)
+        stored = self._stored(versioned, self._database.load)
+        while page := list(islice(stored, max(self._max_in_memory // 4, limits.ROWS_PER_PAGE))):
             steps = [
                 VersionChange(key, None, VersionInfo(decode_version(text), expires, present))
                 for key, text, expires, present in page
             ]
             for step in steps:
-                target.step(step)
+                target.apply(step)
             changes = _changes(target, steps)
             self._store_now(dict(sorted(changes.items())))  # adjacent keys share database pages
             target.stored(steps)
@@ -165,10 +168,10 @@ class VersionStore:
         self._local.check(ticket)
 
     def _stored(
-        self, retained: VersionedTable, records: _Records
+        self, versioned: VersionedTable, records: _Records
     ) -> Iterator[tuple[str, str, int, bool]]:
         """See `version_table.Loader`. A log record needs no row, because its key is its version."""
-        table, stamps, stamped = retained
+        table, stamps, stamped = versioned
         known = set()
         for key, entry in self._database.load(stamps):
             if stamped:
@@ -179,10 +182,10 @@ class VersionStore:
                 if key not in known:
                     yield key, encode_version(Version(record_timestamp(key))), entry.expires, True
 
-    def _is_large(self, retained: VersionedTable) -> bool:
-        tables = (retained.stamps, retained.table) if retained.stamped else (retained.stamps,)
-        found = [self._database.rows_of(table) for table in tables]
-        return any(rows is not None and rows.more_than(self._room) for rows in found)
+    def _is_large(self, versioned: VersionedTable) -> bool:
+        tables = (versioned.stamps, versioned.table) if versioned.stamped else (versioned.stamps,)
+        row_stores = [self._database.rows_of(table) for table in tables]
+        return any(rows is not None and rows.more_than(self._max_in_memory) for rows in row_stores)
 
     @property
     def _database(self) -> Storage:
@@ -193,72 +196,88 @@ class VersionStore:
         return self._database.rows_of(self._local.internal_table(_COPY + table.name))
 
     def _open_disk_versions(self, table: Table, rows: RowStore) -> VersionsOnDisk:
-        return VersionsOnDisk(table.name, rows, min(RECENT_MOST, self._room // 8 + 1))
+        return VersionsOnDisk(
+            table.name, rows, min(MAX_CACHED_VERSIONS, self._max_in_memory // 8 + 1)
+        )
 
     def _mark(self, name: str, changes: Changes) -> Changes:
+        """Add the row that marks a table's copy as valid for this start, and return `changes`."""
         changes[_COPY + name, _MARK] = (_MARK, str(self._boot), "string", 0, 0)
         return changes
 
     # --- commits ---------------------------------------------------------------------------------
 
-    def enqueue(self, changes: Changes, undo: Undo, steps: Steps) -> int:
+    def enqueue(self, changes: Changes, undo: Undo, steps: VersionChanges) -> int:
         """Queue a commit whose `steps` have been applied, with their rows, and return its
         ticket."""
         written = sum(map(len, steps.values()))
-        self._until_look -= written
-        if written and self._move is None and self._until_look < 0:
+        self._writes_until_check -= written
+        if written and self._spill is None and self._writes_until_check < 0:
             self._maybe_spill()
-        move = self._move
-        first = 0 if move is None else move.next
-        if written and move is not None:
-            self._copy(move, steps, PACE * written, changes)
+        spill = self._spill
+        first_segment = 0 if spill is None else spill.next
+        if written and spill is not None:
+            self._copy(spill, steps, SPILL_PACE * written, changes)
         on_disk = [versions for versions in steps if isinstance(versions, VersionsOnDisk)]
         for versions in on_disk:
             changes.update(_changes(versions, steps[versions]))
-        ticket = self._local.enqueue(changes, undo, partial(_undo_steps, steps, move, first))
+        ticket = self._local.enqueue(
+            changes, undo, partial(_undo_steps, steps, spill, first_segment)
+        )
         if on_disk:
-            arrives = move if move is not None and first < move.next == SEGMENTS else None
-            self._local.commits.on_durable(ticket, partial(self._on_commit_result, steps, arrives))
+            # Reads switch to the copy only once the commit with its last segment is durable.
+            finished_spill = (
+                spill if spill is not None and first_segment < spill.next == SEGMENTS else None
+            )
+            self._local.commits.on_durable(
+                ticket, partial(self._on_commit_result, steps, finished_spill)
+            )
         return ticket
 
     def _maybe_spill(self) -> None:
         """Start moving the largest table's versions to disk if all together exceed their limit."""
-        sizes = {table: len(self.tables[table]) for table in self._movable}
-        spare = self._room - sum(sizes.values())
-        self._until_look = min(spare, LOOK_EVERY)
+        sizes = {table: len(self.tables[table]) for table in self._spillable}
+        spare = self._max_in_memory - sum(sizes.values())
+        self._writes_until_check = min(spare, WRITES_PER_SIZE_CHECK)
         if spare < 0:
             table = max(sizes, key=sizes.__getitem__)
-            rows = self._movable.pop(table)
+            rows = self._spillable.pop(table)
             with suppress(SomaError):  # the commit must go on: the table stays in memory
-                self._move = _DiskSpill(
+                self._spill = _DiskSpill(
                     table, self.tables[table], self._open_disk_versions(table, rows)
                 )
 
-    def _copy(self, move: _DiskSpill, steps: Steps, most: int, changes: Changes) -> None:
+    def _copy(
+        self, spill: _DiskSpill, steps: VersionChanges, min_keys: int, changes: Changes
+    ) -> None:
         """Add to a commit its writes to the segments already copied, and copy the next segments."""
-        source, first = move.source, move.next
+        source, first = spill.source, spill.next
         own = [step for step in steps.get(source, ()) if segment_of(step.key) < first]
         copied: list[VersionChange] = []
-        while move.next < SEGMENTS and len(copied) < most:
-            if move.next in source.digests:
+        while spill.next < SEGMENTS and len(copied) < min_keys:
+            if spill.next in source.digests:
                 copied += [
-                    VersionChange(key, None, source.held(key)) for key in source.keys_of(move.next)
+                    VersionChange(key, None, source.info(key)) for key in source.keys_of(spill.next)
                 ]
-            move.next += 1
-        steps[move.target] = own + copied
-        for step in steps[move.target]:
-            move.target.step(step)
-        if first < move.next == SEGMENTS:
-            self._mark(move.table.name, changes)
+            spill.next += 1
+        steps[spill.target] = own + copied
+        for step in steps[spill.target]:
+            spill.target.apply(step)
+        if first < spill.next == SEGMENTS:
+            self._mark(spill.table.name, changes)
 
-    def _on_commit_result(self, steps: Steps, arrives: _DiskSpill | None, ok: bool) -> None:
+    def _on_commit_result(
+        self, steps: VersionChanges, finished_spill: _DiskSpill | None, ok: bool
+    ) -> None:
+        """After a durable commit, release its unstored versions and complete `finished_spill`."""
         if not ok:
             return
-        for versions, made in steps.items():
+        for versions, table_changes in steps.items():
             if isinstance(versions, VersionsOnDisk):
-                versions.stored(made)
-        if arrives is not None and arrives is self._move:
-            self.tables[arrives.table], self._move = arrives.target, None
+                versions.stored(table_changes)
+        if finished_spill is not None and finished_spill is self._spill:
+            self.tables[finished_spill.table] = finished_spill.target
+            self._spill = None
 
 
 def _scan(table: Table) -> Iterator[tuple[Key, TableEntry]]:
@@ -271,9 +290,10 @@ def _changes(versions: VersionsOnDisk, steps: list[VersionChange]) -> Changes:
     return {(name, key): row for key, row in versions.rows_for(steps).items()}
 
 
-def _undo_steps(steps: Steps, move: _DiskSpill | None, first: int) -> None:
-    for versions, made in steps.items():
-        for step in reversed(made):
-            versions.take_back(step)
-    if move is not None:
-        move.next = first
+def _undo_steps(steps: VersionChanges, spill: _DiskSpill | None, first: int) -> None:
+    """Undo the version changes of a lost commit, and rewind the spill to segment `first`."""
+    for versions, table_changes in steps.items():
+        for step in reversed(table_changes):
+            versions.undo(step)
+    if spill is not None:
+        spill.next = first

@@ -63,7 +63,7 @@ class VersionTable(Protocol):
     def get(self, key: str) -> Version | None:
         """Return the version of a key, or None if the key is unknown."""
 
-    def held(self, key: str) -> VersionInfo | None:
+    def info(self, key: str) -> VersionInfo | None:
         """Return the full version information of a key, or None if the key is unknown."""
 
     def segments(self) -> list[int]:
@@ -81,10 +81,10 @@ class VersionTable(Protocol):
     def moment(self) -> VersionSnapshot:
         """Return a snapshot of all versions."""
 
-    def step(self, step: VersionChange) -> None:
+    def apply(self, change: VersionChange) -> None:
         """Apply a commit's change to a key. This reads nothing, so it cannot fail."""
 
-    def take_back(self, step: VersionChange) -> None:
+    def undo(self, change: VersionChange) -> None:
         """Undo the change of a lost commit. Later changes must have been undone first."""
 
     def take_expired(self, before: int) -> Iterable[str]:
@@ -104,11 +104,13 @@ class VersionsInMemory:
         self.name = name
         self.digests: dict[int, int] = {}
         self.present: dict[int, int] = {}
-        self._gone: set[str] = set()
+        self._tombstones: set[str] = set()
         self._segments: dict[int, dict[str, Version]] = {}
         self._expires: dict[str, int] = {}
         self._expiring: list[tuple[int, str]] = []
+        """A heap of (expiry time, key). Items that a later write has outdated are skipped."""
         self._deleted: list[tuple[HlcTimestamp, str]] = []
+        """A heap of (timestamp, key) of tombstones, with outdated items as in `_expiring`."""
         self._loader: Loader | None = None
 
     def load_lazily(self, loader: Loader) -> None:
@@ -116,7 +118,7 @@ class VersionsInMemory:
         self._loader = loader
         self.digests = {}
         self.present = {}
-        self._gone = set()
+        self._tombstones = set()
         self._segments = {}
         self._expires = {}
         self._expiring = []
@@ -137,11 +139,11 @@ class VersionsInMemory:
         keys = self._segments.get(segment_of(key))
         return None if keys is None else keys.get(key)
 
-    def held(self, key: str) -> VersionInfo | None:
+    def info(self, key: str) -> VersionInfo | None:
         version = self.get(key)
         if version is None:
             return None
-        return VersionInfo(version, self._expires.get(key, 0), key not in self._gone)
+        return VersionInfo(version, self._expires.get(key, 0), key not in self._tombstones)
 
     def segments(self) -> list[int]:
         return sorted(segment for segment, keys in self._segments.items() if keys)
@@ -156,21 +158,21 @@ class VersionsInMemory:
         return sorted(self._segments.get(segment, {}).items())
 
     def moment(self) -> dict[str, VersionInfo]:
-        ends, gone = self._expires, self._gone
+        expiry_times, tombstones = self._expires, self._tombstones
         return {
-            key: VersionInfo(version, ends.get(key, 0), key not in gone)
+            key: VersionInfo(version, expiry_times.get(key, 0), key not in tombstones)
             for keys in self._segments.values()
             for key, version in keys.items()
         }
 
-    def step(self, step: VersionChange) -> None:
-        if step.after is None:
-            self.drop(step.key)
+    def apply(self, change: VersionChange) -> None:
+        if change.after is None:
+            self.drop(change.key)
         else:
-            self.put(step.key, *step.after)
+            self.put(change.key, *change.after)
 
-    def take_back(self, step: VersionChange) -> None:
-        self.step(VersionChange(step.key, step.after, step.before))
+    def undo(self, change: VersionChange) -> None:
+        self.apply(VersionChange(change.key, change.after, change.before))
 
     def put(self, key: str, version: Version, expires: int = 0, present: bool = True) -> None:
         """Set the version of a key."""
@@ -178,29 +180,37 @@ class VersionsInMemory:
         keys = self._segments.get(segment)
         if keys is None:
             keys = self._segments[segment] = {}
-        mark = fingerprint(self.name, key, version)
+        new_hash = fingerprint(self.name, key, version)
         old = keys.get(key)
-        former = 0 if old is None else fingerprint(self.name, key, old)
+        old_hash = 0 if old is None else fingerprint(self.name, key, old)
         keys[key] = version
-        self.digests[segment] = self.digests.get(segment, 0) ^ mark ^ former
-        shown = self.present.get(segment, 0) ^ (0 if key in self._gone else former)
-        self.present[segment] = shown ^ (mark if present else 0)
-        (self._gone.discard if present else self._gone.add)(key)
+        self.digests[segment] = self.digests.get(segment, 0) ^ new_hash ^ old_hash
+        present_digest = self.present.get(segment, 0)
+        if key not in self._tombstones:
+            present_digest ^= old_hash
+        if present:
+            present_digest ^= new_hash
+            self._tombstones.discard(key)
+        else:
+            self._tombstones.add(key)
+        self.present[segment] = present_digest
         self._track_expiry(key, version, expires, present)
 
     def _load(self, key: str, text: str, expires: int, present: bool) -> None:
         """Add a new key. Equivalent to `put`, but faster."""
-        segment, version = segment_of(key), decode_version(text)
+        segment = segment_of(key)
+        version = decode_version(text)
         self._segments.setdefault(segment, {})[key] = version
         digest = _fingerprint(self.name, key, text)
         self.digests[segment] = self.digests.get(segment, 0) ^ digest
         if present:
             self.present[segment] = self.present.get(segment, 0) ^ digest
         else:
-            self._gone.add(key)
+            self._tombstones.add(key)
         self._track_expiry(key, version, expires, present)
 
     def _track_expiry(self, key: str, version: Version, expires: int, present: bool) -> None:
+        """Schedule a new version for collection if it expires or is a tombstone."""
         if expires:
             self._expires[key] = expires
             heappush(self._expiring, (expires, key))
@@ -214,15 +224,15 @@ class VersionsInMemory:
         segment = segment_of(key)
         old = self._segments.get(segment, {}).pop(key, None)
         if old is not None:
-            former = fingerprint(self.name, key, old)
+            old_hash = fingerprint(self.name, key, old)
             if self._segments[segment]:
-                self.digests[segment] ^= former
-                if key not in self._gone:
-                    self.present[segment] ^= former
+                self.digests[segment] ^= old_hash
+                if key not in self._tombstones:
+                    self.present[segment] ^= old_hash
             else:
                 del self._segments[segment], self.digests[segment]
                 self.present.pop(segment, None)
-            self._gone.discard(key)
+            self._tombstones.discard(key)
             self._expires.pop(key, None)
         return old
 
@@ -235,6 +245,7 @@ class VersionsInMemory:
     def take_deleted(self, before: HlcTimestamp, most: int) -> Iterator[str]:
         while most and self._deleted and self._deleted[0][0] < before:
             stamp, key = heappop(self._deleted)
+            # Skip a key that was written or incremented after this tombstone.
             if self.get(key) == (stamp, None):
                 most -= 1
                 yield key

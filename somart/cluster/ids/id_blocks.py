@@ -29,7 +29,7 @@ class IdCounter:
     blocks: list[Span] = field(default_factory=list)
     value: int = 0
     """The last id used by a commit on this node."""
-    reserve: int = 0
+    region_next: int = 0
     """The next unused id in this node's region, or 0 if none has been used."""
     frontier: int = 0
     """The next id to allocate, or 0 if this node is not the allocator."""
@@ -39,12 +39,15 @@ class IdCounter:
     """On the allocator: the highest ceiling known since this start. A member with a higher one
     knows of allocations that this node has lost.
     """
-    passed: int = 0
+    stored_ceiling: int = 0
     """On other nodes: the ceiling announced by the allocator."""
     floor: int = 0
     """The highest imported id."""
-    want: int = 0
-    given: int = 0
+    retired_at: int | None = None
+    """Once the Raft log provides the ids: the highest one that this node knew of until then."""
+    block_size: int = 0
+    """The number of ids to request in the next block."""
+    last_block_at: int = 0
     """When the last block arrived (monotonic clock, ms)."""
 
     @property
@@ -58,10 +61,15 @@ class IdCounter:
 
     def known(self) -> int:
         """Return the highest allocated frontier id that this node knows of."""
-        ends = [self.value, self.passed, self.frontier - 1, *(last for _, last in self.blocks)]
+        ends = [
+            self.value,
+            self.stored_ceiling,
+            self.frontier - 1,
+            *(last for _, last in self.blocks),
+        ]
         return max(end for end in ends if is_frontier_id(end))
 
-    def left(self) -> int:
+    def unused_count(self) -> int:
         """Return the number of unused ids in this node's blocks."""
         total = 0
         for first, last in self.blocks:
@@ -78,12 +86,13 @@ def next_id_after(blocks: list[Span], last: int, used: int) -> int | None:
     """
     position = _block_index(blocks, last)
     if position is None:
-        begun = _block_index(blocks, used)
-        position = -1 if begun is None else begun
+        used_position = _block_index(blocks, used)
+        position = -1 if used_position is None else used_position
     else:
         end = blocks[position][1]
         # A full disk rolls the stored counter back, while Raft may still commit the rows.
-        last = used if last < used <= end else last
+        if last < used <= end:
+            last = used
         if last < end:
             return last + 1
     return blocks[position + 1][0] if position + 1 < len(blocks) else None
@@ -98,6 +107,6 @@ def parse_id_range(text: str) -> Span:
     return id_range_from_json(json.loads(text))
 
 
-def id_range_from_json(found: list[int]) -> Span:
-    first, last = found
+def id_range_from_json(pair: list[int]) -> Span:
+    first, last = pair
     return first, last

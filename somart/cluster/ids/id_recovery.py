@@ -13,7 +13,7 @@ from typing import Protocol
 
 from ..timer_queue import WakeupFlag
 
-UNKNOWING = -1
+NOT_REPORTED = -1
 """The response of a member whose version of Soma does not report its ceiling."""
 
 
@@ -22,7 +22,7 @@ class IdTransport(Protocol):
 
     me: str
     rng: Random
-    bell: WakeupFlag
+    wakeup_flag: WakeupFlag
 
     def wake(self) -> None:
         """Wake the driver to send messages that were queued outside its normal turn."""
@@ -45,15 +45,16 @@ class PendingIdRequest:
     counter: str
     """The counter's name, or empty in a request for a region."""
     peer: str
-    due: int
-    ceiling: int = -1
-    """If not negative, the request is not for ids: it announces this ceiling and asks for the
+    deadline: int
+    """When the request times out (monotonic clock, ms), or 0 once it is no longer awaited."""
+    ceiling: int | None = None
+    """If set, the request is not for ids: it announces this ceiling, and the response has the
     peer's previous one.
     """
 
     @property
     def is_block_request(self) -> bool:
-        return self.ceiling < 0
+        return self.ceiling is None
 
 
 class IdRecoveryPoll:
@@ -66,14 +67,14 @@ class IdRecoveryPoll:
         self._reported: dict[str, dict[str, int]] = {name: {} for name in counters}
 
     @property
-    def open(self) -> tuple[str, ...]:
+    def pending_counters(self) -> tuple[str, ...]:
         """The counters that need more responses."""
         return tuple(self._reported)
 
-    def on_report(self, name: str, member: str, passed: int) -> None:
+    def on_report(self, name: str, member: str, highest_id: int) -> None:
         """Record the highest id that `member` knows may have been allocated."""
         if name in self._reported:
-            self._reported[name][member] = passed
+            self._reported[name][member] = highest_id
 
     def missing(self, name: str, members: Iterable[str]) -> list[str]:
         """Return those of `members` that have not responded yet."""
@@ -92,4 +93,4 @@ class IdRecoveryPoll:
         if not enough and not others <= reported.keys():
             return None
         del self._reported[name]
-        return max(reported.values(), default=UNKNOWING)
+        return max(reported.values(), default=NOT_REPORTED)

@@ -23,7 +23,7 @@ from .seed_survey import NO_CLUSTER
 _ID_CHARS = 200
 _EPOCH_CHARS = 8
 
-Missed = Callable[[Hello], str]
+LostMemberCallback = Callable[[Hello], str]
 
 
 def cluster_name_for(founder: MemberState) -> str:
@@ -37,8 +37,8 @@ def cluster_name_for(founder: MemberState) -> str:
 class ClusterIdentity:
     """The cluster that a node belongs to. `name` is empty until it is final.
 
-    `newcomer` means that the node is joining and has not been admitted yet. `first` means that this
-    process founded the cluster. `may_found` means that it will if its seeds have none.
+    `newcomer` means that the node is joining and has not been admitted yet. `is_founder` means that
+    this process founded the cluster. `may_found` means that it will if its seeds have none.
     """
 
     def __init__(
@@ -46,27 +46,28 @@ class ClusterIdentity:
         me: MemberState,
         name: str,
         members: MemberTable,
-        dialling: DialTargets,
-        bell: WakeupFlag,
+        dial_targets: DialTargets,
+        wakeup_flag: WakeupFlag,
         newcomer: bool,
-        first: bool,
-        missed: Missed | None,
+        is_founder: bool,
+        on_lost_member_claim: LostMemberCallback | None,
         may_found: bool = False,
     ) -> None:
         self._may_found = may_found
-        self.name = cluster_name_for(me) if first else name
+        self.name = cluster_name_for(me) if is_founder else name
         self.newcomer = newcomer
-        self._missed = missed
+        self._on_lost_member_claim = on_lost_member_claim
         """Called when another cluster claims this node as a lost member just after it founded its
         own. Returns the node's reaction for the log, or "" if it ignores the claim.
         """
         self._me = me.id
-        self._first = first
+        self._is_founder = is_founder
         self._members = members
-        self._dialling = dialling
-        self._bell = bell
+        self._dial_targets = dial_targets
+        self._wakeup_flag = wakeup_flag
         self._proposal = "" if newcomer or self.name else cluster_name_for(me)
         self._peer_names: dict[str, str] = {}
+        """The name that each connected peer has proposed."""
         self._stored_name = ""
         self._announced = self.greeting()
 
@@ -78,7 +79,7 @@ class ClusterIdentity:
 
     def _expected_member_at(self, address: str) -> str:
         """Return the id of the member expected at `address`, or "" if there is none."""
-        states = (self._members.state(id) for id in self._dialling.members_at(address))
+        states = (self._members.state(id) for id in self._dial_targets.members_at(address))
         sought = [state.id for state in states if state is not None and state.status != REMOVED]
         return sought[-1] if sought else ""
 
@@ -89,10 +90,13 @@ class ClusterIdentity:
         """
         claim = "" if dialled else self._lost_member_claim(peer)
         reason = claim or peer_rejection_reason(self.introduce(hello), peer)
+        # Between established nodes, a peer without a cluster name needs no further check.
         if reason is not None or not (self.newcomer or peer.cluster):
             return reason
+        # Whoever dials a new node is looking for the previous holder of its address.
         if self.newcomer and not dialled:
             return self._newcomer_reply(peer)
+        # A member of an unnamed cluster adopts a name only from a member or a seed.
         if not (self.newcomer or self.name or self._is_known_peer(peer, dialled)):
             return (
                 f"'{peer.id}' belongs to cluster {peer.cluster}, which is unknown to '{self._me}'"
@@ -100,7 +104,7 @@ class ClusterIdentity:
         self.newcomer = False
         self.name = self.name or peer.cluster
         self._announced = self.greeting()  # the new link sends its own greeting
-        self._bell.rung = True  # a new name must be stored
+        self._wakeup_flag.is_set = True  # a new name must be stored
         return None
 
     def _newcomer_reply(self, peer: Hello) -> str:
@@ -113,12 +117,14 @@ class ClusterIdentity:
 
     def _lost_member_claim(self, peer: Hello) -> str:
         """Return this node's reaction if the peer claims it as a lost member, else ""."""
-        sought = peer.seeks == self._me != peer.id and peer.cluster != self.name
-        claimed = sought and self._first and len(self._members) == 1
-        return self._missed(peer) if claimed and self._missed is not None else ""
+        if self._on_lost_member_claim is None or peer.cluster == self.name:
+            return ""
+        seeks_this_node = peer.seeks == self._me and peer.id != self._me
+        is_lone_founder = self._is_founder and len(self._members) == 1
+        return self._on_lost_member_claim(peer) if seeks_this_node and is_lone_founder else ""
 
     def _is_known_peer(self, peer: Hello, dialled: str) -> bool:
-        return peer.id in self._members or self._dialling.is_seed(dialled)
+        return peer.id in self._members or self._dial_targets.is_seed(dialled)
 
     # --- naming a cluster that has no name --------------------------------------------------------
 
@@ -145,14 +151,14 @@ class ClusterIdentity:
         """Forget a disconnected peer's proposal, since it may return with a different one."""
         self._peer_names.pop(peer, None)
 
-    def settle(self, ring: Iterable[str]) -> None:
+    def finalize_if_unanimous(self, ring: Iterable[str]) -> None:
         """Finalize the proposed name if all members of the ring have proposed it."""
         if self.name or not self._proposal:
             return
         if all(self._peer_names.get(id) == self._proposal for id in ring if id != self._me):
             self.name = self._proposal
 
-    def at_rest(self) -> bool:
+    def is_final(self) -> bool:
         """Return whether the name is final, stored and announced."""
         name = self.name
         return name != "" and name == self._stored_name and self._announced == (name, True)

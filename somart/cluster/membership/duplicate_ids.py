@@ -34,7 +34,7 @@ class DuplicateIdDetector:
         self,
         config: ClusterConfig,
         clock: Clock,
-        agenda: TimerQueue,
+        timers: TimerQueue,
         members: MemberTable,
         links: Mapping[str, str],
         outputs: list[Output],
@@ -42,13 +42,15 @@ class DuplicateIdDetector:
     ) -> None:
         self._config = config
         self._clock = clock
-        self._agenda = agenda
+        self._timers = timers
         self._members = members
         self._links = links
         self._outputs = outputs
         self._challenge = challenge
         self._rivals: dict[str, int] = {}
+        """Per boot id of another process with this node's id, the incarnation last seen."""
         self._rejected: dict[str, str] = {}
+        """Per member id, the boot id of the duplicate that was last logged."""
 
     def is_own_id_duplicated(self, me: MemberState, state: MemberState) -> bool:
         """Return whether another process with this node's id has contradicted it twice.
@@ -80,12 +82,12 @@ class DuplicateIdDetector:
         """
         member = self._members.get(peer)
         if member is None or self._links.get(peer, "") in ("", boot):
-            return ""
+            return ""  # no other process with this id is connected
         now = self._clock.monotonic()
         if now - member.last_contact < self._config.probe_timeout_ms:
             return self.reject(peer, boot)
         self._challenge(peer)
-        self._agenda.add(
+        self._timers.add(
             now + self._config.probe_timeout_ms, partial(self._drop_unresponsive, peer)
         )
         return _id_in_use_message(peer)  # the same wording, so that the log deduplicates it
@@ -93,9 +95,10 @@ class DuplicateIdDetector:
     def _drop_unresponsive(self, peer: str) -> None:
         """Drop the link to the first process if it has not responded to the probe."""
         member = self._members.get(peer)
-        silent = 2 * self._config.probe_timeout_ms
-        silent_ms = None if member is None else self._clock.monotonic() - member.last_contact
-        if silent_ms is not None and peer in self._links and silent_ms >= silent:
+        if member is None or peer not in self._links:
+            return
+        silent_ms = self._clock.monotonic() - member.last_contact
+        if silent_ms >= 2 * self._config.probe_timeout_ms:
             self._outputs.append(
                 DropLink(peer, "not responding, and another process has claimed its id")
             )

@@ -16,7 +16,7 @@ from ...core.protocols.wire.cluster_config import ClusterConfig
 from ...core.protocols.wire.messages import Alive, Heartbeat, MemberState, Message, ProbeRequest
 from ..timer_queue import TimerQueue
 
-MOST_RELAYED = 256
+MAX_RELAYED_PROBES = 256
 """The maximum number of indirect probes in flight. Further requests are ignored."""
 
 
@@ -56,37 +56,38 @@ class Prober:
     """Probes members round-robin, acknowledges probes and performs indirect probes."""
 
     def __init__(
-        self, me: str, config: ClusterConfig, clock: Clock, rng: Random, around: ProbeContext
+        self, me: str, config: ClusterConfig, clock: Clock, rng: Random, membership: ProbeContext
     ) -> None:
         self._me = me
         self._config = config
         self._clock = clock
         self._rng = rng
-        self._around = around
+        self._membership = membership
         self._round: list[str] = []
-        self._count = 0
-        self._number = 0
+        """The members still to probe in this round. The last one is next."""
+        self._last_sequence = 0
+        self._probe_sequence = 0
         self._target = ""
         self._responded = True
         self._relayed: dict[int, _RelayedProbe] = {}
 
-    def begin(self, agenda: TimerQueue) -> None:
+    def begin(self, timers: TimerQueue) -> None:
         """Start a protocol period: evaluate the previous probe and send the next."""
         if not self._responded:
             self._responded = True
-            if self._around.is_candidate(self._target):
-                self._around.on_probe_timeout(self._target)
+            if self._membership.is_candidate(self._target):
+                self._membership.on_probe_timeout(self._target)
         self._target = self._next_target()
         if not self._target:
             return
         self._responded = False
-        self._number = self._next_sequence()
-        if self._around.is_linked(self._target):
-            self._heartbeat()
-            wait = self._clock.monotonic() + self._config.probe_timeout_ms
-            agenda.add(wait, partial(self._probe_indirectly, self._number))
+        self._probe_sequence = self._next_sequence()
+        if self._membership.is_linked(self._target):
+            self._send_direct_probe()
+            deadline = self._clock.monotonic() + self._config.probe_timeout_ms
+            timers.add(deadline, partial(self._probe_indirectly, self._probe_sequence))
         else:
-            self._probe_indirectly(self._number)
+            self._probe_indirectly(self._probe_sequence)
 
     def cancel_probe(self) -> None:
         """Abandon the current probe, because this node itself was stalled."""
@@ -104,22 +105,25 @@ class Prober:
 
     def probe_now(self, peer: str) -> None:
         """Probe a peer immediately, outside the round."""
-        self._around.send(peer, Heartbeat(self._next_sequence(), self._around.updates_for(peer)))
+        self._membership.send(
+            peer, Heartbeat(self._next_sequence(), self._membership.updates_for(peer))
+        )
 
     def acknowledge(self, peer: str, number: int) -> None:
         """Acknowledge a probe."""
-        self._around.send(peer, Alive(number, self._me, self._around.updates_for(peer)))
+        self._membership.send(peer, Alive(number, self._me, self._membership.updates_for(peer)))
 
     def relay(self, peer: str, request: ProbeRequest) -> None:
         """Probe a member on behalf of `peer` (SWIM's ping-req)."""
-        self._expire()
-        if len(self._relayed) >= MOST_RELAYED or not self._around.is_linked(request.target):
+        self._expire_relayed()
+        is_full = len(self._relayed) >= MAX_RELAYED_PROBES
+        if is_full or not self._membership.is_linked(request.target):
             return
         number = self._next_sequence()
         until = self._clock.monotonic() + self._config.heartbeat_ms
         self._relayed[number] = _RelayedProbe(peer, request.number, request.target, until)
-        self._around.send(
-            request.target, Heartbeat(number, self._around.updates_for(request.target))
+        self._membership.send(
+            request.target, Heartbeat(number, self._membership.updates_for(request.target))
         )
 
     def on_ack(self, alive: Alive) -> str:
@@ -129,44 +133,47 @@ class Prober:
         """
         relayed = self._relayed.pop(alive.number, None)
         if relayed is not None and relayed.target == alive.subject:
-            updates = self._around.updates_for(relayed.requester)
-            self._around.send(relayed.requester, Alive(relayed.number, relayed.target, updates))
+            updates = self._membership.updates_for(relayed.requester)
+            self._membership.send(relayed.requester, Alive(relayed.number, relayed.target, updates))
             return relayed.target
-        if alive.number == self._number and alive.subject == self._target:
+        if alive.number == self._probe_sequence and alive.subject == self._target:
             self._responded = True
             return self._target
         return ""
 
-    def _heartbeat(self) -> None:
-        updates = self._around.updates_for(self._target)
-        self._around.send(self._target, Heartbeat(self._number, updates))
+    def _send_direct_probe(self) -> None:
+        updates = self._membership.updates_for(self._target)
+        self._membership.send(self._target, Heartbeat(self._probe_sequence, updates))
 
     def _probe_indirectly(self, number: int) -> None:
-        if self._responded or number != self._number:
+        """Ask a few other members to probe the target, unless probe `number` is no longer open."""
+        if self._responded or number != self._probe_sequence:
             return
-        if self._around.is_linked(self._target):
-            self._heartbeat()  # retry, in case the first was lost
-        helpers = self._around.indirect_probers(self._target)
+        if self._membership.is_linked(self._target):
+            self._send_direct_probe()  # retry, in case the first was lost
+        helpers = self._membership.indirect_probers(self._target)
         chosen = self._rng.sample(helpers, min(len(helpers), self._config.indirect_probes))
         for helper in chosen:
-            updates = self._around.updates_for(helper)
-            self._around.send(helper, ProbeRequest(self._number, self._target, updates))
+            updates = self._membership.updates_for(helper)
+            self._membership.send(helper, ProbeRequest(self._probe_sequence, self._target, updates))
 
     def _next_target(self) -> str:
+        """Return the next member to probe, starting a new round if needed, or "" for none."""
         for _ in range(2):
             while self._round:
                 id = self._round.pop()
-                if self._around.is_candidate(id):
+                if self._membership.is_candidate(id):
                     return id
-            self._round = self._around.candidates()
+            self._round = self._membership.candidates()
             self._rng.shuffle(self._round)
         return ""
 
     def _next_sequence(self) -> int:
-        self._count += 1
-        return self._count
+        self._last_sequence += 1
+        return self._last_sequence
 
-    def _expire(self) -> None:
+    def _expire_relayed(self) -> None:
+        """Forget the relayed probes whose acknowledgement is overdue."""
         now = self._clock.monotonic()
         while self._relayed:
             number = next(iter(self._relayed))  # the oldest

@@ -16,7 +16,7 @@ from ..timer_queue import TimerQueue
 from .cluster_id import ClusterIdentity
 from .member_table import MemberTable
 
-MOST_WAITING = 4
+MAX_WAITING_PEERS = 4
 """The maximum number of peers waiting for the table. When many links come up at once, a few are
 enough, because they gossip the updates.
 """
@@ -29,19 +29,19 @@ class MemberTableSync:
         self,
         config: ClusterConfig,
         clock: Clock,
-        agenda: TimerQueue,
+        timers: TimerQueue,
         table: MemberTable,
         send: Callable[[str, Message], None],
         cluster_identity: ClusterIdentity,
     ) -> None:
         self._config = config
         self._clock = clock
-        self._agenda = agenda
+        self._timers = timers
         self._table = table
         self._send = send
         self._cluster_identity = cluster_identity
         self._waiting: dict[str, tuple[int, bool]] = {}  # peer: (digest, is a response)
-        self._from = clock.monotonic()
+        self._next_send_at = clock.monotonic()
 
     def greet(self, peer: str, me: MemberState) -> None:
         """Send a `Join` with this node's state and table digest."""
@@ -58,7 +58,7 @@ class MemberTableSync:
             self._queue(peer, join.digest, is_reply=False)
         return False
 
-    def compared(self, peer: str, message: Members) -> None:
+    def on_table_received(self, peer: str, message: Members) -> None:
         """Respond with this node's table if it still differs after merging the peer's."""
         if message.digest != self._table.digest and not message.is_reply:
             self._queue(peer, message.digest, is_reply=True)
@@ -68,24 +68,26 @@ class MemberTableSync:
         self._waiting.pop(peer, None)
 
     def _queue(self, peer: str, digest: int, is_reply: bool) -> None:
-        waiting = bool(self._waiting)
-        if len(self._waiting) < MOST_WAITING or peer in self._waiting:
+        is_scheduled = bool(self._waiting)
+        if len(self._waiting) < MAX_WAITING_PEERS or peer in self._waiting:
             self._waiting[peer] = digest, is_reply
-        if not waiting:
-            self._agenda.add(max(self._from, self._clock.monotonic()), self._send_next)
+        if not is_scheduled:
+            self._timers.add(max(self._next_send_at, self._clock.monotonic()), self._send_next)
 
     def _send_next(self) -> None:
+        """Send the table to the peer that has waited longest, unless the digests now match."""
         if not self._waiting:
             return
         peer = next(iter(self._waiting))
-        digest, response = self._waiting.pop(peer)
+        digest, is_reply = self._waiting.pop(peer)
         if digest != self._table.digest:
-            self._send_table(peer, response)
-            self._from = self._clock.monotonic() + self._config.gossip_ms
+            self._send_table(peer, is_reply)
+            self._next_send_at = self._clock.monotonic() + self._config.gossip_ms
         if self._waiting:
-            self._agenda.add(self._from, self._send_next)
+            self._timers.add(self._next_send_at, self._send_next)
 
     def _send_table(self, peer: str, is_reply: bool) -> None:
+        """Send the table in pages. Only the last one has the digest, which marks the end."""
         states = self._table.states()
         size = self._config.members_page
         for first in range(0, len(states), size):

@@ -1,4 +1,11 @@
-"""Member states, which can be merged in any order, and the table that holds them."""
+"""Member states, which can be merged in any order, and the table that holds them.
+
+States form a lattice, so the order of gossip does not matter. For one member, (incarnation 3,
+suspect) overrides (3, alive), and only the member itself can refute that, with (4, alive).
+
+`joined` is the incarnation at which a member last entered the ring, and `expelled` the one at which
+it was last removed.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +21,7 @@ from ...core.protocols.wire.messages import MemberState
 
 ALIVE, SUSPECT, DEAD, LEFT, REMOVED = STATUSES = ("alive", "suspect", "dead", "left", "removed")
 JOINING, READY = RINGS = ("joining", "ready")
-MOST_INCARNATIONS = 2**62
+MAX_INCARNATION = 2**62
 """The bound on incarnation numbers, which must fit in 64 bits on the wire. Each refuted suspicion
 adds one.
 """
@@ -29,7 +36,7 @@ def is_valid_state(state: MemberState) -> bool:
     """Return whether a received state has an id, known values and incarnations in range."""
     highest = max(state.incarnation, state.joined, state.expelled)
     known = state.status in _RANK and state.ring in RINGS
-    return known and state.id != "" and highest < MOST_INCARNATIONS
+    return known and state.id != "" and highest < MAX_INCARNATION
 
 
 def merge(mine: MemberState, other: MemberState) -> MemberState:
@@ -39,9 +46,9 @@ def merge(mine: MemberState, other: MemberState) -> MemberState:
     paper §4.2), and ready beats joining. `expelled` only grows.
     """
     expelled = max(mine.expelled, other.expelled)
-    one, two = _epoch_key(mine), _epoch_key(other)
-    if one != two:
-        later = mine if one > two else other
+    my_epoch, other_epoch = _epoch_key(mine), _epoch_key(other)
+    if my_epoch != other_epoch:
+        later = mine if my_epoch > other_epoch else other
         return later if later.expelled == expelled else replace(later, expelled=expelled)
     return replace(
         mine,
@@ -104,6 +111,8 @@ def with_new_epoch(record: MemberState, boot: str) -> MemberState:
     me = replace(record, incarnation=incarnation, boot=boot, status=ALIVE)
     if me.joined > me.expelled:
         return me
+    # On a first start the record says whether the node founds. A removed node must fetch its data
+    # again.
     ring = record.ring if record.incarnation == 0 else JOINING
     return replace(me, joined=incarnation, ring=ring)
 
@@ -245,19 +254,27 @@ def _status_change(old: MemberState, new: MemberState) -> Change:
 class MemberInfo:
     """A member's state and this node's local observations, timed in monotonic ms."""
 
-    __slots__ = ("_announced", "came", "dial_from", "last_contact", "lost", "since", "state")
+    __slots__ = (
+        "_announced",
+        "dial_at",
+        "joined_at",
+        "last_contact",
+        "link_lost_at",
+        "state",
+        "status_since",
+    )
 
     def __init__(self, state: MemberState, now: int) -> None:
         self.state = state
         self.last_contact = now
         """When the member was last heard from, directly or indirectly."""
-        self.came = 0
+        self.joined_at = 0
         """When it joined without data, or 0 if it was a member before this process started."""
-        self.lost = 0
+        self.link_lost_at = 0
         """When its last link closed, or 0 if none has."""
-        self.since = now
+        self.status_since = now
         """When it entered its current status."""
-        self.dial_from = now
+        self.dial_at = now
         """When to start dialling it if it is not connected by then."""
         self._announced: tuple[MemberState, int] | None = None
 
@@ -270,11 +287,12 @@ class MemberInfo:
         If a link closed recently, the member was last seen then. Otherwise the failed probe counts,
         because in a large cluster a node rarely hears from any given member.
         """
-        probed_at = self.since - config.heartbeat_ms
-        lately = probed_at - 2 * config.heartbeat_ms
-        lost = 0 if linked else self.lost
-        seen = max(self.last_contact, lost if lost > max(0, lately) else probed_at, resumed)
-        return max(seen + config.dead_ms, self.since + config.suspicion_ms)
+        probed_at = self.status_since - config.heartbeat_ms
+        last_seen = probed_at
+        if not linked and self.link_lost_at > max(0, probed_at - 2 * config.heartbeat_ms):
+            last_seen = self.link_lost_at
+        seen = max(self.last_contact, last_seen, resumed)
+        return max(seen + config.dead_ms, self.status_since + config.suspicion_ms)
 
     def should_notify(self, now: int, interval: int) -> bool:
         """Return whether to send the member its own state now, so that it can refute it.
@@ -292,9 +310,9 @@ class MemberInfo:
 class MemberTable(Mapping[str, MemberInfo]):
     """All members by id, including this node. Equal tables have the same `digest`."""
 
-    def __init__(self, most: int) -> None:
+    def __init__(self, capacity: int) -> None:
         self._members: dict[str, MemberInfo] = {}
-        self._most = most
+        self._capacity = capacity
         self._sorted: list[str] | None = None
         self._ring_ids: tuple[str, ...] | None = None
         self._live: tuple[str, ...] | None = None
@@ -320,7 +338,7 @@ class MemberTable(Mapping[str, MemberInfo]):
         """Store a member's state. Return None if the table is full and nothing can be evicted."""
         member = self._members.get(state.id)
         if member is None:
-            if len(self._members) >= self._most and not self._evict_oldest_removed():
+            if len(self._members) >= self._capacity and not self._evict_oldest_removed():
                 return None
             member = self._members[state.id] = MemberInfo(state, now)
             self._sorted = self._ring_ids = self._live = None
@@ -328,11 +346,13 @@ class MemberTable(Mapping[str, MemberInfo]):
             if _ring_status(member.state) != _ring_status(state):
                 self._ring_ids = self._live = None
             self.digest ^= state_digest(member.state)
-            self.known -= member.state.status != REMOVED
+            if member.state.status != REMOVED:
+                self.known -= 1
             if absence_key(state) != absence_key(member.state):
-                member.since = now
+                member.status_since = now
             member.state = state
-        self.known += state.status != REMOVED
+        if state.status != REMOVED:
+            self.known += 1
         self.digest ^= state_digest(state)
         return member
 
@@ -390,10 +410,10 @@ class MemberTable(Mapping[str, MemberInfo]):
 
     def _evict_oldest_removed(self) -> bool:
         """Evict the member that was removed longest ago. Return False if there is none."""
-        removed = [m for m in self._members.values() if m.state.status == REMOVED]
+        removed = [member for member in self._members.values() if member.state.status == REMOVED]
         if not removed:
             return False
-        oldest = min(removed, key=lambda member: (member.since, member.state.id))
+        oldest = min(removed, key=lambda member: (member.status_since, member.state.id))
         del self._members[oldest.state.id]
         self._sorted = None
         return True
@@ -414,14 +434,18 @@ def predecessors(
     that is now taken. If it does return elsewhere with its disk, it joins again and none of its
     writes are lost (design/replicas.md).
     """
-    here = [member for id in residents if (member := members.get(id)) is not None]
-    heirs = [m for m in here if m.came and is_live(m.state) and m.state.ring == READY]
-    for gone in here:
+    members_here = [member for id in residents if (member := members.get(id)) is not None]
+    replacements = [
+        member
+        for member in members_here
+        if member.joined_at and is_live(member.state) and member.state.ring == READY
+    ]
+    for gone in members_here:
         if not _is_gone(gone, members, before):
             continue
-        for heir in heirs:
-            if heir.came > gone.last_contact:
-                yield gone.state.id, heir.state.id
+        for replacement in replacements:
+            if replacement.joined_at > gone.last_contact:
+                yield gone.state.id, replacement.state.id
                 break
 
 
@@ -429,4 +453,4 @@ def _is_gone(member: MemberInfo, members: MemberTable, before: int) -> bool:
     """Return whether a member is gone. Deaths seen from a minority partition do not count."""
     if member.state.status == DEAD:
         return members.has_live_majority()
-    return member.state.status == LEFT and member.since <= before
+    return member.state.status == LEFT and member.status_since <= before

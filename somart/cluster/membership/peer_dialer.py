@@ -32,26 +32,29 @@ class DialTargets:
     """The addresses to dial and their members. Changes append `Dial` or `Undial` to `outputs`."""
 
     def __init__(
-        self, own: str, seeds: Iterable[str], outputs: list[Output], around: DialContext
+        self, own_address: str, seeds: Iterable[str], outputs: list[Output], membership: DialContext
     ) -> None:
-        self._own = own
+        self._own_address = own_address
         self._outputs = outputs
-        self._around = around
+        self._membership = membership
         self._members: dict[str, list[str]] = {}
-        self._seeds: dict[str, str] = {seed: "" for seed in seeds if seed != own}
+        """The ids of the members last known at each address."""
+        self._seeds: dict[str, str] = {seed: "" for seed in seeds if seed != own_address}
+        """Per seed address, the connected peer that it has led to, or "" if there is none."""
         self._reached: dict[str, list[str]] = {}
-        self._wanted: dict[str, None] = {}
+        """Per connected peer, the seed addresses that have led to it."""
+        self._dialling: dict[str, None] = {}
         for seed in self._seeds:
             self.review(seed)
 
     def review(self, address: str) -> None:
         """Start or stop dialling `address` after a change that affects it."""
         wanted = self._is_wanted(address)
-        if wanted and address not in self._wanted:
-            self._wanted[address] = None
+        if wanted and address not in self._dialling:
+            self._dialling[address] = None
             self._outputs.append(Dial(address))
-        elif not wanted and address in self._wanted:
-            del self._wanted[address]
+        elif not wanted and address in self._dialling:
+            del self._dialling[address]
             self._outputs.append(Undial(address))
 
     def moved(self, id: str, old: str, new: str) -> None:
@@ -92,15 +95,16 @@ class DialTargets:
 
     def stop(self) -> None:
         """Stop all dialling."""
-        for address in list(self._wanted):
-            del self._wanted[address]
+        for address in list(self._dialling):
+            del self._dialling[address]
             self._outputs.append(Undial(address))
         self._seeds.clear()
 
     def _is_wanted(self, address: str) -> bool:
-        if address == self._own or not address:
+        """Return whether to dial `address`: nobody is connected there, and a seed or member is."""
+        if address == self._own_address or not address:
             return False
         ids = self._members.get(address, ())
-        if any(self._around.is_linked(id) for id in ids):
+        if any(self._membership.is_linked(id) for id in ids):
             return False
-        return self._seeds.get(address) == "" or any(self._around.should_dial(id) for id in ids)
+        return self._seeds.get(address) == "" or any(self._membership.should_dial(id) for id in ids)

@@ -33,7 +33,7 @@ from ...core.protocols.wire.messages import (
     ProbeRequest,
 )
 from ..timer_queue import TimerQueue, WakeupFlag
-from .cluster_id import ClusterIdentity, Missed
+from .cluster_id import ClusterIdentity, LostMemberCallback
 from .duplicate_ids import DuplicateIdDetector
 from .failure_detector import Prober
 from .member_sync import MemberTableSync
@@ -85,18 +85,18 @@ class GossipQueue:
         self._sent.pop(id, None)
         self._sent[id] = 0
 
-    def take(self, receiver: str, most: int, members: int) -> list[MemberState]:
-        """Return up to `most` updates for `receiver`, preferring the least sent, then newest."""
+    def take(self, receiver: str, limit: int, members: int) -> list[MemberState]:
+        """Return up to `limit` updates for `receiver`, preferring the least sent, then newest."""
         if not self._sent:
             return []
         ids = [id for id in reversed(self._sent) if id != receiver]
-        if len(ids) > most:
-            ids = sorted(ids, key=self._sent.__getitem__)[:most]
-        enough = members.bit_length() + 2
+        if len(ids) > limit:
+            ids = sorted(ids, key=self._sent.__getitem__)[:limit]
+        max_transmissions = members.bit_length() + 2
         for id in [*ids, receiver]:  # count the receiver's own update too, or it might never expire
             if id in self._sent:
                 self._sent[id] += 1
-                if self._sent[id] >= enough:
+                if self._sent[id] >= max_transmissions:
                     del self._sent[id]
         return [self._state_of(id) for id in ids]
 
@@ -106,7 +106,7 @@ class Membership:
 
     `record` is the last stored `OwnRecordChanged` (or `first_record`) with the current address.
     `known` and `cluster` are the stored members and cluster name. After each call, the caller
-    executes what `take` returns, which is empty unless `bell` has been set since.
+    executes what `take` returns, which is empty unless `wakeup_flag` has been set since.
     """
 
     def __init__(
@@ -118,7 +118,7 @@ class Membership:
         seeds: Iterable[str] = (),
         known: Iterable[MemberState] = (),
         cluster: str = "",
-        missed: Missed | None = None,
+        on_lost_member_claim: LostMemberCallback | None = None,
         may_found: bool = False,
     ) -> None:
         self.config = config
@@ -127,55 +127,55 @@ class Membership:
         self.superseded = False
         self.established = False
         """Whether another member is known to have seen this run of the node."""
-        self.agenda = TimerQueue()
-        self.bell = WakeupFlag()
+        self.timers = TimerQueue()
+        self.wakeup_flag = WakeupFlag()
         self._clock = clock
         self._rng = rng
         self._outputs: list[Output] = []
         self._changes: list[Change] = []
         self._links: dict[str, str] = {}  # peer: the boot id in its greeting
-        self._full = self._complete = False
-        self._gossip_from = self._awake_at = self._resumed = self._now()
-        self._gossiping = False
-        self._fresh = record.incarnation == 0
+        self._warned_table_full = self._ready_once_admitted = False
+        self._next_gossip_at = self._last_input_at = self._resumed_at = self._now()
+        self._gossip_scheduled = False
+        self._is_first_run = record.incarnation == 0
         self.members = MemberTable(config.members_most)
         self._gossip_queue = GossipQueue(lambda id: self.members[id].state)
         self._prober = Prober(self.id, config, clock, rng, self)
         self._duplicate_ids = DuplicateIdDetector(
             config,
             clock,
-            self.agenda,
+            self.timers,
             self.members,
             self._links,
             self._outputs,
             self._prober.probe_now,
         )
         self.me = with_new_epoch(record, f"{rng.getrandbits(64):016x}")
-        self._dialling = DialTargets(self.me.address, seeds, self._outputs, self)
+        self._dial_targets = DialTargets(self.me.address, seeds, self._outputs, self)
         others = [state for state in known if state.id != self.id and is_valid_state(state)]
-        first = self._fresh and record.ring == READY
+        is_founder = self._is_first_run and record.ring == READY
         newcomer = record.ring == JOINING and not (others or cluster)
         self.cluster_identity = ClusterIdentity(
             self.me,
             cluster,
             self.members,
-            self._dialling,
-            self.bell,
+            self._dial_targets,
+            self.wakeup_flag,
             newcomer,
-            first,
-            missed,
+            is_founder,
+            on_lost_member_claim,
             may_found,
         )
-        self._comparing = MemberTableSync(
-            config, clock, self.agenda, self.members, self.send, self.cluster_identity
+        self._table_sync = MemberTableSync(
+            config, clock, self.timers, self.members, self.send, self.cluster_identity
         )
         for state in others:
-            self._put(state, gossip=False, at_once=True)
-        self._changes.clear()
+            self._put(state, gossip=False, dial_now=True)
+        self._changes.clear()  # the stored members are not news
         self._ring_ids: tuple[str, ...] = ()
         self._update_own_state(self.me)
-        self.agenda.add(self._now() + rng.randrange(config.heartbeat_ms), self._probe)
-        self.agenda.add(
+        self.timers.add(self._now() + rng.randrange(config.heartbeat_ms), self._probe)
+        self.timers.add(
             self._now() + self._jittered(config.compare_ms), self._sync_with_random_peer
         )
 
@@ -213,19 +213,19 @@ class Membership:
 
         Any `OwnRecordChanged` must be stored before the outputs are executed.
         """
-        if self._complete:
+        if self._ready_once_admitted:
             self.ready()
         ids = self.members.ring_ids()
         if ids is not self._ring_ids and ids != self._ring_ids:
             self._changes.append(RingChanged(self._ring_ids, ids))
             self._ring_ids = ids
-        if not self.cluster_identity.at_rest():
-            self.cluster_identity.settle(ids)
+        if not self.cluster_identity.is_final():
+            self.cluster_identity.finalize_if_unanimous(ids)
             if name := self.cluster_identity.take_new_name():
                 self._changes += [ClusterNamed(name), OwnRecordChanged(self.me)]
             if self.cluster_identity.greeting_changed():
                 for peer in self._links:
-                    self._comparing.greet(peer, self.me)
+                    self._table_sync.greet(peer, self.me)
         if not (self._outputs or self._changes):  # the common case
             return [], []
         outputs, changes = self._outputs.copy(), self._changes.copy()
@@ -236,12 +236,12 @@ class Membership:
     # --- inputs ----------------------------------------------------------------------------------
 
     def tick(self) -> None:
-        """Run the timers that are due. Call this no later than `agenda.first`."""
-        self.agenda.run(self._wake())
+        """Run the timers that are due. Call this no later than `timers.next_deadline`."""
+        self.timers.run(self._begin_input())
 
     def admit(self, peer: str, boot: str) -> str:
         """Return why a process is rejected, or "" to admit it. Called before `link_up`."""
-        self._wake()
+        self._begin_input()
         if peer != self.id:
             return self._duplicate_ids.admit(peer, boot)
         same = boot == self.me.boot
@@ -249,33 +249,35 @@ class Membership:
 
     def link_up(self, peer: str, dialled: str = "") -> None:
         """Handle a new link. `dialled` is the address if this node opened it."""
-        now = self._wake()
+        now = self._begin_input()
         self._links[peer] = ""
         member = self.members.get(peer)
         if member is not None:
-            self._dialling.reached(peer, member.state.address)
-            self._dialling.review(member.state.address)
+            self._dial_targets.reached(peer, member.state.address)
+            self._dial_targets.review(member.state.address)
+            # Probe it soon, so that a member that is back need not wait for its turn to show that.
             if not is_live(member.state) or now - member.last_contact > self.config.dead_ms:
                 self._prober.probe_next(peer)
-        self._dialling.reached(peer, dialled)
-        if not self._is_silent():
-            self._comparing.greet(peer, self.me)
+        self._dial_targets.reached(peer, dialled)
+        if not self._is_stopping():
+            self._table_sync.greet(peer, self.me)
 
     def link_down(self, peer: str) -> None:
         """Handle the loss of the link to `peer`."""
-        now = self._wake()
+        now = self._begin_input()
         if peer not in self._links:
             return
         del self._links[peer]
         self.cluster_identity.lost(peer)
-        self._comparing.lost(peer)
-        self._dialling.lost(peer)
+        self._table_sync.lost(peer)
+        self._dial_targets.lost(peer)
         member = self.members.get(peer)
-        if member is None or self._is_silent():
+        if member is None or self._is_stopping():
             return
-        member.lost = now
-        member.dial_from = now + (0 if self.id < peer else self.config.probe_timeout_ms)
-        self.agenda.add(member.dial_from, partial(self._review_dialling, peer))
+        member.link_lost_at = now
+        # The lower id redials first, so that the two do not dial each other at the same time.
+        member.dial_at = now + (0 if self.id < peer else self.config.probe_timeout_ms)
+        self.timers.add(member.dial_at, partial(self._review_dialling, peer))
         if self._rng.random() * len(self._links) < self.config.indirect_probes:
             self._prober.probe_next(peer)  # only a few of the nodes that notice probe it
 
@@ -285,8 +287,8 @@ class Membership:
 
     def receive(self, peer: str, message: Message) -> None:
         """Handle a membership message from `peer`, ignoring other types."""
-        self._wake()
-        if self._is_silent():
+        self._begin_input()
+        if self._is_stopping():
             return
         self.record_contact(peer)
         match message:
@@ -296,12 +298,12 @@ class Membership:
                     self._links[peer] = message.member.boot
                 self._merge_states([message.member])
                 self._notify_if_gone(peer)
-                self.established |= self._comparing.on_greeting(peer, message)
+                self.established |= self._table_sync.on_greeting(peer, message)
             case Members():
                 self._merge_states(message.members, whole_table=True)
                 if message.digest:  # only the last page has one
                     self.established = True
-                    self._comparing.compared(peer, message)
+                    self._table_sync.on_table_received(peer, message)
             case Gossip():
                 self._merge_states(message.gossip)
                 self._notify_if_gone(peer)
@@ -309,7 +311,7 @@ class Membership:
                 self._merge_states(message.gossip)
                 self._prober.acknowledge(peer, message.number)
                 if peer not in self.members and peer in self._links:
-                    self._comparing.greet(peer, self.me)  # its own greeting was lost
+                    self._table_sync.greet(peer, self.me)  # its own greeting was lost
             case Alive():
                 self._merge_states(message.gossip)
                 self.record_contact(self._prober.on_ack(message))
@@ -322,8 +324,8 @@ class Membership:
 
         For a node that has not been admitted yet, this takes effect on admission.
         """
-        self._complete = self.outside
-        if self.me.ring != READY and not self._complete:
+        self._ready_once_admitted = self.outside
+        if self.me.ring != READY and not self._ready_once_admitted:
             self._update_own_state(replace(self.me, ring=READY))
 
     def rejoin(self) -> None:
@@ -337,17 +339,20 @@ class Membership:
             replace(me, incarnation=later, expelled=me.incarnation, joined=later, ring=JOINING)
         )
 
-    def leave(self, for_good: bool = False) -> None:
+    def leave(self, permanently: bool = False) -> None:
         """Announce to all connected peers that this node is stopping.
 
-        With `for_good` it also leaves the ring, and must already have handed off its data.
+        With `permanently` it also leaves the ring, and must already have handed off its data.
         """
-        if self._is_silent():
+        if self._is_stopping():
             return
         self.leaving = True
-        self._dialling.stop()
-        self.agenda.close()
-        status, expelled = (REMOVED, self.me.incarnation) if for_good else (LEFT, self.me.expelled)
+        self._dial_targets.stop()
+        self.timers.close()
+        if permanently:
+            status, expelled = REMOVED, self.me.incarnation
+        else:
+            status, expelled = LEFT, self.me.expelled
         self._update_own_state(replace(self.me, status=status, expelled=expelled))
         for peer in self._links:
             self._outputs.append(Send(peer, Gossip([self.me])))
@@ -368,29 +373,31 @@ class Membership:
             )
         if is_live(member.state):
             return f"'{id}' is {member.state.status}: stop it first, or use `soma cluster leave`"
-        self.bell.rung = True
-        self._expel(member.state)
+        self.wakeup_flag.is_set = True
+        self._mark_removed(member.state)
         return ""
 
     # --- states ----------------------------------------------------------------------------------
 
     def _merge_states(self, states: Iterable[MemberState], whole_table: bool = False) -> None:
         """Merge states from a peer. A new node does not gossip the table it first receives."""
-        is_new = self.established or not whole_table
+        should_gossip = self.established or not whole_table
         for state in states:
-            if not is_valid_state(state) or self._is_silent():
+            if not is_valid_state(state) or self._is_stopping():
                 continue
             if state.id == self.id:
                 self._merge_own_state(state)
                 continue
             member = self.members.get(state.id)
             if member is None:
-                self._put(state, is_new, at_once=whole_table)
+                self._put(state, should_gossip, dial_now=whole_table)
             elif member.state != state:
-                doubtful = state.status == DEAD and self._has_recent_contact(member)
-                merged = merge(member.state, replace(state, status=SUSPECT) if doubtful else state)
+                is_doubtful = state.status == DEAD and self._has_recent_contact(member)
+                merged = merge(
+                    member.state, replace(state, status=SUSPECT) if is_doubtful else state
+                )
                 if merged != member.state:
-                    self._put(merged, is_new)
+                    self._put(merged, should_gossip)
 
     def _has_recent_contact(self, member: MemberInfo) -> bool:
         """Return whether a connected live member was heard from within `dead_ms`.
@@ -400,27 +407,32 @@ class Membership:
         received = self._now() - member.last_contact < self.config.dead_ms
         return received and member.state.id in self._links and is_live(member.state)
 
-    def _put(self, state: MemberState, gossip: bool, at_once: bool = False) -> None:
+    def _put(self, state: MemberState, gossip: bool, dial_now: bool = False) -> None:
+        """Store another member's new state, and update the timers and dialling that depend on it.
+
+        With `gossip` the state is passed on. With `dial_now` a new member is dialled without first
+        waiting for it to dial.
+        """
         now = self._now()
         known = self.members.get(state.id)
         old = None if known is None else known.state
         member = self.members.put(state, now)
         if member is None:
-            if not self._full:
-                self._full = True
+            if not self._warned_table_full:
+                self._warned_table_full = True
                 self._warn(f"too many members: ignoring '{state.id}' and further nodes")
             return
         if gossip:
             self._enqueue_gossip(state.id)
         if old is None:
             self._prober.add_to_round(state.id)
-            member.dial_from = (
-                now if at_once else now + dial_delay_ms(self.config, self.id, state.id)
+            member.dial_at = (
+                now if dial_now else now + dial_delay_ms(self.config, self.id, state.id)
             )
         if old is None or not is_live(old):
             member.last_contact = now
         if state.ring == JOINING and (old is None or old.joined != state.joined):
-            member.came = now
+            member.joined_at = now
         self._schedule(member, old)
         self._update_dial_targets(member, old)
         self._report(old, state)
@@ -431,9 +443,9 @@ class Membership:
         if old is not None and absence_key(old) == absence_key(state):
             return
         if state.status == SUSPECT:
-            self.agenda.add(self._death_deadline(member), partial(self._mark_dead, state.id))
+            self.timers.add(self._death_deadline(member), partial(self._mark_dead, state.id))
         elif state.status in (DEAD, LEFT):
-            self.agenda.add(
+            self.timers.add(
                 self._now() + self.config.forget_ms, partial(self._remove_from_ring, state.id)
             )
 
@@ -441,14 +453,15 @@ class Membership:
         """Start or stop dialling according to the member's address and state."""
         state = member.state
         if old is None or old.address != state.address:
-            self._dialling.moved(state.id, "" if old is None else old.address, state.address)
-        if member.dial_from > self._now():
-            self.agenda.add(member.dial_from, partial(self._review_dialling, state.id))
+            self._dial_targets.moved(state.id, "" if old is None else old.address, state.address)
+        if member.dial_at > self._now():
+            self.timers.add(member.dial_at, partial(self._review_dialling, state.id))
         if state.id in self._links:
-            self._dialling.reached(state.id, state.address)
-        self._dialling.review(state.address)
+            self._dial_targets.reached(state.id, state.address)
+        self._dial_targets.review(state.address)
 
     def _report(self, old: MemberState | None, state: MemberState) -> None:
+        """Queue and log the changes between two states of a member."""
         for change in changes_between(old, state):
             self._changes.append(change)
             match change:
@@ -479,7 +492,7 @@ class Membership:
 
     def _update_own_state(self, me: MemberState) -> None:
         self.me = me
-        self.bell.rung = True
+        self.wakeup_flag.is_set = True
         self.members.put(me, self._now())
         self._enqueue_gossip(me.id)
         self._changes.append(OwnRecordChanged(me))
@@ -496,10 +509,11 @@ class Membership:
             return
         incarnation = merged.incarnation + 1
         expelled = merged.expelled
-        forgot = self._fresh and not self.established and state.boot != self.me.boot
-        anew = forgot or expelled >= self.me.joined
-        joined = incarnation if anew else self.me.joined
-        ring = JOINING if anew else self.me.ring
+        # A first run that peers remember under another boot id has lost its data directory.
+        has_lost_data = self._is_first_run and not self.established and state.boot != self.me.boot
+        must_rejoin = has_lost_data or expelled >= self.me.joined
+        joined = incarnation if must_rejoin else self.me.joined
+        ring = JOINING if must_rejoin else self.me.ring
         self._update_own_state(
             replace(self.me, incarnation=incarnation, expelled=expelled, joined=joined, ring=ring)
         )
@@ -507,8 +521,8 @@ class Membership:
     def _mark_superseded(self, other: MemberState) -> None:
         """Stop, because a newer process took this node's id while it was unreachable."""
         self.superseded = True
-        self._dialling.stop()
-        self.agenda.close()
+        self._dial_targets.stop()
+        self.timers.close()
         self._changes.append(Superseded(other))
         where = other.address
         self._warn(f"another process has taken the id '{self.id}' (at {where}); shutting down")
@@ -518,15 +532,17 @@ class Membership:
     # --- failure detection ------------------------------------------------------------------------
 
     def _probe(self) -> None:
-        self.agenda.add(self._now() + self.config.heartbeat_ms, self._probe)
+        """Run one protocol period: probe a member, and remove members that were replaced."""
+        self.timers.add(self._now() + self.config.heartbeat_ms, self._probe)
+        # Repeat the greeting until some member is known to have seen this run.
         if not self.established and self._links:
-            self._comparing.greet(self._rng.choice(list(self._links)), self.me)
-        self._prober.begin(self.agenda)
-        for residents in self._dialling.shared():
+            self._table_sync.greet(self._rng.choice(list(self._links)), self.me)
+        self._prober.begin(self.timers)
+        for residents in self._dial_targets.shared():
             before = self._now() - self.config.dead_ms
-            for id, heir in list(predecessors(self.members, residents, before)):
-                self._emit_log(f"node '{heir}' replaces '{id}' at the same address")
-                self._expel(self.members[id].state)
+            for id, replacement in list(predecessors(self.members, residents, before)):
+                self._emit_log(f"node '{replacement}' replaces '{id}' at the same address")
+                self._mark_removed(self.members[id].state)
 
     def on_probe_timeout(self, id: str) -> None:
         """Suspect a member that failed a probe, unless it was heard from in the last period."""
@@ -540,15 +556,16 @@ class Membership:
         self._notify_if_gone(id)
 
     def _death_deadline(self, member: MemberInfo) -> int:
-        return member.death_deadline(self.config, member.state.id in self._links, self._resumed)
+        return member.death_deadline(self.config, member.state.id in self._links, self._resumed_at)
 
     def _mark_dead(self, id: str) -> None:
+        """Declare a suspect dead, or wait longer if its deadline has moved since."""
         member = self.members.get(id)
         if member is None or member.state.status != SUSPECT:
             return
         at = self._death_deadline(member)
         if at > self._now():
-            self.agenda.add(at, partial(self._mark_dead, id))
+            self.timers.add(at, partial(self._mark_dead, id))
         else:
             self._put(replace(member.state, status=DEAD), gossip=True)
 
@@ -557,15 +574,15 @@ class Membership:
         member = self.members.get(id)
         if member is None or member.state.status not in (DEAD, LEFT):
             return
-        at = member.since + self.config.forget_ms
+        at = member.status_since + self.config.forget_ms
         if at > self._now():
             return  # a later absence has its own timer
         if member.state.status == DEAD and not self.members.has_live_majority():
-            self.agenda.add(self._now() + self.config.dead_ms, partial(self._remove_from_ring, id))
+            self.timers.add(self._now() + self.config.dead_ms, partial(self._remove_from_ring, id))
         else:
-            self._expel(member.state)
+            self._mark_removed(member.state)
 
-    def _expel(self, state: MemberState) -> None:
+    def _mark_removed(self, state: MemberState) -> None:
         expelled = max(state.expelled, state.incarnation)
         self._put(replace(state, status=REMOVED, expelled=expelled), gossip=True)
 
@@ -585,12 +602,12 @@ class Membership:
 
     def updates_for(self, receiver: str) -> list[MemberState]:
         """Return the updates to piggyback. A receiver not marked alive gets its own state first."""
-        most = self.config.gossip_entries
-        is_new = self._gossip_queue.take(receiver, most, self.members.known)
+        limit = self.config.gossip_entries
+        updates = self._gossip_queue.take(receiver, limit, self.members.known)
         member = self.members.get(receiver)
         if member is not None and member.state.status != ALIVE:
-            return [member.state, *is_new[: most - 1]]
-        return is_new
+            return [member.state, *updates[: limit - 1]]
+        return updates
 
     def send(self, to: str, message: Message) -> None:
         """Queue a message for a member."""
@@ -600,21 +617,21 @@ class Membership:
 
     def _enqueue_gossip(self, id: str) -> None:
         self._gossip_queue.add(id)
-        if not self._gossiping:
-            self._gossiping = True
-            self.agenda.add(max(self._gossip_from, self._now()), self._gossip)
+        if not self._gossip_scheduled:
+            self._gossip_scheduled = True
+            self.timers.add(max(self._next_gossip_at, self._now()), self._gossip)
 
     def _gossip(self) -> None:
         """Send the pending updates to a few random members."""
-        self._gossip_from = self._now() + self.config.gossip_ms
+        self._next_gossip_at = self._now() + self.config.gossip_ms
         live = [id for id in self._links if self.is_candidate(id)]
         for peer in self._rng.sample(live, min(len(live), self.config.gossip_fanout)):
-            is_new = self.updates_for(peer)
-            if is_new:
-                self._outputs.append(Send(peer, Gossip(is_new)))
-        self._gossiping = bool(self._gossip_queue)
-        if self._gossiping:
-            self.agenda.add(self._gossip_from, self._gossip)
+            updates = self.updates_for(peer)
+            if updates:
+                self._outputs.append(Send(peer, Gossip(updates)))
+        self._gossip_scheduled = bool(self._gossip_queue)
+        if self._gossip_scheduled:
+            self.timers.add(self._next_gossip_at, self._gossip)
 
     def _notify_if_gone(self, peer: str) -> None:
         """Send a peer not marked alive its own state, so it can refute it, and this node's."""
@@ -625,11 +642,11 @@ class Membership:
             self.send(peer, Gossip([member.state, self.me]))
 
     def _sync_with_random_peer(self) -> None:
-        self.agenda.add(
+        self.timers.add(
             self._now() + self._jittered(self.config.compare_ms), self._sync_with_random_peer
         )
         if self._links:
-            self._comparing.greet(self._rng.choice(list(self._links)), self.me)
+            self._table_sync.greet(self._rng.choice(list(self._links)), self.me)
 
     # --- dialling --------------------------------------------------------------------------------
 
@@ -638,11 +655,11 @@ class Membership:
         member = self.members.get(id)
         if member is None or id == self.id or member.state.status in (LEFT, REMOVED):
             return False
-        return member.dial_from <= self._now()
+        return member.dial_at <= self._now()
 
     def _review_dialling(self, id: str) -> None:
         if id in self.members:
-            self._dialling.review(self.members[id].state.address)
+            self._dial_targets.review(self.members[id].state.address)
 
     # --- time ------------------------------------------------------------------------------------
 
@@ -650,22 +667,23 @@ class Membership:
         return self._clock.monotonic()
 
     def _jittered(self, interval: int) -> int:
+        """Return a random delay between a half and one and a half times `interval`."""
         return interval // 2 + self._rng.randrange(interval)
 
-    def _is_silent(self) -> bool:
+    def _is_stopping(self) -> bool:
         return self.leaving or self.superseded
 
-    def _wake(self) -> int:
+    def _begin_input(self) -> int:
         """Begin handling an input, and return the current time.
 
         Detects stalls (a suspended process or machine), so that they are not blamed on peers.
         """
-        self.bell.rung = True
+        self.wakeup_flag.is_set = True
         now = self._now()
-        if now - self._awake_at > 2 * self.config.heartbeat_ms:
-            self._resumed = now
+        if now - self._last_input_at > 2 * self.config.heartbeat_ms:
+            self._resumed_at = now
             self._prober.cancel_probe()
-        self._awake_at = now
+        self._last_input_at = now
         return now
 
     def _warn(self, text: str) -> None:

@@ -38,23 +38,30 @@ def next_change(
     been promoted if one is available. The last voter is never removed.
     """
     voters, learners = list(configuration.voters), list(configuration.learners)
+    # 1. Remove an identity whose data is gone.
     for identity in configuration.members():
         member = member_of(identity)
         wiped = present.get(member, identity) != identity
         if wiped or member in gone:
-            left = tuple(v for v in voters if v != identity)
-            if left:
-                return DesiredConfiguration(left, tuple(one for one in learners if one != identity))
+            remaining_voters = tuple(voter for voter in voters if voter != identity)
+            if remaining_voters:
+                remaining_learners = tuple(learner for learner in learners if learner != identity)
+                return DesiredConfiguration(remaining_voters, remaining_learners)
+    # 2. Fill a vacancy with a learner that has caught up.
     staying = [identity for identity in voters if member_of(identity) != leaving]
     if len(staying) < replicas:
         for identity in learners:
             member = member_of(identity)
             if member != leaving and present.get(member) == identity and caught_up(identity):
-                rest = tuple(one for one in learners if one != identity)
-                return DesiredConfiguration((*voters, identity), rest)
+                remaining_learners = tuple(learner for learner in learners if learner != identity)
+                return DesiredConfiguration((*voters, identity), remaining_learners)
+    # 3. Demote the leaving voter, unless it is the last one.
     if staying and len(staying) < len(voters):
         resigned = tuple(identity for identity in voters if identity not in staying)
         return DesiredConfiguration(tuple(staying), (*learners, *resigned))
+    # 4. Add new members as learners.
     known = configuration.members()
-    fresh = tuple(one for _, one in sorted(present.items()) if one not in known)
-    return DesiredConfiguration(tuple(voters), (*learners, *fresh)) if fresh else None
+    new_learners = tuple(
+        identity for _, identity in sorted(present.items()) if identity not in known
+    )
+    return DesiredConfiguration(tuple(voters), (*learners, *new_learners)) if new_learners else None

@@ -5,6 +5,9 @@ Section numbers (§) refer to Ongaro's thesis, Consensus: Bridging Theory and Pr
 The driver stores `RaftOutput.state`, `truncate` and `entries` in one synced transaction, reports
 this with `persisted`, and only then sends `messages`. The `early` messages may be sent first. It
 must finish processing each output before it starts on the next.
+
+Invariant: an entry is committed only once a quorum has stored it, and a member votes only for a log
+that is at least as up to date as its own. Every leader therefore has all committed entries.
 """
 
 from __future__ import annotations
@@ -31,7 +34,7 @@ from ...core.protocols.wire.raft_messages import (
     VoteRequest,
 )
 from .config_entries import configuration_entry
-from .follower_progress import Progress
+from .follower_progress import FollowerProgress
 from .log import RaftLog
 
 
@@ -53,7 +56,9 @@ class RaftConfig:
     election_ms: int = 700
     heartbeat_ms: int = 105
     append_bytes: int = 256 * 1024
+    """The approximate maximum size of the entries in one `Append`."""
     window: int = 64
+    """The maximum number of unacknowledged `Append` messages per follower."""
     lease_reads_assuming_clock_drift_below_ms: int | None = None
     """If set, enables lease reads (§6.4.1): the leader serves reads without contacting followers as
     long as a quorum has responded within `election_ms` minus this value. Reads may be stale if
@@ -74,6 +79,7 @@ class RaftOutput:
     """The work for the driver to do, in field order (the equivalent of etcd's `Ready`)."""
 
     early: list[tuple[str, RaftMessage]] = field(default_factory=list)
+    """Messages that need not wait for the disk: a leader replicates while it stores (§10.2.1)."""
     state: HardState | None = None
     truncate: int | None = None
     """Delete the stored entries from this index on before storing `entries`."""
@@ -83,7 +89,9 @@ class RaftOutput:
     `on_snapshot_installed`.
     """
     messages: list[tuple[str, RaftMessage]] = field(default_factory=list)
+    """Messages to send only once `state` and `entries` are durable."""
     apply: list[Entry] = field(default_factory=list)
+    """Committed entries to apply to the state machine, in order."""
     reads: list[tuple[int, int]] = field(default_factory=list)
     """Pairs of read number and read index. The read may be served once the entry at that index is
     applied. Index 0 means that the read was rejected and should be retried.
@@ -115,7 +123,9 @@ class ReadRound:
 
     number: int
     index: int
+    """The commit index that the reads must wait for."""
     reads: list[tuple[str, int]] = field(default_factory=list)
+    """Pairs of the requesting member and its read number."""
 
 
 class Raft:
@@ -139,27 +149,34 @@ class Raft:
         self.term, self.vote = state.term, state.vote
         self.log = log or RaftLog()
         self.stable = self.log.last
+        """The last index that is durable on this member."""
         self.commit = max(applied, self.log.snapshot_index)
         self.applied = self.commit
         self.role = RaftRole.FOLLOWER
         self.leader = ""
-        self.progress: dict[str, Progress] = {}
+        """The leader of the current term, or "" if none is known."""
+        self.progress: dict[str, FollowerProgress] = {}
         self.votes: dict[str, bool] = {}
-        self.contact = now - 2 * config.election_ms
+        self.leader_contact_at = now - 2 * config.election_ms
+        """When the leader was last heard from. It starts beyond the election timeout."""
         # With leases, a leader may still rely on a response sent before the restart.
         leased = config.lease_reads_assuming_clock_drift_below_ms is not None and state.term > 0
-        self.promised = now + config.election_ms if leased else now
-        self.leases = True
-        self.deadline = 0
-        self.beat = 0
-        self.quorum_check = 0
+        self.no_vote_until = now + config.election_ms if leased else now
+        self.lease_allowed = True
+        """False once this leader has told another member to campaign, which voids its lease."""
+        self.election_deadline = 0
+        self.heartbeat_deadline = 0
+        self.quorum_check_deadline = 0
         self.transferee = ""
+        """The target of the leadership transfer in progress, or ""."""
         self.transfer_deadline = 0
-        self.round = 0
-        self.round_started: dict[int, int] = {}
-        self.rounds: list[ReadRound] = []
-        self.early_reads: list[tuple[str, int]] = []
-        self.owes = 0
+        self.read_round = 0
+        """The number of the last read round started. Every message of the leader carries it."""
+        self.read_round_starts: dict[int, int] = {}
+        self.pending_read_rounds: list[ReadRound] = []
+        self.reads_awaiting_commit: list[tuple[str, int]] = []
+        """Reads that arrived before this leader committed an entry of its own term."""
+        self.acked_index = 0
         """The last index that this member acknowledged, as reported by its peers. A member restored
         from an older copy neither votes nor campaigns until it has that entry again.
         """
@@ -167,15 +184,16 @@ class Raft:
         """A description of how this log contradicts the leader's committed entries, or empty. Only
         a disk that lost synced data can cause this. The member then stops participating.
         """
-        self.eager: dict[str, int] | None = None
+        self.notify_commits_until: dict[str, int] | None = None
         """For each member, the time until which it is notified of commits immediately. None means
         that all members always are.
         """
         self.out = RaftOutput()
-        self._saved = state
-        self._incoming: tuple[int, int] = (0, 0)
-        self._signed = now
-        self._reset_deadline()
+        self._stored_state = state
+        self._incoming_snapshot: tuple[int, int] = (0, 0)
+        """The index of the snapshot being received, and the offset of its next chunk."""
+        self._last_reply_at = now
+        self._reset_election_deadline()
 
     # --- public interface -------------------------------------------------------------------------
 
@@ -188,8 +206,8 @@ class Raft:
         """Return the output accumulated since the last call."""
         if self.role is RaftRole.LEADER:
             self._broadcast_commit()
-        if self.term != self._saved.term or self.vote != self._saved.vote:
-            self._saved = self.out.state = HardState(self.term, self.vote)
+        if self.term != self._stored_state.term or self.vote != self._stored_state.vote:
+            self._stored_state = self.out.state = HardState(self.term, self.vote)
             self.out.messages[:0] = self.out.early  # the term must be durable first
             self.out.early = []
         upto = min(self.commit, self.stable)
@@ -206,31 +224,35 @@ class Raft:
         contacted its leader for a while.
         """
         if self.role is RaftRole.LEADER:
-            if now < self.beat:
+            if now < self.heartbeat_deadline:
                 return []
             self.now = now
             return self._urgent_heartbeats()
-        if now < self._signed + 2 * self.config.heartbeat_ms:
+        if now < self._last_reply_at + 2 * self.config.heartbeat_ms:
             return []
-        self._signed = now
+        self._last_reply_at = now
         # This refers to no snapshot, so the leader treats it as a keepalive and does not reply.
-        sign = SnapshotReply(self.term, self.node, 0, 0, 0)
-        return [(self.leader, sign)] if self.leader else []
+        keepalive = SnapshotReply(self.term, self.node, 0, 0, 0)
+        return [(self.leader, keepalive)] if self.leader else []
 
     def take_heartbeats(self) -> list[tuple[str, RaftMessage]]:
         """Remove and return the heartbeats and heartbeat replies in `messages`.
 
         They do not depend on the output being stored, so they may be sent earlier.
         """
-        found = [one for one in self.out.messages if isinstance(one[1], Heartbeat | HeartbeatReply)]
-        if found:
-            self.out.messages = [one for one in self.out.messages if one not in found]
-        return found
+        heartbeats: list[tuple[str, RaftMessage]] = [
+            (to, message)
+            for to, message in self.out.messages
+            if isinstance(message, Heartbeat | HeartbeatReply)
+        ]
+        if heartbeats:
+            self.out.messages = [item for item in self.out.messages if item not in heartbeats]
+        return heartbeats
 
     @property
     def lacks_acked_entries(self) -> bool:
         """Whether this member has lost entries that it acknowledged, which a quorum may rely on."""
-        return self.log.last < self.owes
+        return self.log.last < self.acked_index
 
     @property
     def _may_campaign(self) -> bool:
@@ -239,19 +261,19 @@ class Raft:
     def wakeup(self) -> int:
         """Return the time at which `tick` next has work to do."""
         if self.role is RaftRole.LEADER:
-            times = [self.beat, self.quorum_check]
+            times = [self.heartbeat_deadline, self.quorum_check_deadline]
             if self.transferee:
                 times.append(self.transfer_deadline)
             return min(times)
-        return self.deadline
+        return self.election_deadline
 
     def tick(self, now: int) -> None:
         """Advance the clock and handle expired timeouts."""
         self.now = now
         if self.role is RaftRole.LEADER:
             self._tick_leader()
-        elif now >= self.deadline:
-            self._reset_deadline()
+        elif now >= self.election_deadline:
+            self._reset_election_deadline()
             if self._is_promotable() and self._may_campaign:
                 self.campaign(pre=True)
             else:
@@ -294,10 +316,11 @@ class Raft:
         if self.role is not RaftRole.LEADER or self.transferee or busy or not voters:
             return None
         learners = tuple(node for node in learners if node not in voters)
-        wanted = Configuration(voters, (), learners)
+        proposed = Configuration(voters, (), learners)
+        # A change of learners alone affects no quorum, so it needs no joint configuration.
         if set(voters) != set(current.voters):
-            wanted = Configuration(voters, current.voters, learners)
-        return self._append_configuration(wanted)
+            proposed = Configuration(voters, current.voters, learners)
+        return self._append_configuration(proposed)
 
     def read(self, number: int, now: int) -> None:
         """Request a read index for a linearizable read (§6.4). See `RaftOutput.reads`."""
@@ -319,7 +342,8 @@ class Raft:
             return False
         if not self.configuration.votes(to):
             return False
-        self.transferee, self.transfer_deadline = to, now + self.config.election_ms
+        self.transferee = to
+        self.transfer_deadline = now + self.config.election_ms
         self._continue_transfer()
         return True
 
@@ -353,7 +377,9 @@ class Raft:
         assert self.lacks(chunk), "a snapshot never replaces acknowledged entries"
         self.log.reset(chunk.index, chunk.index_term, chunk.configuration)
         self.stable = self.commit = self.applied = chunk.index
-        self.out.truncate, self.out.entries, self.out.apply = None, [], []
+        self.out.truncate = None
+        self.out.entries = []
+        self.out.apply = []
         reply = AppendReply(self.term, self.node, True, chunk.index, 0, 0, chunk.round)
         self._send(chunk.sender, reply)
 
@@ -381,8 +407,10 @@ class Raft:
             self._dispatch(message)
 
     def _dispatch(self, message: RaftMessage) -> None:
+        """Handle a message of the current term, or a pre-vote message of a later one."""
         match message:
             case VoteRequest():
+                # A member that has lost entries could elect a leader that lacks committed ones.
                 if not self.lacks_acked_entries:
                     self._handle_vote_request(message)
             case VoteReply():
@@ -394,7 +422,7 @@ class Raft:
                 self._accept_leader(message)
                 self._advance_commit(min(message.commit, self.log.last))
                 if message.round != NO_RESPONSE:
-                    self._signed = self.now
+                    self._last_reply_at = self.now
                     reply = HeartbeatReply(self.term, self.node, message.round, self.log.last)
                     self._send(message.sender, reply)
             case SnapshotChunk():
@@ -403,8 +431,8 @@ class Raft:
             case ReadReply():
                 self.out.reads.append((message.number, message.index))
             case TimeoutNow():
-                able = self.configuration.votes(self.node) and not self.lacks_acked_entries
-                if self.role is not RaftRole.LEADER and able:
+                may_lead = self.configuration.votes(self.node) and not self.lacks_acked_entries
+                if self.role is not RaftRole.LEADER and may_lead:
                     self.campaign(pre=False, transfer=True)
             case _:
                 if self.role is RaftRole.LEADER:
@@ -420,18 +448,21 @@ class Raft:
         if isinstance(message, VoteRequest):
             if not message.transfer and self._has_leader():
                 return False  # a rejoining member must not disrupt the leader (§4.2.3)
+            # A pre-vote names the term that its sender would start, which no member has reached
+            # yet.
             if message.pre:
                 return True
         if isinstance(message, VoteReply) and message.pre and message.granted:
             return True
-        known = isinstance(message, Append | Heartbeat | SnapshotChunk)
-        self.become_follower(message.term, message.sender if known else "")
+        is_from_leader = isinstance(message, Append | Heartbeat | SnapshotChunk)
+        self.become_follower(message.term, message.sender if is_from_leader else "")
         return True
 
     def _has_leader(self) -> bool:
-        if self.role is RaftRole.LEADER or self.now < self.promised:
+        """Return whether a leader may still be active, so that vote requests must be ignored."""
+        if self.role is RaftRole.LEADER or self.now < self.no_vote_until:
             return True
-        return bool(self.leader) and self.now - self.contact < self.config.election_ms
+        return bool(self.leader) and self.now - self.leader_contact_at < self.config.election_ms
 
     def _handle_stale_term(self, message: RaftMessage) -> None:
         """Notify a stale leader or candidate of the current term."""
@@ -445,9 +476,10 @@ class Raft:
 
     def campaign(self, pre: bool, transfer: bool = False) -> None:
         """Request votes, or with `pre` only ask whether the others would grant them (pre-vote)."""
-        self.leader, self.votes = "", {}
+        self.leader = ""
+        self.votes = {}
         self.transferee = ""
-        self._reset_deadline(self.config.election_ms // 2)  # retry a split vote quickly
+        self._reset_election_deadline(self.config.election_ms // 2)  # retry a split vote quickly
         term = self.term + 1
         if pre:
             self.role = RaftRole.PRECANDIDATE
@@ -461,49 +493,55 @@ class Raft:
         self._tally_vote(self.node, granted=True)
 
     def _handle_vote_request(self, request: VoteRequest) -> None:
+        """Grant at most one vote per term, and only to a log as up to date as this one (§3.6.1)."""
         last = (self.log.last_term, self.log.last)
-        fresh = (request.last_term, request.last_index) >= last
+        is_up_to_date = (request.last_term, request.last_index) >= last
         if request.pre:
-            free = request.term > self.term
+            can_vote = request.term > self.term
         else:
-            free = self.vote in ("", request.sender) and not self.leader
-        granted = free and fresh
+            can_vote = self.vote in ("", request.sender) and not self.leader
+        granted = can_vote and is_up_to_date
         if granted and not request.pre:
             self.vote = request.sender
-            self._reset_deadline()
+            self._reset_election_deadline()
         term = request.term if granted else self.term
         self._send(request.sender, VoteReply(term, self.node, granted, request.pre))
 
     def _handle_vote_reply(self, reply: VoteReply) -> None:
-        wanted = RaftRole.PRECANDIDATE if reply.pre else RaftRole.CANDIDATE
-        expected = self.term + 1 if reply.pre and reply.granted else self.term
-        if self.role is wanted and reply.term == expected:
+        expected_role = RaftRole.PRECANDIDATE if reply.pre else RaftRole.CANDIDATE
+        # A granted pre-vote echoes the proposed term. Any other reply has its sender's own.
+        expected_term = self.term + 1 if reply.pre and reply.granted else self.term
+        if self.role is expected_role and reply.term == expected_term:
             self._tally_vote(reply.sender, reply.granted)
 
     def _tally_vote(self, node: str, granted: bool) -> None:
+        """Record a vote. Advance once a quorum has granted it, or give up once none can."""
         self.votes.setdefault(node, granted)
-        yes = {name for name, vote in self.votes.items() if vote}
-        if self.configuration.is_quorum(yes):
+        granted_by = {name for name, vote in self.votes.items() if vote}
+        if self.configuration.is_quorum(granted_by):
             if self.role is RaftRole.PRECANDIDATE:
                 self.campaign(pre=False)
             else:
                 self._become_leader()
             return
-        rest = {n for n in self.configuration.members() if n not in self.votes}
-        if not self.configuration.is_quorum(yes | rest):
+        undecided = {member for member in self.configuration.members() if member not in self.votes}
+        if not self.configuration.is_quorum(granted_by | undecided):
             self.become_follower(self.term, "")
 
     def become_follower(self, term: int, leader: str) -> None:
         """Step down, adopting `term` if it is higher."""
         if term > self.term:
             self.term, self.vote = term, ""
-        for waiting in self.rounds:
+        for waiting in self.pending_read_rounds:
             self._reject_reads(waiting.reads)
-        self._reject_reads(self.early_reads)
-        self.rounds, self.early_reads = [], []
-        self.role, self.leader, self.transferee = RaftRole.FOLLOWER, leader, ""
+        self._reject_reads(self.reads_awaiting_commit)
+        self.pending_read_rounds = []
+        self.reads_awaiting_commit = []
+        self.role = RaftRole.FOLLOWER
+        self.leader = leader
+        self.transferee = ""
         self.progress = {}
-        self._reset_deadline()
+        self._reset_election_deadline()
 
     def _reject_reads(self, reads: list[tuple[str, int]]) -> None:
         for node, number in reads:
@@ -512,12 +550,13 @@ class Raft:
     # --- follower (§3.5) --------------------------------------------------------------------------
 
     def _accept_leader(self, message: Append | Heartbeat | SnapshotChunk) -> None:
+        """Recognize the sender as the leader of this term, and restart the election timer."""
         if self.role is not RaftRole.FOLLOWER:
             self.become_follower(message.term, message.sender)
-        self.leader, self.contact = message.sender, self.now
+        self.leader, self.leader_contact_at = message.sender, self.now
         if self.lacks_acked_entries and not self.vote:
             self.vote = message.sender  # it may have lost a vote that it cast in this term
-        self._reset_deadline()
+        self._reset_election_deadline()
 
     def _find_divergence(self, message: RaftMessage) -> str:
         """Return how a message of the current leader contradicts this log, or an empty string."""
@@ -536,6 +575,7 @@ class Raft:
         return f"entry {index} differs from that of the leader in term {message.term}"
 
     def _first_contradiction(self, message: Append) -> int | None:
+        """Return the first index at which `message` contradicts this log, or None."""
         if self._contradicts(message.previous, message.previous_term, message.previous_checksum):
             return message.previous
         for entry in message.entries:
@@ -550,10 +590,12 @@ class Raft:
         if index < self.log.snapshot_index:
             return term > self.log.snapshot_term  # terms never decrease along a log
         if self.log.term(index) != term:
+            # A different term is an ordinary conflict, unless this member has committed the entry.
             return index <= self.commit
         return checksum != 0 and self.log.checksum(index) not in (0, checksum)
 
     def _handle_append(self, message: Append) -> None:
+        """Store the entries if the log matches at `message.previous`, or reject with a hint."""
         if message.previous < self.commit:  # stale: committed entries are known to match
             if not message.entries or message.entries[-1].index <= self.commit:
                 self._ack_append(message, self.commit)
@@ -565,16 +607,17 @@ class Raft:
             )
             self._send(message.sender, reply)
             return
-        self._store(message.entries)
+        self._merge_entries(message.entries)
         last = message.entries[-1].index if message.entries else message.previous
         self._ack_append(message, last)
 
     def _ack_append(self, message: Append, match: int) -> None:
+        # Entries after `match` may be from an earlier leader, so they must not be committed.
         self._advance_commit(min(message.commit, match))
         reply = AppendReply(self.term, self.node, True, match, 0, 0, message.round)
         self._send(message.sender, reply)
 
-    def _store(self, entries: tuple[Entry, ...]) -> None:
+    def _merge_entries(self, entries: tuple[Entry, ...]) -> None:
         """Append the new entries, first truncating the log at any conflict.
 
         A conflict never occurs at or below the commit index.
@@ -582,15 +625,16 @@ class Raft:
         for position, entry in enumerate(entries):
             if entry.index <= self.log.snapshot_index:
                 continue
-            known = self.log.term(entry.index)
-            if known == entry.term:
+            stored_term = self.log.term(entry.index)
+            if stored_term == entry.term:
                 continue
-            if known is not None:
+            if stored_term is not None:
                 self._truncate(entry.index)
-            self._keep(entries[position:])
+            self._append_to_log(entries[position:])
             return
 
     def _truncate(self, index: int) -> None:
+        """Discard the entries from `index` on, in memory and in the pending output."""
         assert index > self.commit, "a committed entry never changes"
         self.log.truncate(index)
         self.stable = min(self.stable, index - 1)
@@ -598,7 +642,7 @@ class Raft:
         before = self.out.truncate
         self.out.truncate = index if before is None else min(before, index)
 
-    def _keep(self, entries: tuple[Entry, ...]) -> None:
+    def _append_to_log(self, entries: tuple[Entry, ...]) -> None:
         """Append entries to the log and queue them for the driver to store."""
         self.log.append(entries)
         self.out.entries.extend(entries)
@@ -607,22 +651,24 @@ class Raft:
         self.commit = max(self.commit, index)
 
     def _handle_snapshot_chunk(self, chunk: SnapshotChunk) -> None:
+        """Queue the next snapshot chunk for the driver, or tell the leader which one to send."""
         if not self.lacks(chunk):
+            # The log already has these entries, so the leader can go back to sending entries.
             self._advance_commit(chunk.index)
             reply = AppendReply(self.term, self.node, True, self.commit, 0, 0, chunk.round)
             self._send(chunk.sender, reply)
             return
-        index, offset = self._incoming
+        index, offset = self._incoming_snapshot
         if chunk.offset == 0:
             index, offset = chunk.index, 0
         if chunk.index != index or chunk.offset != offset:
-            wanted = offset if chunk.index == index else 0
-            self._send(chunk.sender, self._snapshot_reply(chunk, wanted))
+            expected_offset = offset if chunk.index == index else 0
+            self._send(chunk.sender, self._snapshot_reply(chunk, expected_offset))
             return
-        self._incoming = (index, offset + len(chunk.data))
+        self._incoming_snapshot = (index, offset + len(chunk.data))
         self.out.chunks.append(chunk)
         if not chunk.done:
-            self._send(chunk.sender, self._snapshot_reply(chunk, self._incoming[1]))
+            self._send(chunk.sender, self._snapshot_reply(chunk, self._incoming_snapshot[1]))
 
     def _snapshot_reply(self, chunk: SnapshotChunk, offset: int) -> SnapshotReply:
         return SnapshotReply(self.term, self.node, chunk.index, offset, chunk.round)
@@ -632,12 +678,15 @@ class Raft:
     def _become_leader(self) -> None:
         """Take over as leader after winning an election."""
         self.role, self.leader = RaftRole.LEADER, self.node
-        self.votes, self.leases = {}, True
-        self.rounds, self.early_reads, self.round_started = [], [], {}
+        self.votes = {}
+        self.lease_allowed = True
+        self.pending_read_rounds = []
+        self.reads_awaiting_commit = []
+        self.read_round_starts = {}
         self.progress = {}
         self._sync_progress()
-        self.quorum_check = self.now + self.config.election_ms
-        self.beat = self.now + self.config.heartbeat_ms
+        self.quorum_check_deadline = self.now + self.config.election_ms
+        self.heartbeat_deadline = self.now + self.config.heartbeat_ms
         # Append a no-op so that entries of earlier terms can be committed (§3.6.2, §6.4). The mark
         # distinguishes it from the no-op of a second leader of this term, possible if a disk lost a
         # vote.
@@ -646,8 +695,8 @@ class Raft:
 
     def _tick_leader(self) -> None:
         """Send heartbeats, and step down if a quorum has stopped responding (§6.2)."""
-        if self.now >= self.quorum_check:
-            self.quorum_check = self.now + self.config.election_ms
+        if self.now >= self.quorum_check_deadline:
+            self.quorum_check_deadline = self.now + self.config.election_ms
             alive = {node for node, progress in self.progress.items() if progress.active}
             for node, progress in self.progress.items():
                 progress.active = node == self.node
@@ -656,7 +705,7 @@ class Raft:
                 return
         if self.transferee and self.now >= self.transfer_deadline:
             self.transferee = ""
-        if self.now >= self.beat:
+        if self.now >= self.heartbeat_deadline:
             self._send_heartbeats()
 
     def _broadcast_commit(self) -> None:
@@ -664,9 +713,9 @@ class Raft:
 
         Members that are being sent entries learn it from those messages.
         """
-        eager = self.eager
+        notify_until = self.notify_commits_until
         for node, progress in self.progress.items():
-            if eager is not None and eager.get(node, 0) < self.now:
+            if notify_until is not None and notify_until.get(node, 0) < self.now:
                 continue
             commit = min(progress.match, self.commit)
             if (
@@ -678,45 +727,47 @@ class Raft:
                 self.out.early.append((node, Heartbeat(self.term, self.node, commit, NO_RESPONSE)))
 
     def _send_heartbeats(self) -> None:
-        self.beat = self.now + self.config.heartbeat_ms
+        """Send each member a heartbeat with its commit index and the current read round."""
+        self.heartbeat_deadline = self.now + self.config.heartbeat_ms
         for node, progress in self.progress.items():
             if node != self.node:
                 # Cap at the match index: later entries there may be from another leader.
                 progress.commit_sent = commit = min(progress.match, self.commit)
-                self._send(node, Heartbeat(self.term, self.node, commit, self.round))
+                self._send(node, Heartbeat(self.term, self.node, commit, self.read_round))
 
     def _urgent_heartbeats(self) -> list[tuple[str, RaftMessage]]:
         """Return heartbeats to be sent immediately, ahead of all queued messages."""
-        held, self.out.messages = self.out.messages, []
+        queued, self.out.messages = self.out.messages, []
         self._send_heartbeats()
-        found, self.out.messages = self.out.messages, held
-        return found
+        heartbeats, self.out.messages = self.out.messages, queued
+        return heartbeats
 
     # --- leader: replication (§3.5) ---------------------------------------------------------------
 
     def _append_entry(self, entry: Entry) -> int:
         """Append an entry to the leader's log, replicate it, and return its index."""
-        self._keep((entry,))
+        self._append_to_log((entry,))
         self._broadcast_entries()
         return entry.index
 
     def _append_configuration(self, configuration: Configuration) -> int:
         """Append a configuration entry, which takes effect immediately (§4.1)."""
         entry = configuration_entry(self.log.last + 1, self.term, configuration)
-        self._keep((entry,))
+        self._append_to_log((entry,))
         self._sync_progress()
         self._broadcast_entries()
         return entry.index
 
     def _sync_progress(self) -> None:
+        """Track exactly the members of the configuration, and the leader even if it is leaving."""
         members = self.configuration.members()
         for node in members:
             if node not in self.progress:
-                self.progress[node] = Progress(next=self.log.last + 1)
+                self.progress[node] = FollowerProgress(next=self.log.last + 1)
         for node in [node for node in self.progress if node not in members]:
             if node != self.node:
                 del self.progress[node]
-        own = self.progress.setdefault(self.node, Progress(next=self.log.last + 1))
+        own = self.progress.setdefault(self.node, FollowerProgress(next=self.log.last + 1))
         own.match = self.stable
 
     def _broadcast_entries(self) -> None:
@@ -733,15 +784,24 @@ class Raft:
         while not progress.paused(self.config.window):
             previous = progress.next - 1
             term = self.log.term(previous)
-            if term is None or progress.state == "snapshot":
+            if term is None or progress.state == "snapshot":  # the entries are compacted
                 self._send_snapshot(node, progress)
                 return
             entries = self.log.slice(progress.next, self.log.last, self.config.append_bytes)
             if not entries and not empty:
                 return
+            # A probe also carries the checksum of the previous entry, so the follower can detect
+            # divergence.
             checksum = self.log.checksum(previous) if progress.state == "probe" else 0
             message = Append(
-                self.term, self.node, previous, term, self.commit, self.round, entries, checksum
+                self.term,
+                self.node,
+                previous,
+                term,
+                self.commit,
+                self.read_round,
+                entries,
+                checksum,
             )
             self.out.early.append((node, message))
             if not entries:
@@ -753,12 +813,13 @@ class Raft:
                 progress.grace_heartbeats = size // self.config.append_bytes
             progress.sent(entries[-1].index)
 
-    def _send_snapshot(self, node: str, progress: Progress) -> None:
+    def _send_snapshot(self, node: str, progress: FollowerProgress) -> None:
+        """Ask the driver to read the next snapshot chunk for `node`."""
         if progress.state != "snapshot":
             progress.send_snapshot(0)
-        progress.waiting = True
-        wanted = (node, progress.snapshot_index, progress.ahead, self.round)
-        self.out.snapshots.append(wanted)
+        progress.awaits_reply = True
+        request = (node, progress.snapshot_index, progress.next_offset, self.read_round)
+        self.out.snapshots.append(request)
 
     def _send_chunk(self, to: str, chunk: SnapshotChunk) -> None:
         """Send a snapshot chunk that the driver has read."""
@@ -772,19 +833,21 @@ class Raft:
     def _count_own_log(self) -> None:
         """Count the leader's own log toward the quorum, up to the durable index (§10.2.1)."""
         own = self.progress[self.node]
-        if own.agreed(self.stable):
+        if own.update_match(self.stable):
             self._commit_quorum()
 
     # --- leader: replies and commitment (§3.6.2) --------------------------------------------------
 
     def _step_leader(self, message: RaftMessage) -> None:
+        """Handle a member's reply or read request. Any reply counts for the next quorum check."""
         if isinstance(message, ReadRequest):
             self._handle_read(message.sender, message.number)
             return
         progress = self.progress.get(message.sender)
         if progress is None:
             return
-        progress.active, progress.last_contact = True, self.now
+        progress.active = True
+        progress.last_contact = self.now
         match message:
             case AppendReply():
                 self._handle_append_reply(message, progress)
@@ -795,10 +858,11 @@ class Raft:
                     self._send_entries(message.sender, empty=True)
             case SnapshotReply():
                 self._ack_read_round(progress, message.round)
-                if progress.received(message.index, message.offset):
+                if progress.on_snapshot_reply(message.index, message.offset):
                     self._send_entries(message.sender)
 
-    def _handle_append_reply(self, reply: AppendReply, progress: Progress) -> None:
+    def _handle_append_reply(self, reply: AppendReply, progress: FollowerProgress) -> None:
+        """Update a follower's progress, commit what a quorum now has, and send it more."""
         self._ack_read_round(progress, reply.round)
         if not reply.success:
             self._handle_append_rejection(reply, progress)
@@ -806,7 +870,7 @@ class Raft:
         if reply.match > self.log.last:  # a leader has every committed entry
             self._send(reply.sender, Heartbeat(self.term, self.node, 0, NO_RESPONSE, diverged=True))
             return
-        advanced = progress.agreed(reply.match)
+        advanced = progress.update_match(reply.match)
         if progress.state == "probe" or (
             progress.state == "snapshot" and progress.match >= self.log.snapshot_index
         ):
@@ -814,23 +878,24 @@ class Raft:
         if advanced:
             self._commit_quorum()
         if self.role is not RaftRole.LEADER:
-            return
+            return  # it has committed its own removal
         if self.transferee == reply.sender:
             self._continue_transfer()
         if reply.sender in self.progress:
             self._send_entries(reply.sender)
 
-    def _handle_append_rejection(self, reply: AppendReply, progress: Progress) -> None:
+    def _handle_append_rejection(self, reply: AppendReply, progress: FollowerProgress) -> None:
         """Back up to where the logs may match, using the follower's hint to save round trips (§5.3
         of the Raft paper).
         """
         if progress.state == "snapshot" or reply.match < progress.match:
             return  # a stale reply
         if progress.state == "probe" and reply.match != progress.next - 1:
-            return
+            return  # not a reply to the current probe
         index, _ = self.log.find_conflict_by_term(reply.hint, reply.hint_term)
         index = min(index, reply.hint)  # do not probe a follower that needs a snapshot
-        index = min(index, reply.match - 1) if index >= reply.match else index
+        if index >= reply.match:  # back up by at least one entry, or the probe would repeat
+            index = reply.match - 1
         progress.probe()
         progress.next = max(index, progress.match) + 1
         self._send_entries(reply.sender, empty=True)
@@ -843,9 +908,9 @@ class Raft:
         if index <= self.commit or self.log.term(index) != self.term:
             return
         self.commit = index
-        for node, number in self.early_reads:
+        for node, number in self.reads_awaiting_commit:
             self._begin_read(node, number)
-        self.early_reads = []
+        self.reads_awaiting_commit = []
         if self.log.last_configuration_index <= self.commit:
             self._on_configuration_committed(configuration)
 
@@ -858,6 +923,7 @@ class Raft:
                 Configuration(configuration.voters, (), configuration.learners)
             )
         elif self.node not in configuration.voters:
+            # Let the others learn of the commit before this member stops leading.
             self._broadcast_entries()
             self._send_heartbeats()
             self.become_follower(self.term, "")
@@ -866,7 +932,7 @@ class Raft:
         """Make the transfer target start an election once its log is up to date (§3.10)."""
         progress = self.progress[self.transferee]
         if progress.match == self.log.last:
-            self.leases = False  # TimeoutNow overrides leases, however late it arrives
+            self.lease_allowed = False  # TimeoutNow overrides leases, however late it arrives
             self._send(self.transferee, TimeoutNow(self.term, self.node))
         else:
             self._send_entries(self.transferee)
@@ -877,57 +943,68 @@ class Raft:
         """Obtain a read index, waiting until an entry of this term is committed."""
         if self.transferee:
             self._reply_read_index(node, number, 0)
+        # Until then, a new leader's commit index may be lower than that of its predecessor.
         elif self.log.term(self.commit) != self.term:
-            self.early_reads.append((node, number))
+            self.reads_awaiting_commit.append((node, number))
         else:
             self._begin_read(node, number)
 
     def _begin_read(self, node: str, number: int) -> None:
+        """Reply with the commit index once a quorum has confirmed that this member still leads.
+
+        Only a round that starts after the read arrived can confirm it. One round runs at a time.
+        """
         if self.configuration.is_quorum({self.node}) or self._has_lease():
             self._reply_read_index(node, number, self.commit)
             return
-        newest = self.rounds[-1] if self.rounds else None
-        if newest is not None and newest.number > self.round:  # not started yet: join it
+        newest = self.pending_read_rounds[-1] if self.pending_read_rounds else None
+        if newest is not None and newest.number > self.read_round:  # not started yet: join it
             newest.reads.append((node, number))
             newest.index = self.commit
             return
-        waiting = ReadRound(self.round + 1, self.commit, [(node, number)])
-        self.rounds.append(waiting)
-        if len(self.rounds) == 1:
+        waiting = ReadRound(self.read_round + 1, self.commit, [(node, number)])
+        self.pending_read_rounds.append(waiting)
+        if len(self.pending_read_rounds) == 1:
             self._begin_round()
 
     def _begin_round(self) -> None:
-        self.round += 1
-        self.round_started[self.round] = self.now
+        self.read_round += 1
+        self.read_round_starts[self.read_round] = self.now
         self._send_heartbeats()
 
-    def _ack_read_round(self, progress: Progress, number: int) -> None:
+    def _ack_read_round(self, progress: FollowerProgress, number: int) -> None:
         """Record a member's reply for a read round, which shows it knew of no newer leader then."""
         if number <= progress.round:
             return
         progress.round = number
-        if not self.rounds or self.rounds[0].number > number:
+        if not self.pending_read_rounds or self.pending_read_rounds[0].number > number:
             return
-        done = self.rounds[0].number
-        who = {node for node, other in self.progress.items() if other.round >= done}
-        if not self.configuration.is_quorum(who | {self.node}):
+        oldest_round = self.pending_read_rounds[0].number
+        acked_by = {node for node, other in self.progress.items() if other.round >= oldest_round}
+        if not self.configuration.is_quorum(acked_by | {self.node}):
             return
-        for waiting in [waiting for waiting in self.rounds if waiting.number <= done]:
+        for waiting in [
+            waiting for waiting in self.pending_read_rounds if waiting.number <= oldest_round
+        ]:
             for node, read_number in waiting.reads:
                 self._reply_read_index(node, read_number, waiting.index)
-        self.rounds = [waiting for waiting in self.rounds if waiting.number > done]
-        for old in [old for old in self.round_started if old < done]:
-            del self.round_started[old]
-        if self.rounds:
+        self.pending_read_rounds = [
+            waiting for waiting in self.pending_read_rounds if waiting.number > oldest_round
+        ]
+        for old in [old for old in self.read_round_starts if old < oldest_round]:
+            del self.read_round_starts[old]
+        if self.pending_read_rounds:
             self._begin_round()
 
     def _has_lease(self) -> bool:
         """Return whether a quorum responded so recently that no other leader can exist (§6.4.1)."""
         drift = self.config.lease_reads_assuming_clock_drift_below_ms
-        if drift is None or not self.round_started or not self.leases:
+        if drift is None or not self.read_round_starts or not self.lease_allowed:
             return False
-        done = max((waiting.number - 1 for waiting in self.rounds[:1]), default=self.round)
-        started = self.round_started.get(done)
+        # The last confirmed round is the one before the oldest that is still pending.
+        pending = self.pending_read_rounds
+        confirmed = pending[0].number - 1 if pending else self.read_round
+        started = self.read_round_starts.get(confirmed)
         return started is not None and self.now < started + self.config.election_ms - drift
 
     # --- helpers ----------------------------------------------------------------------------------
@@ -936,6 +1013,7 @@ class Raft:
         self.out.messages.append((to, message))
 
     def _reply_read_index(self, node: str, number: int, index: int) -> None:
+        """Give the read `number` of `node` its read index. Index 0 rejects the read."""
         if node == self.node:
             self.out.reads.append((number, index))
             return
@@ -944,9 +1022,10 @@ class Raft:
             index = 0  # its log is unverified: it may have applied different entries up to there
         self._send(node, ReadReply(self.term, self.node, number, index))
 
-    def _reset_deadline(self, span: int | None = None) -> None:
-        span = max(1, self.config.election_ms if span is None else span)
-        self.deadline = self.now + span + self.rng.randrange(span)
+    def _reset_election_deadline(self, timeout_ms: int | None = None) -> None:
+        """Set the election deadline to a random time between one and two timeouts from now."""
+        timeout_ms = max(1, self.config.election_ms if timeout_ms is None else timeout_ms)
+        self.election_deadline = self.now + timeout_ms + self.rng.randrange(timeout_ms)
 
 
 def bootstrap(voters: tuple[str, ...]) -> RaftLog:

@@ -6,14 +6,14 @@ from collections import deque
 from dataclasses import dataclass, field
 from typing import Literal
 
-State = Literal["probe", "replicate", "snapshot"]
+ReplicationState = Literal["probe", "replicate", "snapshot"]
 
 MAX_INFLIGHT_CHUNKS = 3
 """The number of snapshot chunks in flight: one being read, one being sent, one being stored."""
 
 
 @dataclass(slots=True)
-class Progress:
+class FollowerProgress:
     """A follower's replication progress. The logs match up to `match`; `next` is the next index to
     send.
 
@@ -23,8 +23,9 @@ class Progress:
 
     next: int
     match: int = 0
-    state: State = "probe"
-    waiting: bool = False
+    state: ReplicationState = "probe"
+    awaits_reply: bool = False
+    """Outside `replicate`: whether sending is paused until a reply or a chunk read completes."""
     grace_heartbeats: int = 0
     """In `probe`, how many more heartbeat replies to wait for before the message is considered
     lost. A large message takes longer than a heartbeat interval.
@@ -43,33 +44,40 @@ class Progress:
     snapshot_index: int = 0
     offset: int = 0
     """The snapshot offset that the follower last requested."""
-    ahead: int = 0
+    next_offset: int = 0
     """The offset of the next chunk to send."""
     stalled_at: tuple[int, int] = (0, -1)
     """The snapshot index and offset at the follower's last heartbeat reply."""
 
     def probe(self) -> None:
         """Return to sending one message at a time."""
-        self.state, self.waiting, self.grace_heartbeats = "probe", False, 0
+        self.state = "probe"
+        self.awaits_reply = False
+        self.grace_heartbeats = 0
         self.next = self.match + 1
         self.inflight.clear()
 
     def replicate(self) -> None:
         """Start pipelining messages, now that the logs match."""
-        self.state, self.waiting = "replicate", False
+        self.state = "replicate"
+        self.awaits_reply = False
         self.next = self.match + 1
         self.inflight.clear()
 
     def send_snapshot(self, index: int) -> None:
-        self.state, self.waiting, self.grace_heartbeats = "snapshot", False, 0
-        self.snapshot_index, self.offset, self.ahead = index, 0, 0
+        """Start sending the snapshot at `index` from its beginning. Index 0 means the newest."""
+        self.state = "snapshot"
+        self.awaits_reply = False
+        self.grace_heartbeats = 0
+        self.snapshot_index = index
+        self.offset = self.next_offset = 0
         self.inflight.clear()
 
     def paused(self, window: int) -> bool:
         """Return whether flow control forbids sending now."""
         if self.state == "replicate":
             return len(self.inflight) >= window
-        return self.waiting or (
+        return self.awaits_reply or (
             self.state == "snapshot" and len(self.inflight) >= MAX_INFLIGHT_CHUNKS
         )
 
@@ -79,7 +87,7 @@ class Progress:
             self.next = last + 1
             self.inflight.append(last)
         else:
-            self.waiting = True
+            self.awaits_reply = True
 
     def on_heartbeat_reply(self, window: int) -> None:
         """Handle a heartbeat reply from a follower that is still behind.
@@ -92,10 +100,11 @@ class Progress:
         elif self.grace_heartbeats:
             self.grace_heartbeats -= 1
         elif self.state == "probe":
-            self.waiting = False
+            self.awaits_reply = False
         elif (self.snapshot_index, self.offset) != self.stalled_at:
             self.stalled_at = self.snapshot_index, self.offset  # a chunk may still be in flight
         else:
+            # No progress between two heartbeat replies: the chunks in flight are lost.
             self._rewind(self.offset)
 
     def should_send_chunk(self, index: int, offset: int, end: int, done: bool) -> bool:
@@ -105,15 +114,16 @@ class Progress:
         Resending it would cause the following chunk to be requested twice too, and so on
         indefinitely.
         """
-        if (index, offset) != (self.snapshot_index, self.ahead):
+        if (index, offset) != (self.snapshot_index, self.next_offset):
             if index == self.snapshot_index and offset:
                 return False
             self.send_snapshot(index)
         self.inflight.append(end)
-        self.ahead, self.waiting = end, done
+        self.next_offset = end
+        self.awaits_reply = done
         return True
 
-    def received(self, index: int, offset: int) -> bool:
+    def on_snapshot_reply(self, index: int, offset: int) -> bool:
         """Record that the follower wants a snapshot from `offset` on.
 
         Returns whether that is the snapshot currently being sent to it.
@@ -129,10 +139,12 @@ class Progress:
 
     def _rewind(self, offset: int) -> None:
         """Resend everything from `offset` on. A chunk at offset 0 makes the follower start over."""
-        self.ahead, self.waiting, self.stalled_at = offset, False, (0, -1)
+        self.next_offset = offset
+        self.awaits_reply = False
+        self.stalled_at = (0, -1)
         self.inflight.clear()
 
-    def agreed(self, match: int) -> bool:
+    def update_match(self, match: int) -> bool:
         """Record that the logs match up to `match`, and return whether that is an advance."""
         advanced = match > self.match
         self.match = max(self.match, match)
@@ -143,5 +155,5 @@ class Progress:
             return advanced
         while self.inflight and self.inflight[0] <= match:
             self.inflight.popleft()
-        self.waiting = False
+        self.awaits_reply = False
         return advanced

@@ -11,21 +11,20 @@ from typing import TypeVar
 
 T = TypeVar("T")
 
-PART = 1_000
+KEEPALIVE_ROWS = 1_000
 """The number of rows processed between keepalives. This takes a few milliseconds, or tens of
 milliseconds on a busy machine.
 """
 
 
 def with_keepalive(rows: Collection[T], send_keepalives: Callable[[], None]) -> Iterable[T]:
-    """Iterate over `rows`, calling `send_keepalives` every `PART` rows if there are more than
-    that."""
-    return rows if len(rows) <= PART else stream_with_keepalive(rows, send_keepalives)
+    """Iterate over `rows`, with keepalives if there are more than `KEEPALIVE_ROWS`."""
+    return rows if len(rows) <= KEEPALIVE_ROWS else stream_with_keepalive(rows, send_keepalives)
 
 
 def stream_with_keepalive(rows: Iterable[T], send_keepalives: Callable[[], None]) -> Iterator[T]:
-    """Yield `rows`, whose number may be unknown, calling `send_keepalives` every `PART` rows."""
+    """Yield any number of `rows`, and call `send_keepalives` every `KEEPALIVE_ROWS` rows."""
     for number, row in enumerate(rows):
-        if number % PART == 0:
+        if number % KEEPALIVE_ROWS == 0:
             send_keepalives()
         yield row

@@ -65,21 +65,21 @@ class RaftLog:
             self.entries[index - self.first].checksum() if self.first <= index <= self.last else 0
         )
 
-    def slice(self, low: int, high: int, most_bytes: int) -> tuple[Entry, ...]:
-        """Return the entries from `low` to `high` inclusive, limited to `most_bytes`.
+    def slice(self, low: int, high: int, max_bytes: int) -> tuple[Entry, ...]:
+        """Return the entries from `low` to `high` inclusive, limited to `max_bytes`.
 
         The first entry, if there is one, is returned regardless of its size.
         """
-        found: list[Entry] = []
+        selected: list[Entry] = []
         size = 0
         base = self.snapshot_index + 1
         for position in range(low - base, min(high - base + 1, len(self.entries))):
             entry = self.entries[position]
-            size += len(entry.data) + 16
-            if found and size > most_bytes:
+            size += len(entry.data) + 16  # an allowance for the index, term and kind
+            if selected and size > max_bytes:
                 break
-            found.append(entry)
-        return tuple(found)
+            selected.append(entry)
+        return tuple(selected)
 
     def append(self, entries: Sequence[Entry]) -> None:
         """Append entries that directly follow the last one."""
@@ -112,7 +112,9 @@ class RaftLog:
 
     def reset(self, index: int, term: int, configuration: Configuration) -> None:
         """Empty the log after a snapshot from the leader has been installed."""
-        self.entries, self._configurations, self.size = [], [], 0
+        self.entries = []
+        self._configurations = []
+        self.size = 0
         self.last = index
         self.snapshot_index, self.snapshot_term = index, term
         self.snapshot_configuration = configuration
@@ -137,8 +139,8 @@ class RaftLog:
         """
         index = min(index, self.last)
         while index > self.snapshot_index:
-            found = self.term(index)
-            if found is None or found <= term:
-                return index, found or 0
+            entry_term = self.term(index)
+            if entry_term is None or entry_term <= term:
+                return index, entry_term or 0
             index -= 1
         return self.snapshot_index, self.snapshot_term

@@ -17,7 +17,7 @@ from msgspec import Struct
 
 from ...core.protocols.wire.raft_messages import Configuration, Entry
 from .core import HardState, RaftOutput
-from .keepalive import PART
+from .keepalive import KEEPALIVE_ROWS
 from .log import RaftLog
 from .replicated_state import ReplicatedState, RevisionChange
 
@@ -27,7 +27,7 @@ META = "#raft.meta"
 TABLES = {LOG: True, CHANGES: True, META: False}
 """The Raft tables, and whether each has integer keys."""
 
-LARGE = 1024 * 1024
+LARGE_ROW_BYTES = 1024 * 1024
 """The size in bytes above which a row may be slow to store."""
 
 Changes = dict[tuple[str, Any], Any]
@@ -60,6 +60,7 @@ class RecoveredState(Struct):
     log: RaftLog
     applied: int
     fresh: bool
+    """Whether nothing was stored, so that the node has never been in a Raft group."""
 
 
 _change = msgspec.msgpack.Decoder(RevisionChange)
@@ -75,6 +76,7 @@ def load(rows: RaftDatabase, state: ReplicatedState) -> RecoveredState:
     """
     meta = {key: value for key, value, *_ in _verified_rows(rows, META)}
     entries = [
+        # An entry's tag is "{term}/{kind}".
         Entry(key, int(tag.split("/")[0]), tag.split("/")[1], value)
         for key, value, tag, *_ in _verified_rows(rows, LOG)
     ]
@@ -94,14 +96,16 @@ def load(rows: RaftDatabase, state: ReplicatedState) -> RecoveredState:
 
 
 def _verified_rows(rows: RaftDatabase, table: str) -> list[tuple[Any, ...]]:
-    found = rows.stored_rows(table)
-    for key, value, tag, checksum, _ in found:
+    """Return the rows of `table` in key order. Raises DamagedLog if a checksum does not match."""
+    stored = rows.stored_rows(table)
+    for key, value, tag, checksum, _ in stored:
         if checksum and not (isinstance(value, bytes) and _row(key, value, tag)[3] == checksum):
             raise DamagedLog(f"row {key!r} of '{table}' does not match its checksum")
-    return sorted(found)
+    return sorted(stored)
 
 
 def _check_no_gaps(log: RaftLog, applied: int) -> None:
+    """Raise DamagedLog unless the entries are consecutive and include the applied index."""
     for index, entry in enumerate(log.entries, log.first):
         if entry.index != index:
             raise DamagedLog(f"entry {index} is missing")
@@ -110,15 +114,16 @@ def _check_no_gaps(log: RaftLog, applied: int) -> None:
 
 
 def _row(key: str | int, value: bytes, tag: str = "raw") -> tuple[Any, ...]:
+    """Return a stored row. Its checksum is never 0, which marks a row of an older version."""
     return key, value, tag, crc32(value, crc32(f"{key} {tag}".encode())) + 1, 0
 
 
 def is_slow_write(changes: Changes) -> bool:
     """Return whether storing `changes` may outlast an election timeout, even on a healthy disk."""
-    if len(changes) > PART:
+    if len(changes) > KEEPALIVE_ROWS:
         return True
     for row in changes.values():  # noqa: SIM110 (each commit comes by here: no generator)
-        if row is not None and len(row[1]) > LARGE:
+        if row is not None and len(row[1]) > LARGE_ROW_BYTES:
             return True
     return False
 

@@ -1,6 +1,10 @@
 """The replicated state machine, which applies log entries to the tables on every replica.
 
 It is a deterministic function of the log: nothing here blocks or reads a clock.
+
+Transactions are validated optimistically. Suppose that two both read `stock[a]` at revision 7 and
+write it. The first in the log becomes revision 8. The second is rejected, because a key that it
+read has changed since revision 7, and its node runs the handler again.
 """
 
 from __future__ import annotations
@@ -19,7 +23,7 @@ from ...core.base.timer_ticks import Tick
 from ...core.protocols.conflict_resolution import find_conflicting_key
 from ...core.storage.range_reads import RangeRead
 from ...core.storage.rows import TableEntry
-from .keepalive import PART, stream_with_keepalive
+from .keepalive import KEEPALIVE_ROWS, stream_with_keepalive
 from .proposal import APPENDED, Command, IdRange, Key, Proposal, RangeProposal, Row, TransactionId
 
 WINDOW = 10_000
@@ -32,31 +36,33 @@ WINDOW_KEYS = 50_000
 so only a `RangeProposal`, which they never apply, shrinks it.
 """
 
-FORGOTTEN = 100 * WINDOW
+SESSION_EXPIRY_REVISIONS = 100 * WINDOW
 """A session expires after this many revisions without a command; its node is assumed to have
 restarted.
 """
 
 REPEATED = "repeated"
+"""The rejection of a command that was already applied or rejected."""
 DEPOSED = "deposed"
+"""The rejection of a timer's run that another run or a later leader has overtaken."""
 
 
 class StateTables(Protocol):
     """The tables of strong cells, by name."""
 
-    def has(self, table: str, key: Key) -> bool:
-        """Return whether `table` contains `key`."""
+    def has(self, name: str, key: Key) -> bool:
+        """Return whether the table `name` contains `key`."""
 
-    def entry(self, table: str, key: Key) -> TableEntry | None:
+    def entry(self, name: str, key: Key) -> TableEntry | None:
         """Return the row for `key`, even if it has expired."""
 
-    def next_key(self, table: str) -> Key:
+    def next_key(self, name: str) -> Key:
         """Return the number of the next record in a log table."""
 
-    def write(self, table: str, key: Key, row: Row | None, revision: int) -> None:
+    def write(self, name: str, key: Key, row: Row | None, revision: int) -> None:
         """Store a row, or delete the key if `row` is None."""
 
-    def add_history(self, table: str, lines: str, mark: int) -> None:
+    def add_history(self, name: str, lines: str, mark: int) -> None:
         """Append lines to the histories of a table's entities. They never affect a decision."""
 
 
@@ -96,12 +102,13 @@ _decoder = msgspec.msgpack.Decoder(SavedState)
 
 @dataclass(frozen=True, slots=True)
 class CommandOutcome:
-    """The result of a command: applied at `revision`, or rejected for the reason in `refused`."""
+    """The result of a command: applied at `revision`, or rejected for the reason in `rejection`."""
 
     id: TransactionId
     revision: int
-    refused: str = ""
+    rejection: str = ""
     ids: tuple[int, int] = (0, 0)
+    """The first and last id that an `IdRange` has reserved."""
 
 
 def _noop(*_: object) -> None:
@@ -115,18 +122,23 @@ class ReplicatedState:
     tables: StateTables
     revision: int = 0
     changes: deque[RevisionChange] = field(default_factory=deque)
-    keys: dict[tuple[str, Key], int] = field(default_factory=dict)
-    shapes: dict[str, int] = field(default_factory=dict)
-    touched: dict[str, int] = field(default_factory=dict)
+    """The conflict window, oldest revision first."""
+    key_revisions: dict[tuple[str, Key], int] = field(default_factory=dict)
+    """The last revision within the window that wrote each key."""
+    key_set_revisions: dict[str, int] = field(default_factory=dict)
+    """Per table, the last revision that added or deleted a key."""
+    table_revisions: dict[str, int] = field(default_factory=dict)
+    """Per table, the last revision that wrote any key."""
     sessions: dict[str, ClientSession] = field(default_factory=dict)
     counters: dict[str, int] = field(default_factory=dict)
     ticks: dict[str, tuple[int, int]] = field(default_factory=dict)
+    """Per schedule, the due time and the term of its last run."""
     dropped: list[int] = field(default_factory=list)
     """Revisions evicted early from the window whose rows have not been deleted yet."""
     _window_keys: int = 0
     send_keepalives: Callable[[], None] = _noop
     """Called periodically during a large write."""
-    on_many: Callable[[set[str]], None] = _noop
+    before_large_write: Callable[[set[str]], None] = _noop
     """Called before a large write, with the names of the affected tables."""
 
     def apply(self, command: Command) -> CommandOutcome:
@@ -136,28 +148,32 @@ class ReplicatedState:
         if number < session.oldest or number in session.done:
             return CommandOutcome(command.id, self.revision, REPEATED)
         session.used = self.revision
-        session.done[number] = 0
+        session.done[number] = 0  # counts as rejected unless it is applied below
         if isinstance(command, IdRange):
             return self._reserve(command)
-        why = self._find_conflict(command)
-        if why:
-            return CommandOutcome(command.id, self.revision, why)
+        rejection = self._find_conflict(command)
+        if rejection:
+            return CommandOutcome(command.id, self.revision, rejection)
         self._apply_proposal(command)
         session.done[number] = self.revision
         return CommandOutcome(command.id, self.revision)
 
-    def known(self, given: TransactionId) -> int | None:
+    def outcome_revision(self, transaction_id: TransactionId) -> int | None:
         """Return the revision of an applied proposal, 0 if it was rejected, or None if unknown."""
-        session = self.sessions.get(_session_key(given))
-        return None if session is None else session.done.get(given.number)
+        session = self.sessions.get(_session_key(transaction_id))
+        return None if session is None else session.done.get(transaction_id.number)
 
     def changes_since(self, revision: int) -> list[RevisionChange] | None:
         """Return the changes after a revision, newest first, or None if some are forgotten."""
-        found = list(takewhile(lambda change: change.revision > revision, reversed(self.changes)))
-        return found if len(found) == self.revision - revision else None
+        changes = list(takewhile(lambda change: change.revision > revision, reversed(self.changes)))
+        return changes if len(changes) == self.revision - revision else None
 
     def has_served(self, tick: Tick) -> bool:
-        """Return whether a tick comes too late, because another run has taken its place."""
+        """Return whether a tick comes too late, because another run has taken its place.
+
+        That is so if its due time was served, if a later leader has run the schedule, or if any run
+        was applied since the tick was decided. A `since` of -1 skips the last check.
+        """
         schedule, due, term, since = tick
         last_due, last_term = self.ticks.get(schedule, (0, 0))
         return due <= last_due or term < last_term or since not in (-1, last_due)
@@ -168,42 +184,43 @@ class ReplicatedState:
             if type(number := self.tables.next_key(log)) is int:
                 self.counters[log] = max(self.counters.get(log, 0), number - 1)
 
-    def _session(self, given: TransactionId, oldest: int) -> ClientSession:
-        name = _session_key(given)
+    def _session(self, transaction_id: TransactionId, oldest: int) -> ClientSession:
+        """Return a command's session, without the outcomes below `oldest`: none is resent."""
+        name = _session_key(transaction_id)
         session = self.sessions.get(name)
         if session is None:
             session = self.sessions[name] = ClientSession(oldest, {}, self.revision)
         elif oldest > session.oldest:
             done = session.done
+            # Either way gives the same result. Choose the one that visits fewer numbers.
             if oldest - session.oldest <= len(done):
                 for number in range(session.oldest, oldest):
                     done.pop(number, None)
             else:
-                session.done = {n: at for n, at in done.items() if n >= oldest}
+                session.done = {number: at for number, at in done.items() if number >= oldest}
             session.oldest = oldest
         return session
 
     def _find_conflict(self, proposal: Proposal) -> str:
+        """Return why a proposal must be rejected, or "" if its reads are still valid."""
         at = proposal.at
         oldest = self.changes[0].revision - 1 if self.changes else self.revision - WINDOW
         if at < oldest:
             return "conflict: read too long ago"
         if proposal.due is not None and self.has_served(proposal.due):
             return DEPOSED
-        if (key := find_conflicting_key(proposal.keys, self.keys, at)) is not None:
+        if (key := find_conflicting_key(proposal.keys, self.key_revisions, at)) is not None:
             return f"conflict: {key[0]}[{key[1]}]"
-        if (table := find_conflicting_key(proposal.shapes, self.shapes, at)) is not None:
+        if (table := find_conflicting_key(proposal.shapes, self.key_set_revisions, at)) is not None:
             return f"conflict: keys of {table}"
-        if (table := find_conflicting_key(proposal.tables, self.touched, at)) is not None:
+        if (table := find_conflicting_key(proposal.tables, self.table_revisions, at)) is not None:
             return f"conflict: {table}"
-        return (
-            self._find_range_conflict(proposal.spans, at)
-            if isinstance(proposal, RangeProposal)
-            else ""
-        )
+        if isinstance(proposal, RangeProposal):
+            return self._find_range_conflict(proposal.spans, at)
+        return ""
 
     def _find_range_conflict(self, spans: tuple[RangeRead, ...], at: int) -> str:
-        """Check the current values of the rows written after `at` against the range reads."""
+        """Return a conflict if a row written after revision `at` affects a range read, or ""."""
         read = {name for span in spans for name in (span.table, span.machine)}
         written: dict[tuple[str, Key], None] = {}
         for change in takewhile(lambda change: change.revision > at, reversed(self.changes)):
@@ -219,6 +236,7 @@ class ReplicatedState:
         return ""
 
     def _apply_proposal(self, proposal: Proposal) -> None:
+        """Write a validated proposal as the next revision, and add it to the conflict window."""
         self.revision += 1
         revision = self.revision
         if proposal.due is not None:
@@ -227,14 +245,14 @@ class ReplicatedState:
         shapes: dict[str, None] = {}
         keys: list[tuple[str, Key]] = []
         writes: Iterable[tuple[str, Key, Row | None]] = proposal.writes
-        if len(proposal.writes) > PART:
-            self.on_many({table for table, _, _ in writes})
+        if len(proposal.writes) > KEEPALIVE_ROWS:
+            self.before_large_write({table for table, _, _ in writes})
             writes = stream_with_keepalive(writes, self.send_keepalives)
         for table, key, row in writes:
             if key == APPENDED:
                 key = self._next_record(table)
             keys.append((table, key))
-            if (row is not None) != self.tables.has(table, key):
+            if (row is not None) != self.tables.has(table, key):  # an insertion or a deletion
                 shapes[table] = None
             self.tables.write(table, key, row, revision)
         for table, lines, mark in proposal.steps:
@@ -255,26 +273,30 @@ class ReplicatedState:
         return number
 
     def _record_change(self, change: RevisionChange) -> None:
+        """Add a revision to the conflict window, and expire old revisions and sessions."""
         revision = change.revision
         self.changes.append(change)
         self._window_keys += len(change.keys)
         for key in change.keys:
-            self.keys[key] = revision
-            self.touched[key[0]] = revision
+            self.key_revisions[key] = revision
+            self.table_revisions[key[0]] = revision
         for table in change.shapes:
-            self.shapes[table] = revision
+            self.key_set_revisions[table] = revision
         if revision % WINDOW == 0:
-            retained = {n: s for n, s in self.sessions.items() if s.used > revision - FORGOTTEN}
-            self.sessions = retained
+            cutoff = revision - SESSION_EXPIRY_REVISIONS
+            self.sessions = {
+                name: session for name, session in self.sessions.items() if session.used > cutoff
+            }
         while self.changes[0].revision <= revision - WINDOW:
             self._evict_oldest()
 
     def _evict_oldest(self) -> int:
+        """Drop the oldest revision from the conflict window, and return its number."""
         change = self.changes.popleft()
         self._window_keys -= len(change.keys)
         for key in change.keys:
-            if self.keys.get(key, 0) <= change.revision:
-                self.keys.pop(key, None)
+            if self.key_revisions.get(key, 0) <= change.revision:  # not written again since
+                self.key_revisions.pop(key, None)
         return change.revision
 
     def _reserve(self, command: IdRange) -> CommandOutcome:
@@ -294,12 +316,16 @@ class ReplicatedState:
         saved = _decoder.decode(data)
         self.changes.clear()
         self._window_keys = 0
-        self.keys, self.shapes, self.touched = {}, {}, {}
+        self.key_revisions = {}
+        self.key_set_revisions = {}
+        self.table_revisions = {}
         self.revision = saved.revision
-        self.sessions, self.counters, self.ticks = saved.sessions, saved.counters, saved.ticks
+        self.sessions = saved.sessions
+        self.counters = saved.counters
+        self.ticks = saved.ticks
         for change in changes:
             self._record_change(change)
 
 
-def _session_key(given: TransactionId) -> str:
-    return f"{given.node}/{given.session}"
+def _session_key(transaction_id: TransactionId) -> str:
+    return f"{transaction_id.node}/{transaction_id.session}"

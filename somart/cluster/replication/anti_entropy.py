@@ -6,6 +6,9 @@ initiator retries and merging is idempotent.
 
 The comparison descends a hash tree: table roots, segment groups, segments, and keys with their
 versions. The differing entries are then exchanged in pages.
+
+For example, if two nodes differ in one key of segment 130, they find the table, then group 2
+(segments 128-191), then segment 130, list the keys of that segment alone, and transfer one entry.
 """
 
 from __future__ import annotations
@@ -36,10 +39,10 @@ from .segment_digests import GROUP, SegmentDigests, lacks
 TABLES, GROUPS, SEGMENTS, KEYS = range(4)
 """The levels of a `SyncRequest`."""
 
-TRIES = 4
+MAX_ATTEMPTS = 4
 """The number of attempts per request before the session fails."""
 
-KEYS_MOST = 2_048
+MAX_KEYS_PER_MESSAGE = 2_048
 """The maximum number of keys per message."""
 
 Confirmed = dict[int, int]
@@ -103,7 +106,7 @@ class SyncSession:
         self,
         context: ReplicationContext,
         peer: str,
-        home: SyncHost,
+        host: SyncHost,
         *,
         push: bool,
         pull: bool,
@@ -112,18 +115,18 @@ class SyncSession:
     ) -> None:
         self._context = context
         self._quarantine = quarantine
-        self._held = context.replica.digests if quarantine is None else quarantine.digests
-        self._digests = SegmentDigests(context, self._held)
-        self._home = home
-        self._accept = home.accept if quarantine is None else home.take
+        self._local_digests = context.replica.digests if quarantine is None else quarantine.digests
+        self._digests = SegmentDigests(context, self._local_digests)
+        self._host = host
+        self._accept = host.accept if quarantine is None else host.take
         self.peer = peer
         self.push = push
         self.pull = pull
         self._orphans = orphans
         self.needs_serving = False
         """Whether to fail if the peer is not serving yet, since it may lack entries itself."""
-        self.begun = context.clock.monotonic()
-        self.first_has: VectorWire | None = None
+        self.started_at = context.clock.monotonic()
+        self.peer_vector: VectorWire | None = None
         """The batches that the peer had fully received at its first response."""
         self.ring = 0
         """The peer's ring fingerprint."""
@@ -137,18 +140,23 @@ class SyncSession:
         self._on_end: OnEnd | None = None
         self._awaits: Callable[[str, int], bool] | None = None
         self._parts: list[tuple[str, list[int]]] = []
-        self._over = False
+        """The (table, segments) pairs to sync after the tables."""
+        self._ended = False
         self._tables: list[str] = []
+        """The tables whose roots differ and that are still to be compared."""
         self._table = ""
         self._segments: list[int] = []
+        """The segments of the current table that are still to be compared."""
         self._page: Confirmed = {}
         self._lacking: list[int] = []
+        """The segments of the current page that the peer holds incompletely."""
         self._to_send: list[str] = []
         self._wanted: list[str] = []
-        self._carried = 0
+        self._keys_in_flight = 0
         self._request = 0
         self._message: Message | None = None
-        self._tries = 0
+        """The request that awaits a response, kept for resending."""
+        self._attempts = 0
         self._timer: ScheduledAction | None = None
 
     # --- starting and ending ----------------------------------------------------------------------
@@ -175,7 +183,9 @@ class SyncSession:
         `awaits` returns whether this node lacks a segment. For any other segment it does not wait
         for an undecided peer, which may itself be waiting for this node.
         """
-        self._parts, self._awaits, self._on_segments = parts, awaits, on_segments
+        self._parts = parts
+        self._awaits = awaits
+        self._on_segments = on_segments
         self.compare(tables, on_end, None)
 
     def compare_segments(
@@ -192,34 +202,35 @@ class SyncSession:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
-        if self._over:
+        if self._ended:
             return
-        self._over = True
+        self._ended = True
         self._message = None
         self._request = 0
-        self._home.closed(self.peer)
+        self._host.closed(self.peer)
         if self._on_end is not None:
             self._on_end(ok)
 
     def _next_request_id(self) -> int:
-        self._request = self._context.number()
+        self._request = self._context.next_request_id()
         return self._request
 
     def _send_request(self, message: Message) -> None:
         self._message = message
-        self._tries = 0
+        self._attempts = 0
         self._send()
 
     def _send(self) -> None:
+        """Send or resend the current request with exponential backoff, or fail the session."""
         assert self._message is not None
         if self._timer is not None:
             self._timer.cancel()
-        self._tries += 1
-        if self._tries > TRIES or self.peer not in self._context.linked:
+        self._attempts += 1
+        if self._attempts > MAX_ATTEMPTS or self.peer not in self._context.linked:
             self.end(False)
             return
         self._context.send(self.peer, self._message, self._on_store_failed)
-        delay = self._context.config.resend_ms * 2**self._tries
+        delay = self._context.config.resend_ms * 2**self._attempts
         self._timer = self._context.later(delay, self._send)
 
     def _on_store_failed(self) -> None:
@@ -234,8 +245,8 @@ class SyncSession:
             return
         self.released = join_vectors(self.released, message.released)
         if isinstance(message, SyncDiffers):
-            if self.first_has is None:
-                self.first_has = message.has
+            if self.peer_vector is None:
+                self.peer_vector = message.has
             self.ring = message.ring
             self._on_differs(message)
         elif isinstance(message, SyncSummary):
@@ -244,6 +255,7 @@ class SyncSession:
             self._on_exchanged(message)
 
     def _on_differs(self, message: SyncDiffers) -> None:
+        """Descend one level of the hash tree, into the parts that the peer reports as different."""
         assert isinstance(self._message, SyncRequest)
         if (self.needs_serving and not message.serving) or not self._reinstate_equal(message):
             self.end(False)
@@ -259,6 +271,7 @@ class SyncSession:
             self._next_page()
 
     def _next_table(self) -> None:
+        """Continue with the next differing table, then with `_parts`, and then end the session."""
         if not self._tables:
             if self._parts:
                 self._table, self._segments = self._parts.pop()
@@ -275,74 +288,98 @@ class SyncSession:
         return SyncRequest(self._next_request_id(), level, [], self._table, within, listed)
 
     def _next_page(self) -> None:
-        held = self._held(self._table)
+        """Request the keys of the remaining segments. The peer responds for as many as fit."""
+        held = self._local_digests(self._table)
         if not self.pull:  # skip dropped segments, which the peer would send back whole
-            self._segments = [s for s in self._segments if s in held]
+            self._segments = [segment for segment in self._segments if segment in held]
         if not self._segments:
             self._next_table()
             return
-        digests = {s: held.get(s, 0) for s in self._segments}
-        stated = {s: digest for s, digest in digests.items() if digest}
+        digests = {segment: held.get(segment, 0) for segment in self._segments}
+        nonzero_digests = {segment: digest for segment, digest in digests.items() if digest}
         self._page = digests
-        self._send_request(self._request_for(KEYS, self._segments, stated))
+        self._send_request(self._request_for(KEYS, self._segments, nonzero_digests))
 
     def _on_summary(self, message: SyncSummary) -> None:
+        """Handle the peer's key listing for a page of segments, and begin to exchange entries."""
         done = self._segments[: message.through]
+        # A response that covers no segment would repeat forever.
         if not done:
             self.end(False)
             return
         if message.writes and not self._accept_writes(message.writes, message.seen):
             return
         if self._quarantine is not None and not self._orphans:
-            self._home.inherit_gc_horizon(message.table, message.collected)
+            self._host.inherit_gc_horizon(message.table, message.collected)
         if not self._reinstate(message):
             self.end(False)
             return
         self._segments = self._segments[message.through :]
-        self._page = {s: self._page[s] for s in done}
+        self._page = {segment: self._page[segment] for segment in done}
         self._lacking = message.lacking
+        # An undecided segment is in the peer's quarantine. It does not count as synced yet.
         undecided = frozenset(message.undecided)
         if self._awaits is not None:
-            undecided = frozenset(s for s in undecided if self._awaits(message.table, s))
+            undecided = frozenset(
+                segment for segment in undecided if self._awaits(message.table, segment)
+            )
         if undecided and self._quarantine is not None:  # no need to wait if we have a copy too
             undecided = undecided.difference(self._quarantine.segments(message.table))
-        self.undecided = self.undecided or bool(undecided)
-        self._page = {s: digest for s, digest in self._page.items() if s not in undecided}
+        if undecided:
+            self.undecided = True
+        self._page = {
+            segment: digest for segment, digest in self._page.items() if segment not in undecided
+        }
         theirs = dict(message.keys)
         theirs.update((write.key, write.version) for write in message.writes)
         self._diff_entries(message.differing, theirs)
         self._exchange()
 
     def _reinstate_equal(self, message: SyncDiffers) -> bool:
-        """Reinstate the quarantined entries of tables, groups or segments whose digests match."""
+        """Reinstate the quarantined entries of tables, groups or segments whose digests match.
+
+        Returns False if merging them was rejected.
+        """
         quarantine, requested = self._quarantine, self._message
         if quarantine is None or not quarantine:
             return True
         assert isinstance(requested, SyncRequest)
         if requested.level == TABLES:
             equal = {table for table, _ in requested.tables}.difference(message.tables)
-            found = [w for table in sorted(equal) for w in quarantine.equal(table, lambda _: True)]
+            matching = [
+                write
+                for table in sorted(equal)
+                for write in quarantine.take_segments(table, lambda _: True)
+            ]
         elif requested.level == GROUPS:
-            found = list(quarantine.equal(requested.table, outside_groups(message.numbers)))
+            matching = list(
+                quarantine.take_segments(requested.table, outside_groups(message.numbers))
+            )
         else:
-            groups, numbers = frozenset(requested.within), frozenset(message.numbers)
-            found = list(
-                quarantine.equal(
-                    requested.table, lambda s: s // GROUP in groups and s not in numbers
+            groups = frozenset(requested.within)
+            numbers = frozenset(message.numbers)
+            matching = list(
+                quarantine.take_segments(
+                    requested.table,
+                    lambda segment: segment // GROUP in groups and segment not in numbers,
                 )
             )
-        return self._accept_all(found, message.seen)
+        return self._accept_all(matching, message.seen)
 
     def _reinstate(self, message: SyncSummary) -> bool:
-        """Reinstate the quarantined segments and keys that match the peer's."""
+        """Reinstate the quarantined segments and keys that match the peer's.
+
+        In a sharded table, also reinstate entries that are newer than any tombstone which the peer
+        has purged, since they cannot have been deleted. Returns False if merging was rejected.
+        """
         quarantine = self._quarantine
         if quarantine is None or not quarantine:
             return True
         theirs = dict(message.keys)
         equal = frozenset(self._segments[: message.through]).difference(message.differing)
-        found = list(quarantine.equal(message.table, equal.__contains__))
-        found += quarantine.take_matching(message.table, theirs)
-        if not self._orphans and not self._accept_all(found, message.seen):
+        matching = list(quarantine.take_segments(message.table, equal.__contains__))
+        matching += quarantine.take_matching(message.table, theirs)
+        if not self._orphans and not self._accept_all(matching, message.seen):
             return False
         survivors: list[Write] = []
         if self._context.replica.copies(message.table) is not None:
@@ -354,9 +391,11 @@ class SyncSession:
         return self._accept_all(survivors, join_vectors(message.seen, quarantine.seen))
 
     def _accept_all(self, writes: list[Write], seen: VectorWire) -> bool:
-        """Merge `writes` in commits of bounded size."""
-        pages = range(0, len(writes), KEYS_MOST)
-        return all(self._accept(writes[first : first + KEYS_MOST], seen) for first in pages)
+        """Merge `writes` in commits of bounded size. Return False if one is rejected."""
+        pages = range(0, len(writes), MAX_KEYS_PER_MESSAGE)
+        return all(
+            self._accept(writes[first : first + MAX_KEYS_PER_MESSAGE], seen) for first in pages
+        )
 
     def _diff_entries(self, segments: list[int], theirs: dict[str, VersionWire]) -> None:
         """Determine which keys to push and which to pull."""
@@ -369,35 +408,39 @@ class SyncSession:
                 mine.update(replica.summary(self._table, segment))
         self._to_send = []
         if self.push:
-            self._to_send = [key for key, v in mine.items() if lacks(theirs.get(key), v)]
+            self._to_send = [
+                key for key, version in mine.items() if lacks(theirs.get(key), version)
+            ]
         self._wanted = []
         if self.pull:
-            self._wanted = [key for key, v in theirs.items() if lacks(mine.get(key), v)]
+            self._wanted = [key for key, version in theirs.items() if lacks(mine.get(key), version)]
 
     def _exchange(self) -> None:
+        """Push and request the next page of entries, or finish this page of segments."""
         if not self._to_send and not self._wanted:
             if self._on_segments is not None:
                 self._on_segments(self._table, self._page, self._lacking)
-            if not self._over:
+            if not self._ended:
                 self._next_page()
             return
-        keys = self._to_send[:KEYS_MOST]
-        writes, self._carried = page(self._context, self._table, keys)
-        wanted = self._wanted[:KEYS_MOST]
+        keys = self._to_send[:MAX_KEYS_PER_MESSAGE]
+        writes, self._keys_in_flight = page(self._context, self._table, keys)
+        wanted = self._wanted[:MAX_KEYS_PER_MESSAGE]
         self.sent += len(writes)
         self._send_request(
-            SyncEntries(self._next_request_id(), writes, self._table, wanted, self._home.vector())
+            SyncEntries(self._next_request_id(), writes, self._table, wanted, self._host.vector())
         )
 
     def _on_exchanged(self, message: SyncDone) -> None:
+        """Merge the entries that the peer has returned, and continue the exchange."""
         assert isinstance(self._message, SyncEntries)
         if message.writes and not self._accept_writes(message.writes, message.seen):
             return
-        self._to_send = self._to_send[self._carried :]
-        came = {write.key for write in message.writes}
+        self._to_send = self._to_send[self._keys_in_flight :]
+        received_keys = {write.key for write in message.writes}
         requested = len(self._message.wanted)
-        if came:
-            self._wanted = [key for key in self._wanted if key not in came]
+        if received_keys:
+            self._wanted = [key for key in self._wanted if key not in received_keys]
         else:
             forgotten = self._wanted[:requested]  # the peer has dropped them since
             self._lacking = sorted({*self._lacking, *map(segment_of, forgotten)})
@@ -405,6 +448,7 @@ class SyncSession:
         self._exchange()
 
     def _accept_writes(self, writes: list[Write], seen: VectorWire) -> bool:
+        """Merge the peer's entries. If they are rejected, fail the session and return False."""
         self.received += len(writes)
         if self._accept(writes, seen):
             return True
@@ -412,5 +456,8 @@ class SyncSession:
         return False
 
 
-Begin = Callable[[str, bool, bool], SyncSession | None]
-"""Starts a session given (peer, push, pull), or returns None if one is already running."""
+class SessionFactory(Protocol):
+    """Creates sessions (`anti_entropy_sessions.py`)."""
+
+    def __call__(self, peer: str, *, push: bool, pull: bool) -> SyncSession | None:
+        """Return a new session, or None if `peer` already has one or is not connected."""

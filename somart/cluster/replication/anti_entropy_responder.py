@@ -12,7 +12,7 @@ from ...core.protocols.wire.messages import (
     Write,
     size_of,
 )
-from .anti_entropy import GROUPS, KEYS, KEYS_MOST, TABLES, page
+from .anti_entropy import GROUPS, KEYS, MAX_KEYS_PER_MESSAGE, TABLES, page
 from .anti_entropy_sessions import SyncSessions
 from .causal_delivery import Causality
 from .causal_retention import RetainedWrites
@@ -21,6 +21,9 @@ from .quarantine import Quarantine
 from .ring_segment_fetch import SegmentFetcher
 from .segment_digests import SegmentDigests, differing
 from .tombstone_gc import TombstoneCollector
+
+_LISTED_KEY_BYTES = 64
+"""The estimated size of a key and its version in a message."""
 
 
 class SyncResponder:
@@ -31,19 +34,19 @@ class SyncResponder:
         context: ReplicationContext,
         causality: Causality,
         quarantine: Quarantine,
-        comparisons: SyncSessions,
+        sync_sessions: SyncSessions,
         retained_writes: RetainedWrites,
-        fetching: SegmentFetcher,
-        collecting: TombstoneCollector,
+        fetcher: SegmentFetcher,
+        tombstone_gc: TombstoneCollector,
     ) -> None:
         self._context = context
         self._digests = SegmentDigests(context)
         self._causality = causality
         self._quarantine = quarantine
-        self._comparisons = comparisons
+        self._sync_sessions = sync_sessions
         self._retained_writes = retained_writes
-        self._fetching = fetching
-        self._collecting = collecting
+        self._fetcher = fetcher
+        self._tombstone_gc = tombstone_gc
 
     def request(self, peer: str, message: SyncRequest) -> None:
         """Respond to a peer's digests with the parts that differ locally."""
@@ -65,14 +68,14 @@ class SyncResponder:
         elif message.table in known:
             mine = self._digests.within(peer, message.table, message.within)
             numbers = differing(mine, dict(message.digests))
-        settled = self._collecting.settled_report() if message.settled is not None else None
+        settled = self._tombstone_gc.watermark_report() if message.settled is not None else None
         response = SyncDiffers(
             message.request,
             tables,
             numbers,
-            self._fetching.complete and self._causality.caught_up(),
+            self._fetcher.complete and self._causality.caught_up(),
             self._causality.vector(),
-            self._causality.has(),
+            self._causality.received(),
             settled,
             self._retained_writes.released,
             self._context.fingerprint(),
@@ -82,49 +85,51 @@ class SyncResponder:
     def _summary(self, message: SyncRequest) -> SyncSummary:
         """Build the key-level response for as many segments as fit, but at least one."""
         replica, table = self._context.replica, message.table
-        stated = dict(message.digests)
+        peer_digests = dict(message.digests)
         differing: list[int] = []
         lacking: list[int] = []
         undecided: list[int] = []
         listed: list[tuple[str, VersionWire]] = []
         entries: list[Write] = []
-        through = 0
-        known = table in replica.placements
-        digests = replica.digests(table) if known else {}
-        room = self._context.config.page_bytes
-        quarantine = self._quarantine.segments(table)
-        holds = self._fetching.held_predicate(table) if known else lambda _: False
-        for segment in message.within if known else ():
+        covered = 0
+        is_known = table in replica.placements
+        digests = replica.digests(table) if is_known else {}
+        remaining_bytes = self._context.config.page_bytes
+        quarantined = self._quarantine.segments(table)
+        holds = self._fetcher.held_predicate(table) if is_known else lambda _: False
+        segments = message.within if is_known else []
+        for segment in segments:
             digest = digests.get(segment, 0)
-            equal = digest == stated.get(segment, 0)
+            equal = digest == peer_digests.get(segment, 0)
             keys = [] if equal else replica.summary(table, segment)
-            full = room <= 0 or len(listed) + len(keys) > KEYS_MOST
+            full = remaining_bytes <= 0 or len(listed) + len(keys) > MAX_KEYS_PER_MESSAGE
             if keys and full and differing:
                 break
-            through += 1
+            covered += 1
             if not holds(segment):
                 lacking.append(segment)
-                if segment in quarantine:
+                if segment in quarantined:
                     undecided.append(segment)
             if equal:
                 continue
             differing.append(segment)
             writes: list[Write] = []
-            if segment not in stated:
+            # The peer has nothing in this segment, so sending the entries saves a round trip.
+            if segment not in peer_digests:
                 writes = replica.writes_of(table, [key for key, _ in keys])
-            size = sum(map(size_of, writes)) if writes else 64 * len(keys)
-            if writes and size <= max(room, 0):
+            size = sum(map(size_of, writes))
+            if writes and size <= max(remaining_bytes, 0):
                 entries.extend(writes)
             else:
                 listed.extend(keys)
-                size = 64 * len(keys)
-            room -= size
-        collected = self._collecting.gc_horizons(table, message.within[:through])
+                size = _LISTED_KEY_BYTES * len(keys)
+            remaining_bytes -= size
+        collected = self._tombstone_gc.gc_horizons(table, message.within[:covered])
         seen = self._causality.vector()
         return SyncSummary(
             message.request,
             table,
-            through,
+            covered,
             differing,
             listed,
             entries,
@@ -151,6 +156,6 @@ class SyncResponder:
                 self._context.wake()
 
         if message.writes:
-            self._comparisons.on_push(message.writes, message.seen, durable)
+            self._sync_sessions.on_push(message.writes, message.seen, durable)
         else:
             durable(True)

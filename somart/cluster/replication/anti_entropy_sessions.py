@@ -23,7 +23,7 @@ class MergeListener(Protocol):
     def merged(self, writes: list[Write]) -> None:
         """Called after `writes` have been merged."""
 
-    def lost(self) -> None:
+    def on_fetch_lost(self) -> None:
         """Called when fetched entries could not be stored."""
 
     def inherit_gc_horizon(self, table: str, collected: list[tuple[int, int]]) -> None:
@@ -46,7 +46,7 @@ class SyncSessions:
         self._causality = causality
         self._quarantine = quarantine
         self._listener = listener
-        self.open: dict[str, SyncSession] = {}
+        self.by_peer: dict[str, SyncSession] = {}
 
     def begin(
         self,
@@ -57,12 +57,12 @@ class SyncSessions:
         orphans: bool = False,
     ) -> SyncSession | None:
         """Create a session, or return None if `peer` already has one or is not connected."""
-        if peer in self.open or peer not in self._context.linked:
+        if peer in self.by_peer or peer not in self._context.linked:
             return None
-        comparison = self.open[peer] = SyncSession(
+        session = self.by_peer[peer] = SyncSession(
             self._context, peer, self, push=push, pull=pull, quarantine=quarantine, orphans=orphans
         )
-        return comparison
+        return session
 
     def fetch(self, peer: str, push: bool, pull: bool) -> SyncSession | None:
         """Create a session for entries not served yet, which merges everything it receives."""
@@ -70,10 +70,10 @@ class SyncSessions:
 
     def start_orphan_sync(self, peer: str) -> SyncSession | None:
         """Create a session that finds the quarantined entries that `peer` lacks."""
-        return self.begin(peer, False, False, self._quarantine, orphans=True)
+        return self.begin(peer, push=False, pull=False, quarantine=self._quarantine, orphans=True)
 
     def closed(self, peer: str) -> None:
-        del self.open[peer]
+        del self.by_peer[peer]
 
     def vector(self) -> VectorWire:
         return self._causality.vector()
@@ -87,7 +87,7 @@ class SyncSessions:
 
     def take(self, writes: list[Write], seen: VectorWire) -> bool:
         """Merge entries that stay hidden until the version vector has caught up with them."""
-        self._causality.shows(seen)
+        self._causality.raise_target(seen)
         ticket = self._merge(writes)
         if ticket is not None:
             self._store.on_durable(ticket, self._stored)
@@ -95,14 +95,14 @@ class SyncSessions:
 
     def _stored(self, ok: bool) -> None:
         if not ok:  # memory was rolled back to the durable state
-            self._listener.lost()
+            self._listener.on_fetch_lost()
 
     def _merge(self, writes: list[Write]) -> int | None:
         """Merge entries and return the commit's ticket, or None if they are rejected."""
         self._listener.merging(writes)
         merged = self._context.replica.merge(self._context.unseen_writes(writes))
-        if merged.refused:
-            self._context.note(f"warning: cluster: {merged.refused}")
+        if merged.rejection:
+            self._context.log(f"warning: cluster: {merged.rejection}")
             return None
         self._listener.merged(writes)
         return merged.ticket
@@ -114,8 +114,8 @@ class SyncSessions:
         self._causality.wait(seen, partial(self._merge_pushed, writes, durable))
 
     def _merge_pushed(
-        self, writes: list[Write], durable: Callable[[bool], None], seen: bool
+        self, writes: list[Write], durable: Callable[[bool], None], has_caught_up: bool
     ) -> None:
-        ticket = self._merge(writes) if seen else None
+        ticket = self._merge(writes) if has_caught_up else None
         if ticket is not None:
             self._store.on_durable(ticket, durable)

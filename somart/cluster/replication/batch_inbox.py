@@ -14,7 +14,7 @@ from .context import ReplicationContext
 from .system_rows import SystemRowCache
 from .version_vector import RECEIVED, VersionVector, load_received, member_of
 
-EVERY = 2**62
+ALL_BATCHES = 2**62
 """A number greater than any batch number."""
 
 
@@ -24,10 +24,10 @@ class InboxListener(Protocol):
     def applied(self, batch: Batch) -> None:
         """Called after another node's batch has been applied."""
 
-    def lacks(self, peer: str, entities: list[tuple[str, str]]) -> None:
+    def on_history_gap(self, peer: str, entities: list[tuple[str, str]]) -> None:
         """Called when `peer` knows of transitions of `entities` that are missing here."""
 
-    def behind(self) -> None:
+    def on_missing_batches(self) -> None:
         """Called when a peer no longer has batches that this node is missing (`causal` only)."""
 
 
@@ -39,16 +39,18 @@ class BatchInbox:
         context: ReplicationContext,
         store: SystemRowCache,
         seen: VersionVector,
-        recipient: InboxListener,
+        listener: InboxListener,
     ) -> None:
         self._context = context
         self._store = store
         self._seen = seen
-        self._recipient = recipient
-        self._early: dict[str, dict[int, Batch]] = {}
+        self._listener = listener
+        self._buffered: dict[str, dict[int, Batch]] = {}
+        """Per origin, the batches that have arrived but cannot be applied yet, by number."""
         self._durable: dict[str, int] = load_received(store)
-        self._acknowledge: dict[str, bool] = {}
-        self._rejected = ""
+        """Per origin, the last batch that is durable here, which is what gets acknowledged."""
+        self._acks_due: dict[str, bool] = {}
+        self._last_rejection = ""
         self.current: dict[str, str] = {}
         """Per member, its last announced origin. Its earlier origins will never send again."""
         self._first: dict[str, int] = {}
@@ -65,17 +67,17 @@ class BatchInbox:
         self.current[peer] = message.origin
         self._first[message.origin] = message.first
         self.offered[message.origin] = max(message.last, self.offered.get(message.origin, 0))
-        have = self._seen.get(message.origin)
-        if self._context.causal and have + 1 < message.first:
-            self._recipient.behind()
+        last_applied = self._seen.get(message.origin)
+        if self._context.causal and last_applied + 1 < message.first:
+            self._listener.on_missing_batches()
         self.request_stream(message.origin)
 
     def request_stream(self, origin: str) -> None:
         """Request the stream of `origin` from after the last batch that is durable here."""
-        have = self._durable.get(origin, 0)
-        self._context.send(member_of(origin), Received(origin, have, True))
+        last_durable = self._durable.get(origin, 0)
+        self._context.send(member_of(origin), Received(origin, last_durable, again=True))
 
-    def gone(self, origin: str) -> bool:
+    def is_gone(self, origin: str) -> bool:
         """Return whether `origin` will never send batches again."""
         member = member_of(origin)
         if member == self._context.me:
@@ -84,14 +86,14 @@ class BatchInbox:
             return True
         return self.current.get(member, origin) != origin
 
-    def unsent(self, origin: str) -> int:
+    def unavailable_through(self, origin: str) -> int:
         """Return the batch number up to which `origin` will never resend anything.
 
-        That is `EVERY` if the origin is gone, else the last batch dropped from its journal.
+        That is `ALL_BATCHES` if the origin is gone, else the last batch dropped from its journal.
         """
         if origin == self._store.origin:
             return self._seen.released
-        return EVERY if self.gone(origin) else self._first.get(origin, 1) - 1
+        return ALL_BATCHES if self.is_gone(origin) else self._first.get(origin, 1) - 1
 
     # --- batches ---------------------------------------------------------------------------------
 
@@ -104,62 +106,66 @@ class BatchInbox:
         if number <= self._seen.get(origin):
             self._schedule_ack(origin)
             return
-        early = self._early.setdefault(origin, {})
-        if number in early or len(early) < 2 * self._context.config.window:
-            early[number] = batch
+        buffered = self._buffered.setdefault(origin, {})
+        if number in buffered or len(buffered) < 2 * self._context.config.window:
+            buffered[number] = batch
         self._deliver(origin)
-        if number in early and batch.before > max(
-            self._seen.get(origin), *early.keys() - {number}, 0
-        ):
-            self.request_stream(origin)
+        if number in buffered:
+            # If its predecessor is later than all other batches here, that one was lost.
+            last_known = max(self._seen.get(origin), *buffered.keys() - {number}, 0)
+            if batch.before > last_known:
+                self.request_stream(origin)
 
     def _deliver(self, origin: str) -> None:
         """Apply the deliverable batches of `origin`, and any others that they unblock."""
         origins = [origin]
         while origins:
             if self._deliver_from(origins.pop()) and self._context.causal:
-                origins = [name for name, early in self._early.items() if early]
+                origins = [name for name, buffered in self._buffered.items() if buffered]
 
     def deliver_all(self) -> None:
         """Apply the batches that were unblocked when a fetch advanced the version vector."""
-        for origin in list(self._early):
+        for origin in list(self._buffered):
             self._deliver(origin)
 
     def _deliver_from(self, origin: str) -> bool:
-        early = self._early.get(origin)
+        """Apply the buffered batches of `origin` in order. Return whether any was applied."""
+        buffered = self._buffered.get(origin)
         delivered = False
-        while early:
-            number = min(early)
-            have = self._seen.get(origin)
-            if number <= have:
-                del early[number]
+        while buffered:
+            number = min(buffered)
+            last_applied = self._seen.get(origin)
+            if number <= last_applied:
+                del buffered[number]
                 continue
-            batch = early[number]
-            if not self._is_deliverable(batch, have):
+            batch = buffered[number]
+            if not self._is_deliverable(batch, last_applied):
                 break
             if not self._apply(batch):
                 break
-            del early[number]
+            del buffered[number]
             delivered = True
         return delivered
 
-    def _is_deliverable(self, batch: Batch, have: int) -> bool:
+    def _is_deliverable(self, batch: Batch, last_applied: int) -> bool:
+        """Return whether a batch's predecessor and its `causal` dependencies are applied."""
         if not self._context.causal:
-            return batch.before <= have
+            return batch.before <= last_applied
         needs = {**batch.depends, batch.origin: batch.number}
-        have_of_needs = {origin: self._seen.get(origin) for origin in needs}
-        return deliverable(have_of_needs, batch.origin, needs)
+        applied = {origin: self._seen.get(origin) for origin in needs}
+        return deliverable(applied, batch.origin, needs)
 
     def _apply(self, batch: Batch) -> bool:
+        """Merge a batch, and acknowledge it once it is durable. Return False if it is rejected."""
         origin, number = batch.origin, batch.number
         rows = {(RECEIVED, origin): str(number)}
         merged = self._context.replica.merge(self._context.unseen_writes(batch.writes), rows)
-        if merged.refused:
-            self._reject(merged.refused)
+        if merged.rejection:
+            self._reject(merged.rejection)
             return False
         self._store.applied(rows)
         if merged.lacking:
-            self._recipient.lacks(member_of(origin), merged.lacking)
+            self._listener.on_history_gap(member_of(origin), merged.lacking)
 
         def durable(ok: bool) -> None:
             if ok:
@@ -168,36 +174,41 @@ class BatchInbox:
                 self._context.wake()
 
         self._store.on_durable(merged.ticket, durable)
-        self._recipient.applied(batch)
+        self._listener.applied(batch)
         return True
 
     def _reject(self, reason: str) -> None:
-        if reason.split(" are ")[0] != self._rejected.split(" are ")[0]:  # log each cause once
-            self._context.note(f"warning: cluster: {reason}")
-        self._rejected = reason
+        # Log each cause once.
+        if reason.split(" are ")[0] != self._last_rejection.split(" are ")[0]:
+            self._context.log(f"warning: cluster: {reason}")
+        self._last_rejection = reason
 
     def waiting(self) -> dict[str, Batch]:
         """Return the first buffered batch of each origin."""
-        return {origin: early[min(early)] for origin, early in self._early.items() if early}
+        return {
+            origin: buffered[min(buffered)]
+            for origin, buffered in self._buffered.items()
+            if buffered
+        }
 
     def reset(self) -> None:
         """Forget all received batches."""
-        self._early.clear()
+        self._buffered.clear()
         self._durable.clear()
 
-    def raised(self) -> None:
+    def reload_positions(self) -> None:
         """Reload the acknowledged positions after a fetch advanced the stored version vector."""
         for origin, number in load_received(self._store).items():
             self._durable[origin] = max(number, self._durable.get(origin, 0))
 
     def _schedule_ack(self, origin: str) -> None:
-        self._acknowledge[origin] = True
-        self._context.bell.rung = True
+        self._acks_due[origin] = True
+        self._context.wakeup_flag.is_set = True
 
     def flush(self) -> None:
         """Send the pending acknowledgements, one per origin."""
-        if self._acknowledge:
-            for origin in self._acknowledge:
+        if self._acks_due:
+            for origin in self._acks_due:
                 message = Received(origin, self._durable.get(origin, 0))
                 self._context.send(member_of(origin), message)
-            self._acknowledge.clear()
+            self._acks_due.clear()

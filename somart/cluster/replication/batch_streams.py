@@ -3,6 +3,9 @@
 The sender keeps a bounded window in flight and resumes from the position that the receiver reports.
 Each batch names its predecessor, so the receiver detects gaps, and duplicated or reordered batches
 are harmless. See design/replicas.md.
+
+For example, if only batches 4 and 7 write keys that a peer owns, 7 is sent with predecessor 4. A
+peer that receives 7 but lacks 4 asks to resume from its last durable batch.
 """
 
 from __future__ import annotations
@@ -17,39 +20,42 @@ from .context import ReplicationContext
 from .segment_handoff import SegmentHandoff
 from .system_rows import SystemRowCache
 
-LIGHT_BYTES = 256 * 1024
+TIMEOUT_STEP_BYTES = 256 * 1024
 """The acknowledgement timeout grows by `resend_ms` for each this many bytes of a batch."""
 
 
 class PeerStream:
     """The stream to one peer.
 
-    `pending` lists the unacknowledged batches, of which the first `flying` are in flight.
+    `pending` lists the unacknowledged batches, of which the first `in_flight` are in flight.
     """
 
     __slots__ = (
         "acked",
         "acked_at",
-        "flying",
+        "has_gap",
         "has_responded",
-        "lost",
+        "in_flight",
         "open",
         "peer",
         "pending",
-        "rewound",
+        "rewound_to",
         "timer",
     )
 
     def __init__(self, peer: str) -> None:
         self.peer = peer
         self.pending: deque[int] = deque()
-        self.flying = 0
+        self.in_flight = 0
         self.acked = 0
         self.acked_at = 0
         self.has_responded = False
         self.open = False
-        self.lost = False
-        self.rewound = -1
+        """Whether the peer has responded to the offer, so that batches may be sent."""
+        self.has_gap = False
+        """Whether a pending batch was evicted from the journal."""
+        self.rewound_to: int | None = None
+        """The position to which the stream was last rewound, or None if it has advanced since."""
         self.timer: ScheduledAction | None = None
 
 
@@ -71,18 +77,21 @@ class BatchOutbox:
         self._handoff = handoff
         self._on_gap = on_gap
         self.streams: dict[str, PeerStream] = {}
-        self._waiting: dict[int, set[str]] = {}
-        self._ready: dict[str, bool] = {}
-        self._shifted = 0
-        self._telling = False
+        self._unacked_peers: dict[int, set[str]] = {}
+        """Per batch, the peers that have not acknowledged it."""
+        self._peers_to_flush: dict[str, bool] = {}
+        self._last_before_ring_change = 0
+        self._broadcast_scheduled = False
         self._announced = 0
+        """The last batch that was announced as acknowledged by all members."""
 
     # --- queueing ---------------------------------------------------------------------------------
 
     def ring_changed(self) -> None:
         """Recompute the recipients of the journal's batches after a ring change."""
         others = self._context.others()
-        self._shifted = self._journal.last  # these may have been routed by the old ring
+        # Batches up to this one may have been routed by the old ring.
+        self._last_before_ring_change = self._journal.last
         for peer in [peer for peer in self.streams if peer not in others]:
             self._cancel(self.streams.pop(peer))
         for peer in others:
@@ -90,13 +99,13 @@ class BatchOutbox:
                 self.streams[peer] = PeerStream(peer)
                 if peer in self._context.linked:
                     self.connected(peer)
-        self._waiting = {}
+        self._unacked_peers = {}
         for stream in self.streams.values():
             stream.pending.clear()
-        for number in self._journal.between(0):
+        for number in self._journal.durable_after(0):
             self._add(number)
         for stream in self.streams.values():
-            stream.flying = 0
+            stream.in_flight = 0
             self._mark_pending(stream.peer)
 
     def on_origin_changed(self) -> None:
@@ -116,6 +125,7 @@ class BatchOutbox:
             self._add(number)
 
     def _add(self, number: int) -> None:
+        """Queue a durable batch for each recipient that has not acknowledged it."""
         batch = self._journal.batches[number]
         waiting = set()
         for peer in self._targets(batch):
@@ -125,28 +135,31 @@ class BatchOutbox:
                 waiting.add(peer)
                 self._mark_pending(peer)
         if waiting:
-            self._waiting[number] = waiting
+            self._unacked_peers[number] = waiting
         elif self._context.others() or self._context.me in self._context.ready_ring.ids:
             self._on_fully_acked(number)  # a new node without peers keeps the batch for later
 
     def _targets(self, batch: Batch) -> list[str]:
+        """Return the recipients of a batch: all members under `causal`, otherwise the owners."""
         if self._context.causal:
             return self._context.others()
         return self._context.targets(batch.writes)
 
     def _on_fully_acked(self, number: int) -> None:
+        """Drop a batch that all recipients have, and let the handoff drop its unowned keys."""
         batch = self._journal.batches.get(number)
         if batch is None:  # evicted, so some peers lack it
             return
         self._journal.drop(number)
-        if number > self._shifted:
+        if number > self._last_before_ring_change:
             self._handoff.acknowledged(batch)
 
     def lag(self, peer: str) -> int:
         """Return the age in ms of the oldest batch that `peer` has not acknowledged."""
         stream = self.streams.get(peer)
-        number = next(iter(stream.pending), None) if stream is not None else None
-        batch = None if number is None else self._journal.batches.get(number)
+        if stream is None or not stream.pending:
+            return 0
+        batch = self._journal.batches.get(stream.pending[0])
         if batch is None or not batch.writes:
             return 0
         return max(0, self._context.clock.wall() - batch.writes[0].version.stamp[0])
@@ -156,12 +169,13 @@ class BatchOutbox:
 
         Peers retain the writes of other owners until they receive it.
         """
-        if not self._telling and self._context.causal and self._context.sharded:
-            self._telling = True
+        if not self._broadcast_scheduled and self._context.causal and self._context.sharded:
+            self._broadcast_scheduled = True
             self._context.later(self._context.config.resend_ms, self._broadcast_acked)
 
     def _broadcast_acked(self) -> None:
-        self._telling = False
+        """Announce the last batch that all members have acknowledged, if it has advanced."""
+        self._broadcast_scheduled = False
         number = min((stream.acked for stream in self.streams.values()), default=0)
         if number > self._announced:
             self._announced = number
@@ -177,8 +191,8 @@ class BatchOutbox:
         if stream is None:
             return
         stream.open = False
-        stream.flying = 0
-        stream.rewound = -1
+        stream.in_flight = 0
+        stream.rewound_to = None
         self._offer(stream)
 
     def disconnected(self, peer: str) -> None:
@@ -187,10 +201,18 @@ class BatchOutbox:
             stream.open = False
             self._cancel(stream)
 
-    def _offer(self, stream: PeerStream) -> None:
+    def _first_available(self) -> int:
+        """Return the first batch from which a peer can resume without missing any.
+
+        Under `causal` a peer needs every batch. Otherwise only evicted ones leave a gap.
+        """
         journal = self._journal
-        first = journal.first if self._context.causal else journal.lost + 1
-        offer = Stream(self._store.origin, first, journal.durable, stream.acked)
+        return journal.first if self._context.causal else journal.last_evicted + 1
+
+    def _offer(self, stream: PeerStream) -> None:
+        offer = Stream(
+            self._store.origin, self._first_available(), self._journal.durable, stream.acked
+        )
         self._context.send(stream.peer, offer)
         self._arm_timer(stream)
 
@@ -200,6 +222,7 @@ class BatchOutbox:
             stream.timer = None
 
     def _arm_timer(self, stream: PeerStream) -> None:
+        """Start the timer that repeats an unanswered offer or resends the oldest batch."""
         if stream.timer is None and stream.peer in self._context.linked:
             acked = stream.acked
 
@@ -207,7 +230,7 @@ class BatchOutbox:
                 stream.timer = None
                 if not stream.open:
                     self._offer(stream)
-                elif stream.flying:
+                elif stream.in_flight:
                     if stream.acked == acked:  # no progress: the oldest batch may be lost
                         self._send(stream, 0)
                     self._arm_timer(stream)
@@ -221,46 +244,54 @@ class BatchOutbox:
         """
         batch = self._journal.batches.get(stream.pending[0]) if stream.pending else None
         size = 0 if batch is None else sum(map(size_of, batch.writes))
-        return self._context.config.resend_ms * (1 + size // LIGHT_BYTES)
+        return self._context.config.resend_ms * (1 + size // TIMEOUT_STEP_BYTES)
 
     # --- sending ---------------------------------------------------------------------------------
 
     def _mark_pending(self, peer: str) -> None:
-        self._ready[peer] = True
-        self._context.bell.rung = True
+        self._peers_to_flush[peer] = True
+        self._context.wakeup_flag.is_set = True
 
     def flush(self) -> None:
         """Fill the windows of the streams that have batches to send."""
-        if self._ready:
-            for peer in list(self._ready):
+        if self._peers_to_flush:
+            for peer in list(self._peers_to_flush):
                 stream = self.streams.get(peer)
                 if stream is not None and stream.open:
                     self._fill(stream)
-            self._ready.clear()
+            self._peers_to_flush.clear()
 
     def _fill(self, stream: PeerStream) -> None:
+        """Send pending batches until the window is full, after reporting any that were evicted."""
         pending = stream.pending
         while pending and pending[0] not in self._journal.batches:  # evicted from the journal
             pending.popleft()
-            stream.flying = max(0, stream.flying - 1)
-            stream.lost = True
-        if stream.lost:
-            stream.lost = False
+            stream.in_flight = max(0, stream.in_flight - 1)
+            stream.has_gap = True
+        if stream.has_gap:
+            stream.has_gap = False
             self._on_gap(stream.peer)
             if self._context.causal:
                 self.connected(stream.peer)
                 return
         window = min(self._context.config.window, len(pending))
-        while stream.flying < window:
-            self._send(stream, stream.flying)
-            stream.flying += 1
-        if stream.flying:
+        while stream.in_flight < window:
+            self._send(stream, stream.in_flight)
+            stream.in_flight += 1
+        if stream.in_flight:
             self._arm_timer(stream)
 
     def _send(self, stream: PeerStream, position: int) -> None:
+        """Send the batch at `position` in `stream.pending`.
+
+        Under `causal` it is sent whole. Otherwise it has only the peer's keys, and names as its
+        predecessor the previous batch for that peer.
+        """
         number = stream.pending[position]
         batch = self._journal.batches[number]
-        origin, depends, writes = batch.origin, batch.depends, batch.writes
+        origin = batch.origin
+        depends = batch.depends
+        writes = batch.writes
         if self._context.causal:
             ring = self._context.fingerprint()
             self._context.send(
@@ -281,51 +312,58 @@ class BatchOutbox:
         if stream is None or message.origin != self._store.origin:
             return
         stream.has_responded = True
-        forgot = message.number < stream.acked  # it has rejoined and needs everything
-        if message.again and (forgot or not stream.open):
-            self._begin(stream, message.number)
+        has_regressed = message.number < stream.acked  # it has rejoined and needs everything
+        if message.again and (has_regressed or not stream.open):
+            self._open_stream(stream, message.number)
         elif message.number > stream.acked:
             self._acknowledge(stream, message.number)
-        if message.again and stream.open and stream.flying and stream.rewound != message.number:
+        if (
+            message.again
+            and stream.open
+            and stream.in_flight
+            and stream.rewound_to != message.number
+        ):
             # rewind once: each batch in flight triggers the same request
-            stream.rewound = message.number
-            stream.flying = 0
+            stream.rewound_to = message.number
+            stream.in_flight = 0
         self._mark_pending(peer)
 
-    def _begin(self, stream: PeerStream, number: int) -> None:
+    def _open_stream(self, stream: PeerStream, number: int) -> None:
+        """Start streaming after batch `number`, which the peer reports as its last."""
         journal = self._journal
-        first = journal.first if self._context.causal else journal.lost + 1
-        if number + 1 < first:
+        if number + 1 < self._first_available():
             self._on_gap(stream.peer)
             if self._context.causal:
                 return  # it catches up by fetching, then requests the stream again
         self._cancel(stream)
         stream.open = True
         stream.acked = number
-        stream.flying = 0
+        stream.in_flight = 0
         for later in stream.pending:
             self._clear_waiting(later, stream.peer, number)
         stream.pending.clear()
-        for later in journal.between(number):
+        for later in journal.durable_after(number):
             batch = journal.batches[later]
             if stream.peer in self._targets(batch):
                 stream.pending.append(later)
-                self._waiting.setdefault(later, set()).add(stream.peer)
+                self._unacked_peers.setdefault(later, set()).add(stream.peer)
 
     def _acknowledge(self, stream: PeerStream, number: int) -> None:
+        """Record that the peer has all batches up to `number`, which frees its window."""
         stream.acked = number
-        stream.rewound = -1
+        stream.rewound_to = None
         self._schedule_ack_broadcast()
         pending = stream.pending
         while pending and pending[0] <= number:
             done = pending.popleft()
-            stream.flying = max(0, stream.flying - 1)
+            stream.in_flight = max(0, stream.in_flight - 1)
             self._clear_waiting(done, stream.peer, number)
 
     def _clear_waiting(self, number: int, peer: str, acked: int) -> None:
-        waiting = self._waiting.get(number)
+        """If `acked` covers batch `number`, stop waiting for `peer` to acknowledge it."""
+        waiting = self._unacked_peers.get(number)
         if number <= acked and waiting is not None:
             waiting.discard(peer)
             if not waiting:
-                del self._waiting[number]
+                del self._unacked_peers[number]
                 self._on_fully_acked(number)

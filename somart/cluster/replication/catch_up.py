@@ -13,27 +13,30 @@ class CatchUpTracker:
 
     def __init__(self, members: int) -> None:
         self.behind = members > 1
-        self.to_meet: dict[str, bool] = {}
-        self._met: frozenset[str] | None = None
+        self.unsynced_peers: dict[str, bool] = {}
+        """The members that this node must still sync with, as an ordered set."""
+        self._known_peers: frozenset[str] | None = None
 
-    def look(self, members: int, reachable: int, others: list[str], consistency: str) -> None:
+    def update(self, members: int, reachable: int, others: list[str], consistency: str) -> None:
         """Update the state after a change in membership or reachability."""
-        was = self.behind
-        known, self._met = self._met, frozenset(others)
-        grown = (
-            known is not None
-            and not self._met <= known
+        was_behind = self.behind
+        previous_peers, self._known_peers = self._known_peers, frozenset(others)
+        has_new_peer = (
+            previous_peers is not None
+            and not self._known_peers <= previous_peers
             and phases.must_sync_new_member(consistency)
         )
-        self.behind = phases.still_behind(was or grown, members, reachable, consistency)
+        self.behind = phases.still_behind(
+            was_behind or has_new_peer, members, reachable, consistency
+        )
         if members <= 1:
             self.behind = False
-        if self.behind and (not was or grown or reachable < members):
-            self.to_meet = dict.fromkeys(others, True)
-        self.to_meet = {peer: True for peer in self.to_meet if peer in others}
+        if self.behind and (not was_behind or has_new_peer or reachable < members):
+            self.unsynced_peers = dict.fromkeys(others, True)
+        self.unsynced_peers = {peer: True for peer in self.unsynced_peers if peer in others}
 
-    def met(self, peer: str, members: int, reachable: int, consistency: str) -> None:
+    def on_synced(self, peer: str, members: int, reachable: int, consistency: str) -> None:
         """Record a completed sync with `peer`."""
-        self.to_meet.pop(peer, None)
-        if not self.to_meet and phases.can_finish_catch_up(members, reachable, consistency):
+        self.unsynced_peers.pop(peer, None)
+        if not self.unsynced_peers and phases.can_finish_catch_up(members, reachable, consistency):
             self.behind = False

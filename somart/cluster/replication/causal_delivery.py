@@ -24,12 +24,12 @@ from .context import ReplicationContext
 from .system_rows import SystemRowCache
 from .version_vector import VersionVector
 
-_text = msgspec.json.Encoder().encode
+_encode_json = msgspec.json.Encoder().encode
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(VectorWire).decode
 BEHIND = "behind"
 """The STATE row that holds a `_CatchUpState` while the state is ahead of the vector."""
-WAITING_MOST = 4_096
+MAX_WAITERS = 4_096
 """The maximum number of requests waiting for the vector. Further ones are rejected."""
 
 
@@ -44,7 +44,7 @@ class _CatchUpState(msgspec.Struct, frozen=True):
     lacking: dict[str, str]
 
 
-_behind = msgspec.json.Decoder(_CatchUpState).decode
+_decode_catch_up = msgspec.json.Decoder(_CatchUpState).decode
 
 
 def _bits(segments: Iterable[int]) -> int:
@@ -52,7 +52,7 @@ def _bits(segments: Iterable[int]) -> int:
 
 
 def _segments(bits: int) -> frozenset[int]:
-    return frozenset(n for n in range(bits.bit_length()) if bits >> n & 1)
+    return frozenset(segment for segment in range(bits.bit_length()) if bits >> segment & 1)
 
 
 class _VectorWaiter:
@@ -78,13 +78,13 @@ class Causality:
         self._store = store
         self._seen = seen
         self._inbox = inbox
-        self._waits: list[_VectorWaiter] = []
-        self._stated: dict[str, int] = {}
+        self._waiters: list[_VectorWaiter] = []
+        self._last_dependencies: dict[str, int] = {}
         self.target: dict[str, int] = {}
         """Per origin, the last batch that the state may reflect ahead of the vector."""
         self._lacking: Segments = {}
-        self._short: dict[str, int] = {}
-        self._stuck: dict[str, int] = {}
+        self._vector_at_last_check: dict[str, int] = {}
+        self._buffered_at_last_check: dict[str, int] = {}
 
     # --- this node's vector ----------------------------------------------------------------------
 
@@ -110,13 +110,17 @@ class Causality:
             return {}
         vector = self.vector()
         vector.pop(self._store.origin, None)
-        advanced = {o: number for o, number in vector.items() if self._stated.get(o) != number}
-        self._stated = vector
+        advanced = {
+            origin: number
+            for origin, number in vector.items()
+            if self._last_dependencies.get(origin) != number
+        }
+        self._last_dependencies = vector
         return advanced
 
     def reset_dependencies(self) -> None:
         """Make the next batch list all its dependencies, because earlier batches were lost."""
-        self._stated = {}
+        self._last_dependencies = {}
 
     def token(self) -> str:
         """Return the token that gives a client read-your-writes, or "" under `eventual`."""
@@ -134,27 +138,27 @@ class Causality:
                 "cluster: the token is not valid for this cluster", "ClusterError"
             ) from error
 
-    def has(self) -> VectorWire:
+    def received(self) -> VectorWire:
         """Return, per origin, the last batch whose writes for this node have all arrived."""
         return self._seen.vector() if self._context.causal else {}
 
     # --- waiting ---------------------------------------------------------------------------------
 
-    def wait(self, vector: Vector, done: Callable[[bool], None], most_ms: int = 0) -> None:
+    def wait(self, vector: Vector, done: Callable[[bool], None], timeout_ms: int = 0) -> None:
         """Call `done(True)`, possibly at once, when every batch in `vector` is visible.
 
-        Call `done(False)` after `most_ms` (0 for the read timeout), or if too many are waiting.
+        Call `done(False)` after `timeout_ms` (0 for the read timeout), or if too many are waiting.
         """
         if not vector or (self.caught_up() and self._seen.covers(vector)):
             done(True)
             return
-        if len(self._waits) >= WAITING_MOST:
+        if len(self._waiters) >= MAX_WAITERS:
             done(False)
             return
-        waiting = _VectorWaiter(vector, done)
-        self._waits.append(waiting)
-        delay = most_ms or self._context.config.read_timeout_ms
-        waiting.timer = self._context.later(delay, lambda: self._time_out_waiter(waiting))
+        waiter = _VectorWaiter(vector, done)
+        self._waiters.append(waiter)
+        delay = timeout_ms or self._context.config.read_timeout_ms
+        waiter.timer = self._context.later(delay, lambda: self._time_out_waiter(waiter))
 
     def wait_token(self, token: str, on_result: Callable[[SomaError | None], None]) -> None:
         """Wait for the batches in a client's token, then call `on_result` with None or a timeout.
@@ -169,22 +173,22 @@ class Causality:
 
         self.wait(vector if self._context.causal else {}, waited)
 
-    def _time_out_waiter(self, waiting: _VectorWaiter) -> None:
-        self._waits.remove(waiting)
-        waiting.done(False)
+    def _time_out_waiter(self, waiter: _VectorWaiter) -> None:
+        self._waiters.remove(waiter)
+        waiter.done(False)
 
     def on_vector_advanced(self) -> None:
         """Wake the waiters that the vector now covers."""
         if not self._context.causal:
             return
-        if self._waits and self.caught_up():
-            ready = [wait for wait in self._waits if self._seen.covers(wait.vector)]
+        if self._waiters and self.caught_up():
+            ready = [waiter for waiter in self._waiters if self._seen.covers(waiter.vector)]
             if ready:
-                self._waits = [wait for wait in self._waits if wait not in ready]
-            for wait in ready:
-                if wait.timer is not None:
-                    wait.timer.cancel()
-                wait.done(True)
+                self._waiters = [waiter for waiter in self._waiters if waiter not in ready]
+            for waiter in ready:
+                if waiter.timer is not None:
+                    waiter.timer.cancel()
+                waiter.done(True)
 
     # --- catching up -----------------------------------------------------------------------------
 
@@ -195,14 +199,16 @@ class Causality:
 
     def _persist(self) -> None:
         listed = {table: format(_bits(segments), "x") for table, segments in self._lacking.items()}
-        self._store.record({(STATE, BEHIND): _text(_CatchUpState(self.target, listed)).decode()})
+        self._store.record(
+            {(STATE, BEHIND): _encode_json(_CatchUpState(self.target, listed)).decode()}
+        )
 
     def resume(self) -> Segments | None:
         """Load an interrupted catch-up. Return its missing segments, or None if there is none."""
         row = self._store.row(STATE, BEHIND)
         if row is None:
             return None
-        behind = _behind(row)
+        behind = _decode_catch_up(row)
         self.target = behind.target
         return {table: _segments(int(bits, 16)) for table, bits in behind.lacking.items()}
 
@@ -215,7 +221,7 @@ class Causality:
         """Return whether this node has received every batch in `seen`."""
         return self._seen.covers(seen)
 
-    def shows(self, seen: VectorWire) -> None:
+    def raise_target(self, seen: VectorWire) -> None:
         """Raise the catch-up target before merging entries from a sender that had `seen`.
 
         The state may then reflect any of those batches, even if the sender's remaining data never
@@ -226,30 +232,30 @@ class Causality:
             self.target = target
             self._persist()
 
-    def claim(self, seen: Vector) -> int:
+    def advance(self, seen: Vector) -> int:
         """Advance the vector to `seen`, whose effects have been fetched.
 
         Return the commit's ticket, or 0 if nothing changed.
         """
-        rows = self._seen.raised(seen)
+        rows = self._seen.rows_to_cover(seen)
         ticket = self._store.record(rows) if rows else 0
         self._lacking = {}
-        self._inbox.raised()
+        self._inbox.reload_positions()
         self._inbox.deliver_all()
         self.on_vector_advanced()
         return ticket
 
-    def short(self) -> bool:
+    def is_lagging(self) -> bool:
         """Return whether the vector lags the state and has not advanced since the last call.
 
         If so, the streams will not deliver the missing batches.
         """
-        missing = {} if self.caught_up() else self._seen.vector()
-        still = bool(missing) and missing == self._short
-        self._short = missing
-        return still
+        vector = {} if self.caught_up() else self._seen.vector()
+        is_unchanged = bool(vector) and vector == self._vector_at_last_check
+        self._vector_at_last_check = vector
+        return is_unchanged
 
-    def stuck(self, theirs: VectorWire) -> bool:
+    def is_stuck(self, theirs: VectorWire) -> bool:
         """Return whether a peer has seen batches that this node will never be sent.
 
         Their origin is gone or has evicted them. Buffered batches that have made no progress since
@@ -258,8 +264,10 @@ class Causality:
         if not self._context.causal:
             return False
         waiting = {origin: batch.number for origin, batch in self._inbox.waiting().items()}
-        still = bool(waiting) and waiting == self._stuck
-        self._stuck = waiting
-        unsent = self._inbox.unsent
-        lost = any(min(number, unsent(o)) > self._seen.get(o) for o, number in theirs.items())
-        return lost or still
+        is_unchanged = bool(waiting) and waiting == self._buffered_at_last_check
+        self._buffered_at_last_check = waiting
+        lost = any(
+            min(number, self._inbox.unavailable_through(origin)) > self._seen.get(origin)
+            for origin, number in theirs.items()
+        )
+        return lost or is_unchanged

@@ -27,7 +27,7 @@ from .version_vector import VersionVector
 
 RELEASED = "released"
 """The STATE row that stores `RetainedWrites.released`."""
-MOST_MS = 30_000
+MAX_RETENTION_MS = 30_000
 """Writes retained longer than this are handed off to their owners, since their origin may be gone.
 """
 _encode = msgspec.json.Encoder().encode
@@ -54,11 +54,12 @@ class RetainedWrites:
         self._store = store
         self._seen = seen
         self._handoff = handoff
-        self._on = context.causal and context.sharded
+        self._is_enabled = context.causal and context.sharded
         self._batches: dict[str, deque[_RetainedBatch]] = {}
-        self._row_ids: Counter[tuple[str, str]] = Counter()
+        self._batch_counts: Counter[tuple[str, str]] = Counter()
         """Per table and key, the number of retained batches that wrote it."""
-        self._done: dict[tuple[str, str], bool] = {}
+        self._releasable: dict[tuple[str, str], bool] = {}
+        """The (table, key) pairs that no retained batch needs, which `step` drops."""
         self._has_changes = False
         row = store.row(STATE, RELEASED)
         self.released: VectorWire = {} if row is None else _decode(row)
@@ -67,10 +68,12 @@ class RetainedWrites:
     def keep(self, batch: Batch) -> None:
         """Retain or hand off the writes of an applied batch that belong to other members."""
         context = self._context
-        if not self._on:
+        if not self._is_enabled:
             self._handoff.wrote(batch.writes)
             return
-        foreign = [w for w in batch.writes if not context.owns(w.table, segment_of(w.key))]
+        foreign = [
+            write for write in batch.writes if not context.owns(write.table, segment_of(write.key))
+        ]
         if not foreign:
             return
         if batch.ring != context.fingerprint():  # its origin waits for a different member set
@@ -78,9 +81,9 @@ class RetainedWrites:
             return
         retained = _RetainedBatch(batch.number, context.clock.monotonic(), foreign)
         self._batches.setdefault(batch.origin, deque()).append(retained)
-        self._row_ids.update((write.table, write.key) for write in foreign)
+        self._batch_counts.update((write.table, write.key) for write in foreign)
 
-    def everywhere(self, message: Everywhere) -> None:
+    def on_acked_by_all(self, message: Everywhere) -> None:
         """Release the batches that their origin reports all members to have."""
         retained = self._batches.get(message.origin)
         if message.ring != self._context.fingerprint():
@@ -88,18 +91,18 @@ class RetainedWrites:
         while retained and retained[0].number <= message.number:
             self._mark_released(message.origin, retained[0].number)
             for row_id in self._pop_batch(retained):
-                self._done[row_id] = True
+                self._releasable[row_id] = True
 
     def _pop_batch(self, retained: deque[_RetainedBatch]) -> list[tuple[str, str]]:
         """Remove the first batch and return the keys that no other retained batch wrote."""
-        found = []
+        unreferenced = []
         for write in retained.popleft().writes:
             row_id = write.table, write.key
-            self._row_ids[row_id] -= 1
-            if self._row_ids[row_id] <= 0:
-                del self._row_ids[row_id]
-                found.append(row_id)
-        return found
+            self._batch_counts[row_id] -= 1
+            if self._batch_counts[row_id] <= 0:
+                del self._batch_counts[row_id]
+                unreferenced.append(row_id)
+        return unreferenced
 
     def before_drop_own(self, number: int) -> None:
         """Record that writes of local batches up to `number` are about to be dropped."""
@@ -107,7 +110,7 @@ class RetainedWrites:
         self._persist()
 
     def _mark_released(self, origin: str, number: int) -> None:
-        if self._on and number > self.released.get(origin, 0):
+        if self._is_enabled and number > self.released.get(origin, 0):
             self.released[origin] = number
             self._has_changes = True
 
@@ -131,40 +134,39 @@ class RetainedWrites:
 
     def step(self) -> None:
         """Hand off expired writes and drop a bounded number of released keys. Call repeatedly."""
-        before = self._context.clock.monotonic() - MOST_MS
+        before = self._context.clock.monotonic() - MAX_RETENTION_MS
         for retained in self._batches.values():
             while retained and retained[0].at < before:
                 self._handoff.wrote(retained[0].writes)
                 self._pop_batch(retained)
         self._persist()
         keys: dict[str, list[str]] = {}
-        while self._done and sum(map(len, keys.values())) < DROPPED_AT_ONCE:
-            table, key = next(iter(self._done))
-            del self._done[table, key]
+        while self._releasable and sum(map(len, keys.values())) < DROPPED_AT_ONCE:
+            table, key = next(iter(self._releasable))
+            del self._releasable[table, key]
             segment = segment_of(key)
-            still_retained = (table, key) in self._row_ids or (
-                table,
-                segment,
-            ) in self._handoff.foreign
+            awaits_handoff = (table, segment) in self._handoff.foreign
+            still_retained = (table, key) in self._batch_counts or awaits_handoff
             if not still_retained and not self._context.owns(table, segment):
                 keys.setdefault(table, []).append(key)
-        for table, found in keys.items():
-            self._handoff.drop(table, found)
+        for table, table_keys in keys.items():
+            self._handoff.drop(table, table_keys)
 
     def segments(self) -> Iterator[tuple[str, int]]:
         """Yield the (table, segment) of each retained key."""
-        for table, key in (*self._row_ids, *self._done):
+        for table, key in (*self._batch_counts, *self._releasable):
             yield table, segment_of(key)
 
     def ring_changed(self) -> None:
         """Stop retaining after a ring change, since handoff now covers all unowned entries."""
         self._batches.clear()
-        self._row_ids.clear()
-        self._done.clear()
+        self._batch_counts.clear()
+        self._releasable.clear()
 
     def earliest_timestamp(self) -> HlcTimestamp | None:
         """Return the earliest timestamp of the retained writes, or None if there are none."""
-        firsts = [retained[0].writes for retained in self._batches.values() if retained]
+        oldest_batches = [retained[0].writes for retained in self._batches.values() if retained]
         return min(
-            (HlcTimestamp(*w.version.stamp) for found in firsts for w in found), default=None
+            (HlcTimestamp(*write.version.stamp) for writes in oldest_batches for write in writes),
+            default=None,
         )

@@ -26,7 +26,7 @@ from ..eventual.replica_state import Replica
 from ..timer_queue import ScheduledAction, TimerQueue, WakeupFlag
 from .system_rows import SystemRowCache
 
-_TELLING = (GetReply, ValuesReply, SyncDiffers, SyncDone, SyncEntries, SyncSummary)
+_REVEALS_ENTRIES = (GetReply, ValuesReply, SyncDiffers, SyncDone, SyncEntries, SyncSummary)
 
 
 class ReplicationContext:
@@ -44,7 +44,7 @@ class ReplicationContext:
         rng: random.Random,
         replica: Replica,
         store: SystemRowCache,
-        bell: WakeupFlag,
+        wakeup_flag: WakeupFlag,
         wake: Callable[[], None],
     ) -> None:
         self.me = me
@@ -53,7 +53,7 @@ class ReplicationContext:
         self.rng = rng
         self.replica = replica
         self.causal = any(
-            location.consistency == "causal" for location in replica.placements.values()
+            placement.consistency == "causal" for placement in replica.placements.values()
         )
         self.consistency = "causal" if self.causal else "eventual"
         self.ring = HashRing.of((me,), config.virtual_nodes)
@@ -61,12 +61,13 @@ class ReplicationContext:
         self.present: frozenset[str] = frozenset((me,))
         """The members that are alive or suspect."""
         self.linked: dict[str, bool] = {}
-        self.floor: HlcTimestamp = BEGINNING
+        """The connected peers, as an ordered set."""
+        self.tombstone_floor: HlcTimestamp = BEGINNING
         """Tombstones older than this are known to all members and are being purged."""
         self.outputs: list[Output] = []
-        self.bell = bell
+        self.wakeup_flag = wakeup_flag
         """Set by a component that has outputs not yet added to `outputs`."""
-        self.agenda = TimerQueue()
+        self.timers = TimerQueue()
         self.wake = wake
         """Notifies the host of outputs produced outside one of its calls."""
         self._store = store
@@ -85,25 +86,28 @@ class ReplicationContext:
         """
         if to not in self.linked:
             return
-        if not isinstance(message, _TELLING):
+        if not isinstance(message, _REVEALS_ENTRIES):
             self.outputs.append(Send(to, message))
             return
-        waiting = False
+        # A callback that runs before `when_stored` returns reports on commits that ended earlier,
+        # and the message already reflects their outcome.
+        is_deferred = False
 
         def stored(ok: bool) -> None:
-            if ok or not waiting:  # otherwise it describes rolled-back entries; the peer retries
+            # Otherwise the message describes entries that were rolled back. The peer retries.
+            if ok or not is_deferred:
                 self.outputs.append(Send(to, message))
                 self.wake()
             elif lost is not None:
                 lost()
 
         self._store.when_stored(stored)
-        waiting = True
+        is_deferred = True
 
-    def note(self, text: str) -> None:
+    def log(self, text: str) -> None:
         self.outputs.append(LogLine(text))
 
-    def number(self) -> int:
+    def next_request_id(self) -> int:
         """Return a new request id for matching the response."""
         self._requests += 1
         return self._requests
@@ -112,7 +116,7 @@ class ReplicationContext:
 
     def later(self, delay_ms: int, action: Callable[[], None]) -> ScheduledAction:
         """Schedule `action` for the first tick after the delay."""
-        return self.agenda.add(self.clock.monotonic() + delay_ms, action)
+        return self.timers.add(self.clock.monotonic() + delay_ms, action)
 
     def repeat(self, interval_ms: int, action: Callable[[], None]) -> None:
         """Schedule `action` periodically, with 25% jitter."""
@@ -149,14 +153,14 @@ class ReplicationContext:
     def segments_of(self, member: str, copies: int) -> frozenset[int]:
         """Return the segments that `member` currently owns at replication factor `copies`."""
         key = (self.ring.ids, self.ready_ring.ids, member, copies)
-        found = self._segments.get(key)
-        if found is None:
+        segments = self._segments.get(key)
+        if segments is None:
             if len(self._segments) > 1_024:
                 self._segments.clear()
-            found = self.ring.segments_of(member, copies)
-            found |= self.ready_ring.segments_of(member, copies)
-            self._segments[key] = found
-        return found
+            segments = self.ring.segments_of(member, copies)
+            segments |= self.ready_ring.segments_of(member, copies)
+            self._segments[key] = segments
+        return segments
 
     def shared_segments(self, peer: str, table: str) -> frozenset[int] | None:
         """Return the segments that both this node and `peer` own, or None for all of them."""
@@ -171,16 +175,16 @@ class ReplicationContext:
 
     def targets(self, writes: list[Write]) -> list[str]:
         """Return the other members that own any of the written keys."""
-        found: dict[str, bool] = {}
+        owners: dict[str, bool] = {}
         for write in writes:
             copies = self.replica.copies(write.table)
             if copies is None:
                 return self.others()
             segment = segment_of(write.key)
-            found.update(dict.fromkeys(self.ring.owners(segment, copies), True))
-            found.update(dict.fromkeys(self.ready_ring.owners(segment, copies), True))
-        found.pop(self.me, None)
-        return list(found)
+            owners.update(dict.fromkeys(self.ring.owners(segment, copies), True))
+            owners.update(dict.fromkeys(self.ready_ring.owners(segment, copies), True))
+        owners.pop(self.me, None)
+        return list(owners)
 
     def ready_owners(self, table: str, segment: int) -> tuple[str, ...]:
         """Return the owners of a segment in the ring without joining members."""
@@ -190,10 +194,14 @@ class ReplicationContext:
 
     def unseen_writes(self, writes: list[Write]) -> list[Write]:
         """Return `writes` without the tombstones that have already been purged here."""
-        floor = self.floor
+        floor = self.tombstone_floor
         if floor is BEGINNING:
             return writes
-        return [w for w in writes if w.kind is not None or not self._is_collected(w, floor)]
+        return [
+            write
+            for write in writes
+            if write.kind is not None or not self._is_collected(write, floor)
+        ]
 
     def _is_collected(self, write: Write, floor: HlcTimestamp) -> bool:
         return write.version.stamp < floor and self.replica.version(write.table, write.key) is None
@@ -214,5 +222,7 @@ class ReplicationContext:
 
     def writes_for_peer(self, peer: str, writes: list[Write]) -> list[Write]:
         """Return the writes whose keys `peer` owns."""
-        found = [w for w in writes if self.owned_by(peer, w.table, segment_of(w.key))]
-        return writes if len(found) == len(writes) else found
+        owned = [
+            write for write in writes if self.owned_by(peer, write.table, segment_of(write.key))
+        ]
+        return writes if len(owned) == len(writes) else owned

@@ -43,7 +43,8 @@ class DepartureDrain:
 
     def __init__(self, core: ClusterCore) -> None:
         self._core = core
-        self._before = dict(core.last_sync)
+        self._initial_syncs = dict(core.last_sync)
+        """Per member, the time of its last sync before the drain. Another time means a new sync."""
         self._ring = core.context.ring.ids
 
     def waiting_for(self) -> list[str]:
@@ -53,14 +54,15 @@ class DepartureDrain:
         """
         core = self._core
         if core.context.ring.ids != self._ring:  # segment ownership has changed
-            self._ring, self._before = core.context.ring.ids, dict(core.last_sync)
+            self._ring = core.context.ring.ids
+            self._initial_syncs = dict(core.last_sync)
         streams = core.outbox.streams
         waiting = []
         for id in core.context.others():
-            shown = core.last_sync.get(id) != self._before.get(id)
-            if not shown:
-                core.compare(id)
-            if not shown or (id in streams and streams[id].pending):
+            has_synced = core.last_sync.get(id) != self._initial_syncs.get(id)
+            if not has_synced:
+                core.start_sync(id)
+            if not has_synced or (id in streams and streams[id].pending):
                 waiting.append(id)
         core.context.wake()
         return waiting

@@ -36,13 +36,17 @@ class HistorySync:
 
         Requests without a response by the next step are retried later.
         """
-        context, self._requested = self._context, {}
-        linked = (
-            [peer for peer in context.others() if peer in context.linked] if self._lacking else []
-        )
-        for entity in list(islice(self._lacking, limits.HISTORY_GAPS if linked else 0)):
-            peer = self._lacking[entity] = self._lacking.pop(entity)
-            request = context.number()
+        context = self._context
+        self._requested = {}
+        if not self._lacking:
+            return
+        linked = [peer for peer in context.others() if peer in context.linked]
+        if not linked:
+            return
+        for entity in list(islice(self._lacking, limits.HISTORY_GAPS)):
+            peer = self._lacking.pop(entity)
+            self._lacking[entity] = peer  # move it to the end, so that all get their turn
+            request = context.next_request_id()
             self._requested[request] = entity
             context.send(peer if peer in linked else linked[0], Get(request, *entity, {}))
 
@@ -53,5 +57,5 @@ class HistorySync:
             return False
         self._lacking.pop(entity, None)
         if reply.write is not None:
-            self._context.replica.hear(reply.write)
+            self._context.replica.merge_history(reply.write)
         return True

@@ -62,8 +62,8 @@ def membership_rows(
             case MemberJoined(member) | MemberReturned(member):
                 rows[MEMBERS, member.id] = _encode(member).decode()
             case MemberReady(id):
-                if (found := state(id)) is not None:
-                    rows[MEMBERS, id] = _encode(found).decode()
+                if (ready_member := state(id)) is not None:
+                    rows[MEMBERS, id] = _encode(ready_member).decode()
             case MemberRemoved(id):
                 rows[MEMBERS, id] = None
             case _:

@@ -31,7 +31,8 @@ class OrphanSegments:
         self._begin = begin
         self._take = take
         self._collected = collected
-        self._open: dict[str, dict[int, set[str]]] = {}
+        self._unresolved: dict[str, dict[int, set[str]]] = {}
+        """Per table and segment, the owners that are known to lack the segment."""
 
     def begin(self) -> None:
         """Start recovery once this node has fetched its own segments.
@@ -40,28 +41,30 @@ class OrphanSegments:
         are queued for comparison with their owners.
         """
         context, quarantine = self._context, self._quarantine
-        self._open = {}
+        self._unresolved = {}
         for table in context.replica.tables:
             sharded = context.replica.copies(table) is not None
             for segment in sorted(quarantine.segments(table)):
                 if sharded and not context.owns(table, segment):
-                    self._open.setdefault(table, {})[segment] = set()
+                    self._unresolved.setdefault(table, {})[segment] = set()
                 else:
                     quarantine.discard(table, segment)
-        note = quarantine.take_report()
-        if note:
-            context.note(note)
+        report = quarantine.take_report()
+        if report:
+            context.log(report)
 
     def step(self) -> None:
         """Compare the remaining segments with their connected owners. Call repeatedly."""
-        for table, segments in list(self._open.items()):
+        for table, segments in list(self._unresolved.items()):
             requested: dict[str, list[int]] = {}
-            for segment, without in list(segments.items()):
+            for segment, owners_lacking in list(segments.items()):
                 owners = self._owners(table, segment)
-                if owners <= without:
+                if owners <= owners_lacking:
                     self._adopt_last_copies(table, segment, self._collected(table, segment))
                     continue
-                peers = sorted(peer for peer in owners - without if peer in self._context.linked)
+                peers = sorted(
+                    peer for peer in owners - owners_lacking if peer in self._context.linked
+                )
                 if peers:
                     requested.setdefault(peers[0], []).append(segment)
             for peer, wanted in requested.items():
@@ -73,25 +76,26 @@ class OrphanSegments:
         return owners - {context.me}
 
     def _send_request(self, peer: str, table: str, segments: list[int]) -> None:
-        comparison = self._begin(peer)
-        if comparison is None:
+        """Compare `segments` with their owner `peer`, and drop those that it holds completely."""
+        session = self._begin(peer)
+        if session is None:
             return
 
-        def through(name: str, page: Confirmed, lacking: list[int]) -> None:
+        def on_segments(name: str, page: Confirmed, lacking: list[int]) -> None:
             absent = frozenset(lacking)
-            open_ones = self._open.get(name, {})
+            unresolved = self._unresolved.get(name, {})
             for segment in page:
-                if segment in absent and segment in open_ones:
-                    open_ones[segment].add(peer)
+                if segment in absent and segment in unresolved:
+                    unresolved[segment].add(peer)
                 else:
-                    open_ones.pop(segment, None)
+                    unresolved.pop(segment, None)
                     self._quarantine.discard(name, segment)
 
-        comparison.compare_segments(table, segments, through, None)
+        session.compare_segments(table, segments, on_segments, None)
 
     def _adopt_last_copies(self, table: str, segment: int, collected: int) -> None:
         """Reinstate the entries of a segment that no owner has."""
-        del self._open[table][segment]
+        del self._unresolved[table][segment]
         writes = list(self._quarantine.take_surviving(table, segment, collected))
         if writes:
             self._take(writes, self._quarantine.seen)

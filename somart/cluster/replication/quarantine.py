@@ -37,14 +37,15 @@ class Quarantine:
 
     def fill(self, should_keep: Callable[[Write], bool]) -> int:
         """Quarantine the replica entries that fail `should_keep`. Return how many remain."""
-        replica, retained = self._replica, 0
+        replica = self._replica
+        retained = 0
         for table in replica.tables:
             for segment in replica.segments(table):
                 writes = replica.writes_of(table, replica.keys_of(table, segment))
-                gone = [write for write in writes if not should_keep(write)]
-                retained += len(writes) - len(gone)
-                self.put(gone)
-                replica.forget(table, [write.key for write in gone])
+                untrusted = [write for write in writes if not should_keep(write)]
+                retained += len(writes) - len(untrusted)
+                self.put(untrusted)
+                replica.forget(table, [write.key for write in untrusted])
         return retained
 
     def put(self, writes: Iterable[Write]) -> None:
@@ -68,9 +69,11 @@ class Quarantine:
     def discard(self, table: str, segment: int) -> None:
         """Drop a segment's remaining entries, which are stale or may have been deleted."""
         versions = self._versions.get(table)
-        for key in versions.keys_of(segment) if versions is not None else ():
+        if versions is None:
+            return
+        for key in versions.keys_of(segment):
             self.dropped += 1
-            self._pop(self._versions[table], table, key)
+            self._pop(versions, table, key)
 
     def take_report(self) -> str:
         """Return a log line on the entries reinstated and dropped since the last call, or ""."""
@@ -92,10 +95,10 @@ class Quarantine:
         for segment in versions.segments():
             if segment in mine:
                 self._prune(versions, table, segment)
-        found = dict(mine)
+        combined = dict(mine)
         for segment, digest in versions.digests.items():
-            found[segment] = found.get(segment, 0) ^ digest
-        return found
+            combined[segment] = combined.get(segment, 0) ^ digest
+        return combined
 
     def _prune(self, versions: VersionsInMemory, table: str, segment: int) -> None:
         for key in versions.keys_of(segment):
@@ -104,12 +107,14 @@ class Quarantine:
 
     # --- reinstating ------------------------------------------------------------------------------
 
-    def equal(self, table: str, holds: Callable[[int], bool]) -> Iterator[Write]:
-        """Remove and yield the entries of the segments that `holds` says match a peer's."""
+    def take_segments(self, table: str, matches: Callable[[int], bool]) -> Iterator[Write]:
+        """Remove and yield the entries of the segments for which `matches` is true."""
         versions = self._versions.get(table)
-        for segment in versions.segments() if versions is not None else ():
-            if holds(segment):
-                for key in versions.keys_of(segment) if versions is not None else ():
+        if versions is None:
+            return
+        for segment in versions.segments():
+            if matches(segment):
+                for key in versions.keys_of(segment):
                     yield self._take(table, key)
 
     def take_matching(self, table: str, theirs: Mapping[str, VersionWire]) -> Iterator[Write]:
@@ -126,7 +131,9 @@ class Quarantine:
         the owner has purged.
         """
         versions = self._versions.get(table)
-        for key in versions.keys_of(segment) if versions is not None else ():
+        if versions is None:
+            return
+        for key in versions.keys_of(segment):
             if not collected or self._writes[table, key].version.stamp[0] > collected:
                 yield self._take(table, key)
 

@@ -15,7 +15,7 @@ class ScanPlan(NamedTuple):
 
     local: list[int]
     requested: dict[str, list[int]]
-    orphans: list[int]
+    unavailable: list[int]
     """The segments that no connected node has."""
     checked: dict[str, list[int]]
     """Per owner, the segments for which it sends only digests."""

@@ -13,10 +13,10 @@ from collections.abc import Callable, Iterable
 from ...core.errors import SomaError
 from ...core.protocols.ring_hash import segment_of
 from ...core.protocols.wire.messages import Get, GetReply, Values, ValuesReply, Write, size_of
-from ..eventual.remote_reads import GotRows
+from ..eventual.remote_reads import SearchCallback
 from ..eventual.replica_state import to_wire
 from ..eventual.shard_search import ShardQuery
-from .anti_entropy import KEYS_MOST
+from .anti_entropy import MAX_KEYS_PER_MESSAGE
 from .causal_delivery import Causality
 from .context import ReplicationContext
 from .read_repair import KeyRead
@@ -34,16 +34,16 @@ class ReadCoordinator:
         self,
         context: ReplicationContext,
         causality: Causality,
-        fetching: SegmentFetcher,
+        fetcher: SegmentFetcher,
         handoff: SegmentHandoff,
     ) -> None:
         self.context = context
         self.causality = causality
-        self._fetching = fetching
+        self._fetcher = fetcher
         self.handoff = handoff
         self.open: dict[int, KeyRead | SegmentScan | TableSearch] = {}
-        self._view: tuple[object, ...] = ()
-        self._viewed: frozenset[int] = frozenset()
+        self._planned_view: tuple[object, ...] = ()
+        self._planned_served: frozenset[int] = frozenset()
         self._plan = ScanPlan([], {}, [], {})
 
     # --- outgoing reads ---------------------------------------------------------------------------
@@ -52,22 +52,22 @@ class ReadCoordinator:
         """Return whether this node can currently serve a segment."""
         if not self.causality.caught_up():
             return False
-        return self._fetching.serves(table, segment)
+        return self._fetcher.serves(table, segment)
 
-    def settled(self, table: str, key: str) -> bool:
+    def can_read_locally(self, table: str, key: str) -> bool:
         """Return whether this node can serve a key without querying other nodes."""
         if not self.serves(table, segment_of(key)):
             return False
         replica = self.context.replica
         return replica.copies(table) is None or replica.version(table, key) is not None
 
-    def whole(self, table: str) -> bool:
+    def has_whole_table(self, table: str) -> bool:
         """Return whether this node can serve all of `table` without querying other nodes."""
         context = self.context
         copies = context.replica.copies(table)
         others = any(member in context.linked for member in context.others())
         if copies is None or (len(context.ring.ids) <= copies and not others):
-            return self.causality.caught_up() and self._fetching.has_whole_table(table)
+            return self.causality.caught_up() and self._fetcher.has_whole_table(table)
         return False  # other owners may have newer entries
 
     def get(
@@ -81,9 +81,9 @@ class ReadCoordinator:
     ) -> None:
         """Read all entries of `table`, or only its keys if `values` is false."""
 
-        def listed(found: list[Write] | int | SomaError) -> None:
-            assert not isinstance(found, int)
-            on_result(found)
+        def listed(result: list[Write] | int | SomaError) -> None:
+            assert not isinstance(result, int)
+            on_result(result)
 
         TableScan(self, table, VALUES if values else KEYS, listed).begin()
 
@@ -93,7 +93,7 @@ class ReadCoordinator:
         query: ShardQuery,
         after: str | None,
         limit: int | None,
-        on_result: GotRows,
+        on_result: SearchCallback,
     ) -> None:
         """Read the first `limit` rows of a sharded table that may match `query`, in its order.
 
@@ -106,9 +106,9 @@ class ReadCoordinator:
     def count(self, table: str, on_result: Callable[[int | SomaError], None]) -> None:
         """Count the entries of `table`."""
 
-        def counted(found: list[Write] | int | SomaError) -> None:
-            assert not isinstance(found, list)
-            on_result(found)
+        def counted(result: list[Write] | int | SomaError) -> None:
+            assert not isinstance(result, list)
+            on_result(result)
 
         TableScan(self, table, LEN, counted).begin()
 
@@ -133,30 +133,32 @@ class ReadCoordinator:
         context = self.context
         served = self.served_segments(table)
         view = (copies, context.ring.ids, context.ready_ring.ids, tuple(sorted(context.linked)))
-        if self._view == view and self._viewed is served:
+        if self._planned_view == view and self._planned_served is served:
             return self._plan
         local: list[int] = []
         requested: dict[str, list[int]] = {}
-        orphans: list[int] = []
+        unavailable: list[int] = []
         checked: dict[str, list[int]] = {}
-        known: dict[tuple[tuple[str, ...], tuple[str, ...]], list[str]] = {}
+        linked_owners: dict[tuple[tuple[str, ...], tuple[str, ...]], list[str]] = {}
         placements = zip(context.ready_ring.table(copies), context.ring.table(copies), strict=True)
-        for segment, location in enumerate(placements):
-            if location not in known:
-                owners = dict.fromkeys((*location[0], *location[1]))
-                known[location] = [o for o in owners if o in context.linked and o != context.me]
-            others = known[location]
+        for segment, owner_lists in enumerate(placements):
+            if owner_lists not in linked_owners:
+                owners = dict.fromkeys((*owner_lists[0], *owner_lists[1]))
+                linked_owners[owner_lists] = [
+                    owner for owner in owners if owner in context.linked and owner != context.me
+                ]
+            others = linked_owners[owner_lists]
             if segment in served:
                 local.append(segment)
             elif others:
                 requested.setdefault(others[0], []).append(segment)
                 others = others[1:]
             else:
-                orphans.append(segment)
+                unavailable.append(segment)
             for owner in others:
                 checked.setdefault(owner, []).append(segment)
-        self._view, self._viewed = view, served
-        self._plan = ScanPlan(local, requested, orphans, checked)
+        self._planned_view, self._planned_served = view, served
+        self._plan = ScanPlan(local, requested, unavailable, checked)
         return self._plan
 
     # --- incoming reads ---------------------------------------------------------------------------
@@ -184,21 +186,21 @@ class ReadCoordinator:
 
         def reply(ok: bool) -> None:
             if message.table not in self.context.replica.placements:
-                respond = ValuesReply(message.request, [], "", message.segments, "no such slot")
+                response = ValuesReply(message.request, [], "", message.segments, "no such slot")
             elif not ok:
-                respond = ValuesReply(message.request, [], "", message.segments, "not up to date")
+                response = ValuesReply(message.request, [], "", message.segments, "not up to date")
             elif message.search is not None:
-                respond = respond_to_search(self, message, message.search)
+                response = respond_to_search(self, message, message.search)
             else:
-                respond = self._page(message)
-            self.context.send(peer, respond)
+                response = self._page(message)
+            self.context.send(peer, response)
             self.context.wake()
 
         self.causality.wait(message.after, reply)
 
     def served_segments(self, table: str) -> frozenset[int]:
         """Return the segments of a sharded table that this node can currently serve."""
-        return self._fetching.served_segments(table) if self.causality.caught_up() else frozenset()
+        return self._fetcher.served_segments(table) if self.causality.caught_up() else frozenset()
 
     def _page(self, message: Values) -> ValuesReply:
         """Build a page of entries from the cursor on, ending at a segment boundary."""
@@ -206,10 +208,13 @@ class ReadCoordinator:
         lacking: list[int] = []
         segments: list[int] = replica.segments(table)
         if message.segments:
-            served, requested = self.served_segments(table), frozenset(message.segments)
+            served = self.served_segments(table)
+            requested = frozenset(message.segments)
             lacking = sorted(requested - served)
-            segments = [s for s in segments if s in requested and s in served]
-        elif not self.serves(table, 0):
+            segments = [
+                segment for segment in segments if segment in requested and segment in served
+            ]
+        elif not self.serves(table, 0):  # a fully replicated table is served as a whole
             return ValuesReply(message.request, [], "", [0], "not held")
         begin = int(message.cursor) if message.cursor else 0
         writes: list[Write] = []
@@ -219,12 +224,12 @@ class ReadCoordinator:
         for segment in segments:
             if segment < begin:
                 continue
-            if size > self.context.config.page_bytes or len(writes) >= KEYS_MOST:
+            if size > self.context.config.page_bytes or len(writes) >= MAX_KEYS_PER_MESSAGE:
                 cursor = str(segment)
                 break
-            found = self.local(table, segment, message.what, message.deleted)
-            writes.extend(found)
-            size += sum(map(size_of, found))
+            segment_writes = self.local(table, segment, message.what, message.deleted)
+            writes.extend(segment_writes)
+            size += sum(map(size_of, segment_writes))
             if message.segments and not message.deleted:
                 counting = message.what == LEN
                 summaries.append((segment, *self.summary(table, segment, counting)))
@@ -251,6 +256,6 @@ class ReadCoordinator:
         for key in keys:
             version = replica.version(table, key)
             if version is not None:
-                kind = None if deleted and not replica.shows(table, key) else ""
+                kind = None if deleted and not replica.has_entry(table, key) else ""
                 listed.append(Write(table, key, to_wire(version), kind, ""))
         return listed

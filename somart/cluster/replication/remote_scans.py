@@ -1,8 +1,11 @@
 """Distributed table scans, for `keys`, `values` and `len`.
 
 Each segment is read from one owner, with failover to another. The other connected owners send only
-digests. On a mismatch, both owners send all their entries including tombstones, and the later
-versions win, as for a single key. Consistent replicas thus cost one digest per non-empty segment.
+digests. On a mismatch, all of them send their entries including tombstones, and the later versions
+win, as for a single key. Consistent replicas thus cost one digest per non-empty segment.
+
+This node's copies of other owners' keys take part too, since they may be newer. They may also have
+been deleted since, so the owners of those segments send their tombstones from the start.
 """
 
 from __future__ import annotations
@@ -12,10 +15,13 @@ from collections.abc import Callable, Iterable
 from ...core.errors import SomaError
 from ...core.protocols.wire.messages import GetReply, Values, ValuesReply, VectorWire, Write
 from ..timer_queue import ScheduledAction
-from .read_repair import WHOLE, keep_newest, unavailable
+from .read_repair import WHOLE_TABLE, keep_newest, unavailable
 from .read_source import ReadSource, ScanPlan
 
-KEYS, VALUES, LEN, DIGESTS = "keys", "values", "len", "digests"
+KEYS = "keys"
+VALUES = "values"
+LEN = "len"
+DIGESTS = "digests"
 
 SegmentSummaries = dict[int, tuple[int, int]]
 """Per segment, the key count and digest, excluding deleted keys."""
@@ -24,13 +30,15 @@ SegmentSummaries = dict[int, tuple[int, int]]
 class SegmentScan:
     """A request to one owner for some segments of a table.
 
-    `needed` means that the scan cannot complete without these segments.
+    Without `what`, it reads the segments for the scan, which cannot complete without them
+    (`needed`). With `what`, it only checks or repairs them, and may fail. `deleted` includes
+    tombstones.
     """
 
     def __init__(
-        self, many: TableScan, peer: str, segments: list[int], what: str = "", deleted: bool = False
+        self, scan: TableScan, peer: str, segments: list[int], what: str = "", deleted: bool = False
     ) -> None:
-        self._many = many
+        self._scan = scan
         self.peer = peer
         self.segments = segments
         self.needed = not what
@@ -38,29 +46,31 @@ class SegmentScan:
         self.writes: list[Write] = []
         self.summaries: SegmentSummaries = {}
         self.lacking: list[int] = []
-        self._what = what or many.what
-        self._deleted = deleted
+        self._what = what or scan.what
+        self.deleted = deleted
         self._timer: ScheduledAction | None = None
 
     def request_page(self, cursor: str = "") -> None:
-        many = self._many
-        context = many.context
+        """Request the page that starts at `cursor`. An optional request gets a shorter timeout."""
+        scan = self._scan
+        context = scan.context
         self._close()
-        self.request = many.reads.context.number()
-        many.reads.open[self.request] = self
-        listed = [s for s in self.segments if s != WHOLE]
-        after = many.reads.causality.vector()
-        message = Values(self.request, many.table, listed, self._what, after, cursor, self._deleted)
+        self.request = scan.reads.context.next_request_id()
+        scan.reads.open[self.request] = self
+        listed = [segment for segment in self.segments if segment != WHOLE_TABLE]
+        after = scan.reads.causality.vector()
+        message = Values(self.request, scan.table, listed, self._what, after, cursor, self.deleted)
         context.send(self.peer, message)
         delay = max(1, context.config.read_timeout_ms // (2 if self.needed else 4))
         self._timer = context.later(delay, lambda: self.lost(self.peer))
 
     def _close(self) -> None:
-        self._many.reads.open.pop(self.request, None)
+        self._scan.reads.open.pop(self.request, None)
         if self._timer is not None:
             self._timer.cancel()
 
     def on_response(self, peer: str, message: GetReply | ValuesReply) -> None:
+        """Collect a page, and request the next one or report the outcome to the scan."""
         if not isinstance(message, ValuesReply) or peer != self.peer:
             return
         if message.refused:
@@ -72,22 +82,22 @@ class SegmentScan:
             {segment: (count, digest) for segment, count, digest in message.digests}
         )
         for origin, number in message.seen.items():
-            self._many.seen[origin] = max(number, self._many.seen.get(origin, 0))
+            self._scan.seen[origin] = max(number, self._scan.seen.get(origin, 0))
         if message.lacking and self.needed:
             self._close()  # a page's counts are useless if a segment is missing
-            self._many.on_partial_reply(self)
+            self._scan.on_partial_reply(self)
         elif message.cursor:
             self.request_page(message.cursor)
         else:
             self._close()
-            self._many.through(self)
+            self._scan.on_complete_reply(self)
 
     def lost(self, peer: str) -> None:
         if peer == self.peer:
             self._close()
-            self._many.failed(self)
+            self._scan.failed(self)
 
-    def give_up(self) -> None:
+    def cancel(self) -> None:
         self._close()
 
 
@@ -107,27 +117,38 @@ class TableScan:
         self.seen: VectorWire = {}
         self._on_result = on_result
         self._copies = self.context.replica.copies(table)
-        own = any(held == table for held, _ in reads.handoff.foreign)
+        self._unserved = frozenset(self._unserved_segments())
+        """The segments whose local entries are merged with those of their owners."""
         self._counting = what == LEN
         # Entries awaiting handoff may be unknown to their owners, so counts are not enough.
-        self.what = KEYS if self._counting and (own or self._copies is None) else what
-        self._found: dict[str, Write] = {}
+        self.what = KEYS if self._counting and (self._unserved or self._copies is None) else what
+        self._entries: dict[str, Write] = {}
         self._summaries: SegmentSummaries = {}
         self._source: dict[int, str] = {}
         """Per segment, the owner that sent its entries. Other segments were read locally."""
         self._checks: dict[str, tuple[list[int], SegmentSummaries]] = {}
+        """Per checking owner, the segments that it holds and their summaries."""
         self._compared = False
+        """Whether the digests have been compared, which happens once."""
         self._parts: dict[int, SegmentScan] = {}
         self._tried: dict[int, list[str]] = {}
+        """Per segment, the owners that have failed to supply it."""
         self._failed: dict[str, bool] = {}
         self._requested_from: dict[str, bool] = {}
         self._timer: ScheduledAction | None = None
-        self._over = False
+        self._ended = False
+
+    def _unserved_segments(self) -> list[int]:
+        """Return the segments with entries that await handoff or were written while joining."""
+        if self._copies is None:
+            return [] if self.reads.serves(self.table, 0) else [WHOLE_TABLE]
+        return [segment for table, segment in self.reads.handoff.foreign if table == self.table]
 
     def begin(self) -> None:
+        """Start the scan. The result is delivered once, immediately or later."""
         self._timer = self.context.later(self.context.config.read_timeout_ms, self._timeout)
         if self._copies is None:
-            self._send_request([WHOLE])
+            self._send_request([WHOLE_TABLE])
         else:
             self._execute_plan(self.reads.plan(self.table, self._copies))
         self.context.wake()
@@ -136,37 +157,51 @@ class TableScan:
         """Read `segments` locally or from owners that have not failed yet."""
         requested: dict[str, list[int]] = {}
         local: list[int] = []
-        orphans: list[int] = []
+        unavailable_segments: list[int] = []
         for segment in segments:
-            if self.reads.serves(self.table, 0 if segment == WHOLE else segment):
+            if self.reads.serves(self.table, 0 if segment == WHOLE_TABLE else segment):
                 local.append(segment)
                 continue
             peer = self._choose_owner(segment)
             if peer is None:
-                orphans.append(segment)
+                unavailable_segments.append(segment)
             else:
                 requested.setdefault(peer, []).append(segment)
-        self._execute_plan(ScanPlan(local, requested, orphans, {}))
+        self._execute_plan(ScanPlan(local, requested, unavailable_segments, {}))
 
     def _execute_plan(self, plan: ScanPlan) -> None:
-        if plan.orphans:
-            self._fail(plan.orphans)
+        """Read the local segments and request the others. Fail if any has no source."""
+        if plan.unavailable:
+            self._fail(plan.unavailable)
             return
         self._read_local(plan.local)
         for peer, group in plan.requested.items():
             self._requested_from[peer] = True
-            self._begin(SegmentScan(self, peer, group))
+            self._request_from(peer, group, needed=True)
         for peer, group in plan.checked.items():
-            self._begin(SegmentScan(self, peer, group, DIGESTS))
-        self._check()
+            self._request_from(peer, group, needed=False)
+        self._finish_if_done()
+
+    def _request_from(self, peer: str, segments: list[int], *, needed: bool) -> None:
+        """Request the entries of `segments` if they are `needed`, and otherwise their digests.
+
+        For an unserved segment, either is replaced by the entries including tombstones.
+        """
+        if unserved := sorted(self._unserved.intersection(segments)):
+            self._begin(SegmentScan(self, peer, unserved, "" if needed else self.what, True))
+            segments = [segment for segment in segments if segment not in self._unserved]
+        if segments:
+            self._begin(SegmentScan(self, peer, segments, "" if needed else DIGESTS))
 
     def _begin(self, part: SegmentScan) -> None:
         self._parts[id(part)] = part
         part.request_page()
 
     def _choose_owner(self, segment: int) -> str | None:
-        context, tried = self.context, self._tried.get(segment, ())
-        position = 0 if segment == WHOLE else segment
+        """Return a connected owner that has not failed for `segment`, ready ones first, or None."""
+        context = self.context
+        tried = self._tried.get(segment, ())
+        position = 0 if segment == WHOLE_TABLE else segment
         for owners in (context.ready_owners, context.owners):
             for owner in owners(self.table, position):
                 if owner in context.linked and owner not in tried and owner != context.me:
@@ -178,8 +213,9 @@ class TableScan:
             self._tried.setdefault(segment, []).append(peer)
 
     def _read_local(self, segments: list[int]) -> None:
+        """Add this node's summaries of `segments` and, unless it only counts, their entries."""
         replica = self.context.replica
-        if segments == [WHOLE]:
+        if segments == [WHOLE_TABLE]:
             segments = replica.segments(self.table)
         held = replica.digests(self.table)
         wanted = frozenset(segments)
@@ -190,31 +226,33 @@ class TableScan:
                     self._add(self.reads.local(self.table, segment, self.what))
 
     def _add(self, writes: list[Write]) -> None:
-        keep_newest(self._found, writes, with_values=self.what == VALUES)
+        keep_newest(self._entries, writes, with_values=self.what == VALUES)
 
     # --- segment requests -------------------------------------------------------------------------
 
-    def through(self, part: SegmentScan) -> None:
+    def on_complete_reply(self, part: SegmentScan) -> None:
         """Handle an owner's complete response."""
         del self._parts[id(part)]
         if part.needed:
             self._summaries.update(part.summaries)
             self._source.update(dict.fromkeys(part.segments, part.peer))
-        elif not self._compared:
+        elif not part.deleted:
             absent = frozenset(part.lacking)
             checked = [segment for segment in part.segments if segment not in absent]
             self._checks[part.peer] = checked, part.summaries
         self._add(part.writes)
-        self._check()
+        self._finish_if_done()
 
     def on_partial_reply(self, part: SegmentScan) -> None:
         """Retry the segments that an owner lacks elsewhere, and request the rest from it again."""
         del self._parts[id(part)]
         absent = frozenset(part.lacking)
-        rest = [s for s in part.segments if s not in absent]
+        rest = [segment for segment in part.segments if segment not in absent]
         if rest and len(rest) < len(part.segments):
-            self._begin(SegmentScan(self, part.peer, rest))
-        missing = [s for s in part.segments if s in absent or s == WHOLE]
+            self._request_from(part.peer, rest, needed=True)
+        missing = [
+            segment for segment in part.segments if segment in absent or segment == WHOLE_TABLE
+        ]
         self._exclude_peer(part.peer, missing)
         self._send_request(missing)
 
@@ -226,35 +264,39 @@ class TableScan:
             self._exclude_peer(part.peer, part.segments)
             self._send_request(part.segments)
         else:
-            self._check()
+            self._finish_if_done()
 
     # --- digest mismatches ------------------------------------------------------------------------
 
     def _divergent_segments(self) -> dict[str, list[int]]:
         """Return, per owner, the mismatched segments that it must send in full."""
-        found: dict[str, list[int]] = {}
-        both: dict[int, bool] = {}
-        nothing = 0, 0
+        requests: dict[str, list[int]] = {}
+        mismatched: dict[int, bool] = {}
+        empty = 0, 0
         for peer, (segments, summaries) in self._checks.items():
             for segment in segments:
-                mine, theirs = self._summaries.get(segment, nothing), summaries.get(
-                    segment, nothing
-                )
-                if mine[1] != theirs[1] and self._source.get(segment) != peer:
-                    found.setdefault(peer, []).append(segment)
-                    both[segment] = True
-        for segment in both:
+                _, own_digest = self._summaries.get(segment, empty)
+                _, peer_digest = summaries.get(segment, empty)
+                if own_digest != peer_digest and self._source.get(segment) != peer:
+                    mismatched[segment] = True
+        # Digests omit tombstones, so an owner whose digest matches may have the only one.
+        for peer, (segments, _) in self._checks.items():
+            for segment in segments:
+                if segment in mismatched and self._source.get(segment) != peer:
+                    requests.setdefault(peer, []).append(segment)
+        for segment in mismatched:
             self._summaries.pop(segment, None)  # its keys are counted individually
             source = self._source.get(segment)
             if source is not None:
-                found.setdefault(source, []).append(segment)
+                requests.setdefault(source, []).append(segment)
             else:
                 what = KEYS if self.what == LEN else self.what
                 self._add(self.reads.local(self.table, segment, what, deleted=True))
-        return found
+        return requests
 
-    def _check(self) -> None:
-        if self._parts or self._over:
+    def _finish_if_done(self) -> None:
+        """Once no request is open, reread the mismatched segments, and then deliver the result."""
+        if self._parts or self._ended:
             return
         if not self._compared:
             self._compared = True
@@ -264,66 +306,68 @@ class TableScan:
             if self._parts:
                 return
         self._close()
-        self._overlay()
+        self._add_local_entries()
         self.reads.causality.wait(self.seen, self._on_caught_up)
 
     def _on_caught_up(self, ok: bool) -> None:
+        """Deliver the result. `ok`: this node has seen all that the owners had (`causal`)."""
         if not ok:
             self._on_result(unavailable(sorted(self._requested_from), self.table, []))
         elif self._counting:
-            apart = len(self._visible_writes())
-            counted = sum(count for count, _ in self._summaries.values())
-            self._on_result(counted + apart if self.what == LEN else apart)
+            count = len(self._visible_writes())
+            if self.what == LEN:  # only mismatched segments were listed, and the rest were counted
+                count += sum(keys for keys, _ in self._summaries.values())
+            self._on_result(count)
         else:
             self._on_result(self._visible_writes())
 
     def _visible_writes(self) -> list[Write]:
-        return [write for write in self._found.values() if write.kind is not None]
+        return [write for write in self._entries.values() if write.kind is not None]
 
-    def _overlay(self) -> None:
-        """Add the local entries that await handoff or were written while joining.
-
-        They may be newer than what the owners sent.
-        """
-        replica, table = self.context.replica, self.table
-        if self.what == LEN:
-            return
-        segments = [segment for held, segment in self.reads.handoff.foreign if held == table]
-        if self._copies is None and not self.reads.serves(table, 0):
-            segments = replica.segments(table)
+    def _add_local_entries(self) -> None:
+        """Add the local entries of the unserved segments, which may be newer than the owners'."""
+        segments = sorted(self._unserved)
+        if segments == [WHOLE_TABLE]:
+            segments = self.context.replica.segments(self.table)
         for segment in segments:
-            self._add(self.reads.local(table, segment, self.what, deleted=True))
+            self._add(self.reads.local(self.table, segment, self.what, deleted=True))
 
     # --- completion -------------------------------------------------------------------------------
 
     def _timeout(self) -> None:
+        """Fail if a needed segment is still missing, and otherwise finish without the checks."""
         needed = [part for part in self._parts.values() if part.needed]
         self._failed.update({part.peer: True for part in needed})
         if needed:
-            self._fail([s for part in needed for s in part.segments])
+            self._fail([segment for part in needed for segment in part.segments])
             return
         for part in list(self._parts.values()):
-            part.give_up()
+            part.cancel()
         self._parts.clear()
         self._compared = True
-        self._check()
+        self._finish_if_done()
 
     def _fail(self, segments: Iterable[int]) -> None:
+        """Fail the scan, naming the owners of `segments` that have failed or are disconnected."""
         listed = list(segments)
         nodes = dict(self._failed)
         for segment in listed:
-            position = 0 if segment == WHOLE else segment
+            position = 0 if segment == WHOLE_TABLE else segment
             owners = self.context.owners(self.table, position)
-            silent = [n for n in owners if n not in self.context.linked and n != self.context.me]
+            silent = [
+                owner
+                for owner in owners
+                if owner not in self.context.linked and owner != self.context.me
+            ]
             nodes.update(dict.fromkeys(silent, True))
-        if not self._over:
+        if not self._ended:
             self._close()
             self._on_result(unavailable(nodes, self.table, listed))
 
     def _close(self) -> None:
-        self._over = True
+        self._ended = True
         if self._timer is not None:
             self._timer.cancel()
         for part in list(self._parts.values()):
-            part.give_up()
+            part.cancel()
         self._parts.clear()

@@ -8,6 +8,9 @@ later version wins, as for a single key. Consistent replicas need no such second
 A search is an optional field of `Values`. Version 0.1.0 ignores it and responds without `found`,
 and 0.2 ignores its index and responds without `flags`. The caller then scans the table
 (`remote_scans.py`). See design/replicas.md.
+
+For example, if node a sends keys 1, 4 and 9, and node b sends 2, 3 and 5, and both have more, the
+horizon is 5. Key 9 waits for the next round, because b may have rows between 5 and 9.
 """
 
 from __future__ import annotations
@@ -31,11 +34,11 @@ from ...core.protocols.wire.messages import (
     Write,
 )
 from ...core.storage.index_ranges import IndexUnusable
-from ..eventual.remote_reads import GotRows
+from ..eventual.remote_reads import SearchCallback
 from ..eventual.replica_state import entry_of_write
 from ..eventual.shard_search import Position, ShardQuery
 from ..timer_queue import ScheduledAction
-from .anti_entropy import KEYS_MOST
+from .anti_entropy import MAX_KEYS_PER_MESSAGE
 from .read_repair import keep_newest, unavailable
 from .remote_scans import DIGESTS
 
@@ -58,29 +61,33 @@ def respond_to_search(reads: ReadSource, message: Values, search: Search) -> Val
     served = reads.served_segments(table)
     bitmap = _bitmap(served).to_bytes(SEGMENTS // 8)
     writes: list[Write] = []
-    found = Found(bitmap, flags=b"")
+    result = Found(bitmap, flags=b"")
     if search.keys:
         writes = replica.states_of(table, search.keys, search.values)
     else:
-        most, room = min(search.most, KEYS_MOST), reads.context.config.page_bytes
+        limit = min(search.most, MAX_KEYS_PER_MESSAGE)
+        max_bytes = reads.context.config.page_bytes
         try:
             if search.conditions or search.order:
                 raise IndexUnusable
             entries = search.entries and replica.index_range(table, *search.entries)
             query = ShardQuery(entries, search.descending, search.values, search.before)
-            writes, through, flags = replica.search(table, query, search.after, most, room, served)
-            found = Found(bitmap, through, flags=flags.to_bytes(flags.bit_length() // 8 + 1))
+            writes, through, flags = replica.search(
+                table, query, search.after, limit, max_bytes, served
+            )
+            result = Found(bitmap, through, flags=flags.to_bytes(flags.bit_length() // 8 + 1))
         except IndexUnusable:
-            found = Found(bitmap, indexed=False)
-    return ValuesReply(message.request, writes, "", [], "", reads.causality.vector(), [], found)
+            result = Found(bitmap, indexed=False)
+    return ValuesReply(message.request, writes, "", [], "", reads.causality.vector(), [], result)
 
 
-class _Page(NamedTuple):
+class _SearchPage(NamedTuple):
     """One node's response. `served` is the bitmap of the segments for which it counts."""
 
     writes: dict[str, Write]
     served: int
     through: Position | None
+    """The last position that the node has examined, or None if it has no more rows."""
     flags: int
 
 
@@ -93,7 +100,7 @@ class TableSearch:
         table: str,
         query: ShardQuery,
         limit: int | None,
-        on_result: GotRows,
+        on_result: SearchCallback,
     ) -> None:
         self._reads = reads
         self._context = reads.context
@@ -101,22 +108,26 @@ class TableSearch:
         self._query = query
         self._limit = limit
         self._on_result = on_result
-        self._most = min(limits.ROWS_PER_PAGE if limit is None else max(limit, 1), KEYS_MOST)
-        self._found: dict[str, tuple[Position, Write]] = {}
+        self._page_size = min(
+            limits.ROWS_PER_PAGE if limit is None else max(limit, 1), MAX_KEYS_PER_MESSAGE
+        )
+        self._rows: dict[str, tuple[Position, Write]] = {}
         self._flags = 0
         self._seen: VectorWire = {}
-        self._silent: dict[str, bool] = {}
+        self._failed_peers: dict[str, bool] = {}
         """The peers that have failed to respond, and are not asked again."""
         self._request = 0
         self._waiting: dict[str, bool] = {}
-        self._pages: dict[str, _Page] = {}
+        self._pages: dict[str, _SearchPage] = {}
         """The responses to the current request."""
         self._then: Callable[[], None] = self._merge_pages
+        """The step that follows the current request."""
         self._timers: list[ScheduledAction] = []
+        """The timer of `_skip_slow_peers` until it fires, and that of the timeout."""
         self._after: Position | None = None
         self._horizon: Position | None = None
         self._candidates: dict[str, Write] = {}
-        self._confirmed: dict[str, _Page] = {}
+        self._confirmed: dict[str, _SearchPage] = {}
         """The pages of the peers that need not be asked about any candidate."""
 
     def begin(self, after: Position | None) -> None:
@@ -130,28 +141,38 @@ class TableSearch:
 
     def _request_page(self, after: Position | None) -> None:
         context = self._context
-        self._after, self._confirmed = after, {}
-        peers = [p for p in context.others() if p in context.linked and p not in self._silent]
+        self._after = after
+        self._confirmed = {}
+        peers = [
+            peer
+            for peer in context.others()
+            if peer in context.linked and peer not in self._failed_peers
+        ]
         self._send(dict.fromkeys(peers, self._search()), self._merge_pages)
 
     def _merge_pages(self) -> None:
         """Collect the candidates up to the horizon, and check them with their other owners."""
         query, pages = self._query, self._pages
         writes, through, flags = self._context.replica.search(
-            self._table, query, self._after, self._most, self._context.config.page_bytes
+            self._table, query, self._after, self._page_size, self._context.config.page_bytes
         )  # all local rows count, since those that await handoff may be newer than the owners'
-        every = [_Page({write.key: write for write in writes}, 0, through, flags), *pages.values()]
-        ends = query.sorted((page.through, None) for page in every if page.through is not None)
+        all_pages = [
+            _SearchPage({write.key: write for write in writes}, 0, through, flags),
+            *pages.values(),
+        ]
+        ends = query.sorted((page.through, None) for page in all_pages if page.through is not None)
         self._horizon = ends[0][0] if ends else None
         self._candidates = {}
-        for page in every:
+        for page in all_pages:
             self._flags |= page.flags
             self._add(page.writes.values())
         keys = [key for key, write in self._candidates.items() if self._position(write)]
         self._candidates = {key: self._candidates[key] for key in keys}
         checks: dict[str, Search] = {}
         for peer, page in pages.items():
-            unsent = [k for k in keys if k not in page.writes and page.served >> segment_of(k) & 1]
+            unsent = [
+                key for key in keys if key not in page.writes and page.served >> segment_of(key) & 1
+            ]
             if unsent:
                 checks[peer] = self._search(unsent)
             else:
@@ -166,11 +187,11 @@ class TableSearch:
         self._add(self._context.replica.states_of(self._table, keys, self._query.values))
         for key in keys:
             if (position := self._position(self._candidates[key])) is not None:
-                self._found[key] = position, self._candidates[key]
-        if self._horizon is None or (self._limit is not None and len(self._found) >= self._limit):
+                self._rows[key] = position, self._candidates[key]
+        if self._horizon is None or (self._limit is not None and len(self._rows) >= self._limit):
             self._reads.causality.wait(self._seen, self._on_caught_up)
         else:
-            self._most = min(self._most * _GROWTH, KEYS_MOST)
+            self._page_size = min(self._page_size * _GROWTH, MAX_KEYS_PER_MESSAGE)
             self._context.later(0, lambda: self._request_page(self._horizon))
             self._context.wake()
 
@@ -192,7 +213,7 @@ class TableSearch:
     def _on_caught_up(self, ok: bool) -> None:
         """Respond once this node has seen everything that the owners had (`causal`)."""
         if ok:
-            rows = self._query.sorted(self._found.values())[: self._limit]
+            rows = self._query.sorted(self._rows.values())[: self._limit]
             self._on_result(([write for _, write in rows], self._flags))
         else:
             self._on_result(unavailable({**self._confirmed, **self._pages}, self._table, []))
@@ -200,19 +221,32 @@ class TableSearch:
     # --- requests ---------------------------------------------------------------------------------
 
     def _search(self, keys: Iterable[str] = ()) -> Search:
+        """Return the request for the next page or, with `keys`, for the versions of those keys."""
         wanted = self._query.entries
         entries = wanted and (wanted.index.text, wanted.low, wanted.high)
-        return Search([], "", *self._query[1:], self._after, self._most, list(keys), entries)
+        query = self._query
+        return Search(
+            [],
+            "",
+            query.descending,
+            query.values,
+            query.before,
+            self._after,
+            self._page_size,
+            list(keys),
+            entries,
+        )
 
     def _send(self, searches: Mapping[str, Search], then: Callable[[], None]) -> None:
         """Send each peer its request, and call `then` when `_pages` has the responses."""
         context = self._context
-        self._pages, self._then = {}, then
+        self._pages = {}
+        self._then = then
         self._waiting = dict.fromkeys(searches, True)
         if not searches:
             self._complete()
             return
-        self._request = context.number()
+        self._request = context.next_request_id()
         self._reads.open[self._request] = self
         after = self._reads.causality.vector()
         for peer, search in searches.items():
@@ -226,20 +260,24 @@ class TableSearch:
         context.wake()
 
     def on_response(self, peer: str, message: GetReply | ValuesReply) -> None:
+        """Record a peer's page, limited to the segments that it both owns and serves."""
         if not isinstance(message, ValuesReply) or peer not in self._waiting:
             return
-        found, context = message.found, self._context
+        result, context = message.found, self._context
         if message.refused:
             self.lost(peer)
-        elif found is None or not found.indexed or (self._query.entries and found.flags is None):
+        elif result is None or not result.indexed or (self._query.entries and result.flags is None):
+            # The peer has no such index, or runs an older version: the caller must scan instead.
             self._close()
             self._on_result(None)
         else:
             owned = context.segments_of(peer, context.replica.copies(self._table) or 0)
-            served = int.from_bytes(found.served) & _bitmap(owned)
-            writes = {w.key: w for w in message.writes if served >> segment_of(w.key) & 1}
-            self._pages[peer] = _Page(
-                writes, served, found.through, int.from_bytes(found.flags or b"")
+            served = int.from_bytes(result.served) & _bitmap(owned)
+            writes = {
+                write.key: write for write in message.writes if served >> segment_of(write.key) & 1
+            }
+            self._pages[peer] = _SearchPage(
+                writes, served, result.through, int.from_bytes(result.flags or b"")
             )
             self._seen = join_vectors(self._seen, message.seen)
             del self._waiting[peer]
@@ -247,11 +285,13 @@ class TableSearch:
 
     def lost(self, peer: str) -> None:
         if self._waiting.pop(peer, False):
-            self._silent[peer] = True
+            self._failed_peers[peer] = True
             self._continue()
 
     def _continue(self) -> None:
-        if not self._waiting or (len(self._timers) == 1 and not self._uncovered()):
+        """Complete the request once all peers have responded, or all but unneeded slow ones."""
+        skips_slow_peers = len(self._timers) == 1
+        if not self._waiting or (skips_slow_peers and not self._uncovered()):
             self._complete()
 
     def _skip_slow_peers(self) -> None:
@@ -267,7 +307,8 @@ class TableSearch:
         return _ALL_SEGMENTS & ~covered
 
     def _complete(self) -> None:
-        self._silent.update(self._waiting)
+        """End the current request, and run its next step unless some segment has no response."""
+        self._failed_peers.update(self._waiting)
         self._close()
         if uncovered := self._uncovered():
             self._fail([segment for segment in range(SEGMENTS) if uncovered >> segment & 1])
@@ -286,7 +327,8 @@ class TableSearch:
         self._reads.open.pop(self._request, None)
         for timer in self._timers:
             timer.cancel()
-        self._timers, self._waiting = [], {}
+        self._timers = []
+        self._waiting = {}
 
 
 def _is_sendable(query: ShardQuery, after: Position | None) -> bool:

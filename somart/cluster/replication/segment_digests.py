@@ -34,7 +34,9 @@ class SegmentDigests:
         shared = self._context.shared_segments(peer, table)
         if shared is None:
             return {segment: digest for segment, digest in digests.items() if digest}
-        return {s: digest for s, digest in digests.items() if digest and s in shared}
+        return {
+            segment: digest for segment, digest in digests.items() if digest and segment in shared
+        }
 
     def root(self, peer: str, table: str) -> int:
         """Return the combined digest of the segments that both nodes own."""
@@ -42,16 +44,20 @@ class SegmentDigests:
 
     def groups(self, peer: str, table: str) -> dict[int, int]:
         """Return the nonzero digests of the segment groups."""
-        found: dict[int, int] = {}
+        digests: dict[int, int] = {}
         for segment, digest in self.segments(peer, table).items():
-            found[segment // GROUP] = found.get(segment // GROUP, 0) ^ digest
-        return {group: digest for group, digest in sorted(found.items()) if digest}
+            digests[segment // GROUP] = digests.get(segment // GROUP, 0) ^ digest
+        return {group: digest for group, digest in sorted(digests.items()) if digest}
 
     def within(self, peer: str, table: str, groups: Iterable[int]) -> dict[int, int]:
         """Return the nonzero digests of the segments in `groups`."""
         wanted = frozenset(groups)
-        found = self.segments(peer, table)
-        return {s: digest for s, digest in sorted(found.items()) if s // GROUP in wanted}
+        digests = self.segments(peer, table)
+        return {
+            segment: digest
+            for segment, digest in sorted(digests.items())
+            if segment // GROUP in wanted
+        }
 
 
 def _combine_digests(digests: Iterable[int]) -> int:
@@ -63,4 +69,6 @@ def _combine_digests(digests: Iterable[int]) -> int:
 
 def differing(mine: dict[int, int], theirs: dict[int, int]) -> list[int]:
     """Return the sorted segment or group numbers whose digests differ."""
-    return sorted(n for n in {**mine, **theirs} if mine.get(n, 0) != theirs.get(n, 0))
+    return sorted(
+        number for number in {**mine, **theirs} if mine.get(number, 0) != theirs.get(number, 0)
+    )

@@ -14,7 +14,7 @@ from ...core.protocols.key_versions import Version
 from ...core.protocols.ring_hash import segment_of
 from ...core.protocols.wire.messages import Batch, Write
 from ..eventual.replica_state import from_wire
-from .anti_entropy import Begin, Confirmed
+from .anti_entropy import Confirmed, SessionFactory
 from .context import ReplicationContext
 from .system_rows import SystemRowCache
 
@@ -23,7 +23,8 @@ ByOwner = dict[str, int]
 
 DROPPED_AT_ONCE = 2_000
 """The approximate number of keys dropped per step. A step blocks requests and other commits."""
-BREATH_MS = 20
+STEP_PAUSE_MS = 20
+"""The delay between steps while there is more to drop, so that requests can run."""
 
 
 class DropListener(Protocol):
@@ -43,7 +44,7 @@ class SegmentHandoff:
         self,
         context: ReplicationContext,
         store: SystemRowCache,
-        begin: Begin,
+        begin: SessionFactory,
         listener: DropListener,
     ) -> None:
         self._context = context
@@ -51,9 +52,12 @@ class SegmentHandoff:
         self._begin = begin
         self._listener = listener
         self.foreign: dict[tuple[str, int], ByOwner] = {}
-        self._due = False
+        """Per (table, segment) that this node holds but does not own, the owners' confirmations."""
+        self._step_scheduled = False
         self._acknowledged = 0
+        """The last local batch with keys in `_released`."""
         self._released: dict[str, dict[str, Version]] = {}
+        """Per table, the keys that all owners have acknowledged, with the acknowledged version."""
 
     # --- tracking ---------------------------------------------------------------------------------
 
@@ -86,10 +90,10 @@ class SegmentHandoff:
             confirmed.pop(peer, None)
 
     def _schedule_step(self, delay: int | None = None) -> None:
-        if not self._due:
-            self._due = True
-            usual = 2 * self._context.config.resend_ms
-            self._context.later(usual if delay is None else delay, self._step)
+        if not self._step_scheduled:
+            self._step_scheduled = True
+            default_delay = 2 * self._context.config.resend_ms
+            self._context.later(default_delay if delay is None else delay, self._step)
 
     # --- acknowledged keys ------------------------------------------------------------------------
 
@@ -113,20 +117,22 @@ class SegmentHandoff:
         """
         if self._released:
             self._listener.before_drop_own(self._acknowledged)
-        room = DROPPED_AT_ONCE
+        remaining = DROPPED_AT_ONCE
         for table, keys in list(self._released.items()):
-            taken = {key: keys.pop(key) for key in list(islice(keys, room))}
-            room -= len(taken)
+            taken = {key: keys.pop(key) for key in list(islice(keys, remaining))}
+            remaining -= len(taken)
             if not keys:
                 del self._released[table]
-            gone = [key for key, held in taken.items() if self._is_done(table, key, held)]
-            self.drop(table, gone)
-            for segment in {segment_of(key): True for key in gone}:
+            droppable = [
+                key for key, version in taken.items() if self._may_drop_key(table, key, version)
+            ]
+            self.drop(table, droppable)
+            for segment in {segment_of(key): True for key in droppable}:
                 if not self._context.replica.size(table, segment):
                     self.foreign.pop((table, segment), None)
-        return DROPPED_AT_ONCE - room
+        return DROPPED_AT_ONCE - remaining
 
-    def _is_done(self, table: str, key: str, acknowledged: Version) -> bool:
+    def _may_drop_key(self, table: str, key: str, acknowledged: Version) -> bool:
         context = self._context
         if context.owns(table, segment_of(key)):
             return False
@@ -145,7 +151,8 @@ class SegmentHandoff:
     # --- segments --------------------------------------------------------------------------------
 
     def _step(self) -> None:
-        self._due = False
+        """Drop what all owners have confirmed, up to a limit, and push the other segments."""
+        self._step_scheduled = False
         dropped = self._drop_acknowledged()
         wanted: dict[tuple[str, str], list[int]] = {}
         for (table, segment), confirmed in list(self.foreign.items()):
@@ -153,20 +160,22 @@ class SegmentHandoff:
                 break
             missing = self._unconfirmed_owners(table, segment, confirmed)
             if missing is None:
-                dropped += self._drop(table, segment)
-            for peer in missing or ():
+                dropped += self._drop_segment(table, segment)
+                continue
+            for peer in missing:
                 wanted.setdefault((peer, table), []).append(segment)
         for (peer, table), segments in wanted.items():
-            self._show(peer, table, segments)
+            self._push(peer, table, segments)
         if dropped >= DROPPED_AT_ONCE:
-            self._schedule_step(BREATH_MS)
+            self._schedule_step(STEP_PAUSE_MS)
         elif self.foreign:
             self._schedule_step()
 
     def _unconfirmed_owners(self, table: str, segment: int, confirmed: ByOwner) -> list[str] | None:
-        """Return the live owners that have not confirmed, or None if the segment can go.
+        """Return the live owners to push a segment to, or None if the segment can be dropped.
 
-        It is kept while an owner is down, since dropping it would leave too few replicas.
+        An empty list means that it must be kept although nothing can be pushed now. That is so
+        while an owner is down, since dropping it would leave too few replicas.
         """
         context = self._context
         digest = context.replica.digests(table).get(segment, 0)
@@ -178,7 +187,8 @@ class SegmentHandoff:
             return []  # reads may still be routed here
         return None
 
-    def _drop(self, table: str, segment: int) -> int:
+    def _drop_segment(self, table: str, segment: int) -> int:
+        """Drop all keys of a segment, and return their number."""
         keys = self._context.replica.keys_of(table, segment)
         if keys:
             self._listener.before_drop_any()
@@ -186,17 +196,18 @@ class SegmentHandoff:
         del self.foreign[table, segment]
         return len(keys)
 
-    def _show(self, peer: str, table: str, segments: list[int]) -> None:
+    def _push(self, peer: str, table: str, segments: list[int]) -> None:
+        """Push `segments` to their owner `peer`, and record the digests that it confirms."""
         if peer not in self._context.linked:
             return
-        comparison = self._begin(peer, True, False)
-        if comparison is None:
+        session = self._begin(peer, push=True, pull=False)
+        if session is None:
             return
 
-        def through(name: str, page: Confirmed, lacking: list[int]) -> None:
+        def on_segments(name: str, page: Confirmed, lacking: list[int]) -> None:
             for segment, digest in page.items():
-                held = self.foreign.get((name, segment))
-                if held is not None:
-                    held[peer] = digest
+                confirmations = self.foreign.get((name, segment))
+                if confirmations is not None:
+                    confirmations[peer] = digest
 
-        comparison.compare_segments(table, segments, through, None)
+        session.compare_segments(table, segments, on_segments, None)

@@ -29,21 +29,21 @@ class StartupGate:
         restore_guard: StaleRestoreGuard,
         ids: IdAllocator,
         store: SystemRowCache,
-        known: bool,
-        is_called_on: Callable[[], bool],
+        has_run_before: bool,
+        has_pending_handshake: Callable[[], bool],
     ) -> None:
-        """`known` means that a node has run on this data directory before."""
+        """`has_run_before` means that a node has run on this data directory before."""
         self._store = store
-        anew = not known or store.row(STATE, FOUNDING) is not None
-        self.founds = anew and membership.me.ring == READY
+        is_new = not has_run_before or store.row(STATE, FOUNDING) is not None
+        self.founds = is_new and membership.me.ring == READY
         """Whether this run of the node founds a cluster."""
         self._context = context
         self._membership = membership
         self._restore_guard = restore_guard
         self._ids = ids
-        self._alone = False
-        self._early: list[tuple[str, IdRequest]] = []
-        self.is_called_on = is_called_on
+        self._awaits_members = False
+        self._deferred_requests: list[tuple[str, IdRequest]] = []
+        self.has_pending_handshake = has_pending_handshake
         """Returns whether an incoming handshake is in progress."""
 
     def await_members(self) -> None:
@@ -54,25 +54,25 @@ class StartupGate:
         if not self.founds:
             return
         self._store.record({(STATE, FOUNDING): "1"})
-        self._alone = True
+        self._awaits_members = True
         self._context.later(0, self._start_countdown)  # unreachable before its first tick
 
     def _start_countdown(self) -> None:
         config = self._context.config
-        latest = self._context.clock.monotonic() + config.handshake_ms
-        self._context.later(config.dial_most_ms * 3 // 2, lambda: self._bootstrap_cluster(latest))
+        deadline = self._context.clock.monotonic() + config.handshake_ms
+        self._context.later(config.dial_most_ms * 3 // 2, lambda: self._bootstrap_cluster(deadline))
 
-    def _bootstrap_cluster(self, latest: int) -> None:
-        """Found the cluster, but first wait for pending handshakes until `latest` (monotonic).
+    def _bootstrap_cluster(self, deadline: int) -> None:
+        """Found the cluster, but first wait for pending handshakes until `deadline` (monotonic).
 
         A handshake can be slow on a busy machine.
         """
-        if self.is_called_on() and self._context.clock.monotonic() < latest:
+        if self.has_pending_handshake() and self._context.clock.monotonic() < deadline:
             self._context.later(
-                self._context.config.dial_first_ms, lambda: self._bootstrap_cluster(latest)
+                self._context.config.dial_first_ms, lambda: self._bootstrap_cluster(deadline)
             )
             return
-        self._alone = False
+        self._awaits_members = False
         self._context.wake()
 
     def on_bootstrapped(self) -> None:
@@ -86,27 +86,29 @@ class StartupGate:
 
         A joining node ends the wait, since it knows of no other cluster.
         """
-        return self._alone and not self._membership.established
+        return self._awaits_members and not self._membership.established
 
     def waits_for(self) -> str:
         """Return why the node should get no requests yet, or ""."""
         if self.founding:
             return "bootstrapping a cluster, unless members of an existing one connect"
         restore_guard = self._restore_guard
-        if restore_guard.asking or (restore_guard.recently_started and self._ids.is_awaiting_block):
+        if restore_guard.awaits_reports or (
+            restore_guard.recently_started and self._ids.is_awaiting_block
+        ):
             return "checking this node's state with the other members"
         return ""
 
-    def hold(self, peer: str, request: IdRequest) -> None:
+    def defer(self, peer: str, request: IdRequest) -> None:
         """Defer an id request until the members have seen this run of the node.
 
         The peer may know only an earlier run.
         """
-        self._early.append((peer, request))
+        self._deferred_requests.append((peer, request))
 
-    def due(self) -> Sequence[tuple[str, IdRequest]]:
+    def take_deferred(self) -> Sequence[tuple[str, IdRequest]]:
         """Return and clear the deferred requests if they can be served now."""
-        if not (self._early and self._membership.established):
+        if not (self._deferred_requests and self._membership.established):
             return ()
-        early, self._early = self._early, []
-        return early
+        requests, self._deferred_requests = self._deferred_requests, []
+        return requests

@@ -68,20 +68,20 @@ class SystemRowCache:
 
     def rows(self, table: str) -> Mapping[str, str]:
         """Return all rows of a system table."""
-        found = self._tables.get(table)
-        if found is None:
-            found = self._tables[table] = self.stored(table)
-        return found
+        cached = self._tables.get(table)
+        if cached is None:
+            cached = self._tables[table] = self.stored(table)
+        return cached
 
     def stored(self, table: str) -> dict[str, str]:
         """Read a system table without caching it, for callers that keep their own copy."""
         stored = self._engine.stored_rows(table)
-        return {k: v if isinstance(v, str) else v.decode() for k, v in stored}
+        return {key: value if isinstance(value, str) else value.decode() for key, value in stored}
 
     def row(self, table: str, key: str) -> str | None:
         """Return one row of a system table, or None if it does not exist."""
-        found = self._tables.get(table)
-        return (self.rows(table) if found is None else found).get(key)
+        cached = self._tables.get(table)
+        return (self.rows(table) if cached is None else cached).get(key)
 
     def applied(self, rows: SystemRows) -> None:
         """Update the cache with rows that another component has committed."""

@@ -19,7 +19,7 @@ class TimerOwnership:
     def __init__(self, me: str, leader: Callable[[], str]) -> None:
         self.me = me
         self._leader = leader
-        self._was = False
+        self._was_owner = False
         self._due: dict[str, bool] = {}
         self._ran: dict[str, bool] = {}
         self._running: dict[str, bool] = {}
@@ -70,10 +70,10 @@ class TimerOwnership:
         Call this after a membership change, and call `after_ran` when each block has run.
         """
         leads = self.leads
-        changed, self._was = leads and not self._was, leads
-        if not changed:
+        was_owner, self._was_owner = self._was_owner, leads
+        if was_owner or not leads:
             return []
-        found = list(self._due)
+        due = list(self._due)
         self._due = {}
-        self._running.update(dict.fromkeys(found, True))
-        return found
+        self._running.update(dict.fromkeys(due, True))
+        return due

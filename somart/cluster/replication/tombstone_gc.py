@@ -44,33 +44,35 @@ class TombstoneCollector:
         self._context = context
         self._store = store
         self._journal = journal
-        self._fetching = fetching
+        self._fetcher = fetching
         self._handoff = handoff
         self._retained_writes = retained_writes
-        self._settled: dict[str, HlcTimestamp] = {}
+        self._watermarks: dict[str, HlcTimestamp] = {}
         """The low watermark of each member, least recently updated first."""
         self._ring = context.fingerprint()
         self._candidate: HlcTimestamp | None = None
-        self._begun = 0
-        self._lost = 0
+        """The timestamp below which tombstones are purged once all members confirm, or None."""
+        self._candidate_chosen_at = 0
+        self._last_evicted_at_choice = 0
         self._confirmed: dict[str, bool] = {}
+        """The members that have synced with this node since the candidate was chosen."""
         self.collected = 0
 
     # --- low watermarks ---------------------------------------------------------------------------
 
-    def settled(self) -> HlcTimestamp:
+    def low_watermark(self) -> HlcTimestamp:
         """Return the timestamp before which all local writes are durable on all owners."""
         context = self._context
-        if self._handoff.foreign or not self._fetching.complete:
+        if self._handoff.foreign or not self._fetcher.complete:
             return BEGINNING
         first = next(iter(self._journal.batches.values()), None)
         own = context.replica.now() if first is None else earliest_timestamp(first)
         retained = self._retained_writes.earliest_timestamp()
         return own if retained is None else min(own, retained)
 
-    def settled_report(self) -> Settled:
+    def watermark_report(self) -> Settled:
         """Return this node's low watermark as a message."""
-        return Settled((*self.settled(),), self._ring)
+        return Settled((*self.low_watermark(),), self._ring)
 
     def on_watermark(self, peer: str, message: Settled | None) -> None:
         """Record a peer's low watermark.
@@ -80,21 +82,21 @@ class TombstoneCollector:
         """
         if message is None:
             return
-        self._settled.pop(peer, None)
+        self._watermarks.pop(peer, None)
         stamp = HlcTimestamp(*message.stamp)
         self._context.replica.observe(stamp)
         if message.ring == self._ring:
-            self._settled[peer] = stamp
+            self._watermarks[peer] = stamp
 
     def on_peer_departed(self, peer: str) -> None:
         """Discard the watermark of a peer that is down, and abandon the current round."""
-        self._settled.pop(peer, None)
+        self._watermarks.pop(peer, None)
         self.restart()
 
     def ring_changed(self) -> None:
         """Discard all watermarks and confirmations, since ownership has changed."""
         self._ring = self._context.fingerprint()
-        self._settled = {}
+        self._watermarks = {}
         self.restart()
 
     def restart(self) -> None:
@@ -102,40 +104,42 @@ class TombstoneCollector:
         self._candidate = None
         self._confirmed = {}
 
-    def took(self, writes: list[Write]) -> None:
+    def before_merge(self, writes: list[Write]) -> None:
         """Restart the round if entries merged outside the streams are older than the candidate."""
         candidate = self._candidate
-        if candidate is not None and any(w.version.stamp < candidate for w in writes):
+        if candidate is not None and any(write.version.stamp < candidate for write in writes):
             self.restart()
 
     # --- purging ----------------------------------------------------------------------------------
 
-    def on_peer_confirmed(self, peer: str, begun: int) -> None:
-        """Record that `peer` has all that this node held when a sync began at `begun`.
+    def on_peer_confirmed(self, peer: str, started_at: int) -> None:
+        """Record that `peer` has all that this node held when a sync began at `started_at`.
 
-        `begun` is a monotonic time.
+        `started_at` is a monotonic time.
         """
-        if self._candidate is not None and begun >= self._begun:
+        if self._candidate is not None and started_at >= self._candidate_chosen_at:
             self._confirmed[peer] = True
 
     def step(self) -> None:
         """Choose a candidate watermark, or purge below it once all members have confirmed."""
         context = self._context
         others = context.others()
-        away = [m for m in context.ring.ids if m not in context.present]
-        if away or any(member not in self._settled for member in others):
+        absent = [member for member in context.ring.ids if member not in context.present]
+        if absent or any(member not in self._watermarks for member in others):
             self.restart()
             return
         if self._candidate is None:
             self._choose_watermark(others)
         elif all(member in self._confirmed for member in others):
-            context.floor = max(context.floor, self._candidate)
+            context.tombstone_floor = max(context.tombstone_floor, self._candidate)
             self.collected += context.replica.collect(self._candidate, self._horizon_rows)
-            if self._journal.lost == self._lost:
+            # Every member has synced, so all have the evicted writes, unless more were evicted
+            # meanwhile.
+            if self._journal.last_evicted == self._last_evicted_at_choice:
                 self._journal.mark_recovered()
             self.restart()
 
-    def latest(self, table: str, segment: int) -> int:
+    def gc_horizon(self, table: str, segment: int) -> int:
         """Return the Unix time in ms of the latest purged tombstone in a segment, or 0.
 
         Applies to sharded tables, and includes purges by earlier owners. An older entry that turns
@@ -144,10 +148,10 @@ class TombstoneCollector:
         return int(self._store.row(COLLECTED, _segment_key(table, segment)) or 0)
 
     def gc_horizons(self, table: str, segments: Iterable[int]) -> list[tuple[int, int]]:
-        """Return (segment, `latest`) for those of `segments` that have had a purge."""
+        """Return (segment, `gc_horizon`) for those of `segments` that have had a purge."""
         if not self._store.rows(COLLECTED):
             return []
-        return [(segment, at) for segment in segments if (at := self.latest(table, segment))]
+        return [(segment, at) for segment in segments if (at := self.gc_horizon(table, segment))]
 
     def inherit_gc_horizon(self, table: str, collected: list[tuple[int, int]]) -> None:
         """Adopt the purge times of segments fetched from another owner."""
@@ -155,32 +159,37 @@ class TombstoneCollector:
         if rows:
             self._store.record(rows)
 
-    def _horizon_rows(self, gone: list[Deletion]) -> SystemRows:
+    def _horizon_rows(self, deletions: list[Deletion]) -> SystemRows:
+        """Return and cache the rows that record the latest purge in each sharded segment."""
         copies = self._context.replica.copies
-        sharded = [one for one in gone if copies(one[0]) is not None]
-        rows = self._rows([(table, segment_of(key), s.physical) for table, key, s in sharded])
+        sharded = [deletion for deletion in deletions if copies(deletion[0]) is not None]
+        rows = self._rows(
+            [(table, segment_of(key), stamp.physical) for table, key, stamp in sharded]
+        )
         self._store.applied(rows)
         return rows
 
-    def _rows(self, found: list[tuple[str, int, int]]) -> SystemRows:
+    def _rows(self, purges: list[tuple[str, int, int]]) -> SystemRows:
+        """Return the rows for those (table, segment, time) triples that advance a GC horizon."""
         latest: dict[tuple[str, int], int] = {}
-        for table, segment, time in found:
+        for table, segment, time in purges:
             latest[table, segment] = max(time, latest.get((table, segment), 0))
         return {
             (COLLECTED, _segment_key(*row_id)): str(time)
             for row_id, time in latest.items()
-            if time > self.latest(*row_id)
+            if time > self.gc_horizon(*row_id)
         }
 
     def _choose_watermark(self, others: list[str]) -> None:
+        """Take the lowest watermark, less the grace period, as the candidate if it is new."""
         context = self._context
-        stamp = min([self.settled(), *(self._settled[member] for member in others)])
+        stamp = min([self.low_watermark(), *(self._watermarks[member] for member in others)])
         # Measure the grace period in HLC time, which is similar on all nodes despite clock skew.
         stamp = HlcTimestamp(max(0, stamp.physical - context.config.tombstone_ms), 0, "")
-        if stamp > context.floor:
+        if stamp > context.tombstone_floor:
             self._candidate = stamp
-            self._begun = context.clock.monotonic()
-            self._lost = self._journal.lost
+            self._candidate_chosen_at = context.clock.monotonic()
+            self._last_evicted_at_choice = self._journal.last_evicted
             self._confirmed = {}
 
     @property
@@ -191,9 +200,9 @@ class TombstoneCollector:
         one, which holds back the rest.
         """
         if self._candidate is not None:
-            return [m for m in self._context.others() if m not in self._confirmed]
-        missing = [m for m in self._context.others() if m not in self._settled]
-        return missing or list(self._settled)[:1]
+            return [member for member in self._context.others() if member not in self._confirmed]
+        missing = [member for member in self._context.others() if member not in self._watermarks]
+        return missing or list(self._watermarks)[:1]
 
 
 def _segment_key(table: str, segment: int) -> str:

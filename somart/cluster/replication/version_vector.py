@@ -47,11 +47,11 @@ class VersionVector:
         self._store = store
         self._journal = journal
 
-    def get(self, origin: str, none: int = 0) -> int:
+    def get(self, origin: str, default: int = 0) -> int:
         """Return the number up to which all batches of `origin` have been applied."""
         if origin == self._store.origin:
             return self._journal.last
-        return int(self._store.row(RECEIVED, origin) or none)
+        return int(self._store.row(RECEIVED, origin) or default)
 
     @property
     def released(self) -> int:
@@ -60,15 +60,15 @@ class VersionVector:
 
     def vector(self) -> dict[str, int]:
         """Return the whole vector. Its latest changes may not be durable yet."""
-        found = load_received(self._store)
-        found[self._store.origin] = self._journal.last
-        return found
+        vector = load_received(self._store)
+        vector[self._store.origin] = self._journal.last
+        return vector
 
     def covers(self, other: Mapping[str, int]) -> bool:
         """Return whether every batch in `other` has been applied."""
         return covers(self, other)
 
-    def raised(self, to: Mapping[str, int]) -> SystemRows:
+    def rows_to_cover(self, to: Mapping[str, int]) -> SystemRows:
         """Return the rows that advance this vector to cover `to`."""
         return {
             (RECEIVED, origin): str(number)

@@ -48,7 +48,7 @@ _TURN = "merging"
 _PROGRESS = "#merged_rows"
 
 
-class _Progress(NamedTuple):
+class _MergeProgress(NamedTuple):
     """How many rows were handled, and of those, skipped as conflicting or as already present."""
 
     done: int = 0
@@ -57,7 +57,7 @@ class _Progress(NamedTuple):
 
 
 def declare_progress(engine: ClusterEngine) -> TableHandle:
-    """Return the node's own table of each folder's `_Progress`. Call it before `open`."""
+    """Return the node's own table of each folder's `_MergeProgress`. Call it before `open`."""
     return engine.table(_PROGRESS, SlotRules(persistent=True))
 
 
@@ -65,7 +65,10 @@ class RowMerge:
     """Merges one record of a ledger. It continues after a crash, and writes no row twice."""
 
     def __init__(self, app: App, engine: ClusterEngine, ledger: Ledger, record: SetAside) -> None:
-        self._app, self._engine, self._ledger, self._record = app, engine, ledger, record
+        self._app = app
+        self._engine = engine
+        self._ledger = ledger
+        self._record = record
         self._folder = ledger.data / record.folder
         cells = [app.cells[kind.soma_path] for kind in app.spec.all_cells]
         self._row_tables = {name for cell in cells for name in row_tables_of(type(cell))}
@@ -76,14 +79,14 @@ class RowMerge:
         storage = app.spec.storage
         self._keyed_by_ids = storage.id_sources.keys() - storage.seeded_id_tables
         tables = filter(None, map(engine.local.known, record.rows))
-        self._tables = sorted(
-            tables, key=lambda table: OUTBOX in table.name
-        )  # jobs need their rows
+        # Jobs come last, because they need their rows.
+        self._tables = sorted(tables, key=lambda table: OUTBOX in table.name)
 
     async def run(self, despite_conflicts: bool) -> str:
-        """Merge the rows if that is safe or wanted. Return a line for the log if none warns.
+        """Merge the rows unless some conflict and `despite_conflicts` is false.
 
-        It waits for a quorum. Raises SomaError or OSError.
+        Returns a line for the log, or "" if a warning was recorded instead. It waits for a quorum.
+        Raises SomaError or OSError.
         """
         record = self._record
         with closing(Database(self._folder)) as archive:
@@ -95,7 +98,8 @@ class RowMerge:
                     return await self._finish_with_conflicts(conflicts)
             record.state = "merging"
             self._ledger.save()
-            start, progress = 0, _Progress()
+            start = 0
+            progress = _MergeProgress()
             for rows in self._batches(archive):
                 progress = await self._in_turn(partial(self._write, rows, start))
                 start += len(rows)
@@ -107,17 +111,26 @@ class RowMerge:
             yield batch
 
     async def _in_turn(self, step: Callable[[], T], is_last: bool = False) -> T:
-        """Run a step as a transaction, while no other node is between its first and last step."""
-        app, turns = self._app, self._app.schema_tables[0]
+        """Run `step` as a transaction and return its result, waiting while another node merges.
+
+        Each step renews this node's turn, and the one with `is_last` releases it.
+        """
+        app = self._app
+        turns = app.schema_tables[0]
 
         def attempt() -> list[T]:
-            transaction, now = CURRENT.get(), app.engine.clock()
-            transaction.row_limit, transaction.unchecked = 0, True
+            """Return the step's result in a list, or an empty list if another node has the turn."""
+            transaction = CURRENT.get()
+            now = app.engine.clock()
+            transaction.row_limit = 0
+            transaction.unchecked = True
             if not is_shared(turns):
                 return [step()]
             turn = transaction.get(turns, _TURN)
-            if turn and turn.value[0] != app.node and turn.value[1] + TURN_MS > now:
-                return []
+            if turn:
+                holder, renewed_at = turn.value[0], turn.value[1]
+                if holder != app.node and renewed_at + TURN_MS > now:
+                    return []
             result = step()
             transaction.write(turns, _TURN, None if is_last else TableEntry([app.node, now]))
             return [result]
@@ -133,10 +146,12 @@ class RowMerge:
         return [row[0].name for row in rows if self._is_conflict(*row)]
 
     def _is_conflict(self, table: TableHandle, key: Key, entry: TableEntry) -> bool:
+        """Return whether a row collides with a shared row's key or violates a unique constraint."""
         transaction = CURRENT.get()
         if table.name not in self._row_tables or self._has_expired(entry):
             return False
         if not table.log and (theirs := transaction.get(table, key)) is not None:
+            # Under a generated id, even equal rows may stand for different things.
             return table.name in self._keyed_by_ids or not equal(theirs.value, entry.value)
         slots = (slot for slot in self._slots if table in (slot.table, slot.log))
         try:
@@ -151,12 +166,13 @@ class RowMerge:
     def _has_expired(self, entry: TableEntry) -> bool:
         return 0 < entry.expires <= self._engine.clock()
 
-    def _write(self, rows: Rows, start: int) -> _Progress:
+    def _write(self, rows: Rows, start: int) -> _MergeProgress:
         """Write the rows from position `start`, and return the progress so far."""
-        transaction, marker = CURRENT.get(), (declare_progress(self._engine), self._record.folder)
-        before = _Progress(*(transaction.get(*marker) or TableEntry([])).value)
+        transaction = CURRENT.get()
+        marker = (declare_progress(self._engine), self._record.folder)
+        before = _MergeProgress(*(transaction.get(*marker) or TableEntry([])).value)
         if before.done > start:
-            return before
+            return before  # this batch was written before a crash
         # All reads come first, because one that must wait repeats this step.
         fitting = [row for row in rows if not self._is_conflict(*row)]
         missing = [row for row in fitting if row[0].log or transaction.get(*row[:2]) is None]
@@ -167,7 +183,7 @@ class RowMerge:
                     table, self._app.engine.record_key(table) if table.log else key, copy
                 )
         coinciding = self._count_live(fitting) - self._count_live(missing)
-        progress = _Progress(
+        progress = _MergeProgress(
             start + len(rows),
             before.conflicting + len(rows) - len(fitting),
             before.coinciding + coinciding,
@@ -181,6 +197,7 @@ class RowMerge:
         return sum(not self._has_expired(entry) for entry in own)
 
     async def _finish_with_conflicts(self, conflicts: list[str]) -> str:
+        """Release the turn, and record a warning that names the conflicting tables. Returns ""."""
         await self._in_turn(lambda: None, is_last=True)
         self._record.state = "conflicting"
         self._record.warning = (
@@ -192,12 +209,21 @@ class RowMerge:
         self._ledger.save()
         return ""
 
-    async def _finish(self, progress: _Progress) -> str:
-        rules = self._app.rules
-        forget = (lambda: None) if rules is None else lambda: rules.forget_unenforced(CURRENT.get())
-        await self._in_turn(forget, is_last=True)  # so that the rules are validated again
+    async def _finish(self, progress: _MergeProgress) -> str:
+        """Record the merge as done. Return a line for the log, or "" if it leaves a warning.
+
+        The folder is deleted only if no row was skipped and none can be overwritten.
+        """
+
+        def forget_unenforced_rules() -> None:
+            """Make the rules be validated again, now against the merged rows too."""
+            if self._app.rules is not None:
+                self._app.rules.forget_unenforced(CURRENT.get())
+
+        await self._in_turn(forget_unenforced_rules, is_last=True)
         record = self._record
-        record.state, record.warning = "merged", ""
+        record.state = "merged"
+        record.warning = ""
         originals = f"They are also in '{self._folder}', which --data can open, until you delete it"
         reasons = (
             (progress.conflicting, "that conflict with the cluster's"),

@@ -23,16 +23,21 @@ if TYPE_CHECKING:
 
 
 class OwnData:
-    """Create it before `engine` opens. Raises SomaError or OSError."""
+    """Sets aside and merges a member's own rows.
+
+    Create it before `engine` opens. Raises SomaError or OSError.
+    """
 
     def __init__(self, spec: ProgramSpec, options: ServeOptions, engine: ClusterEngine) -> None:
-        self._spec, self._options, self._engine = spec, options, engine
+        self._spec = spec
+        self._options = options
+        self._engine = engine
         self._ledger = set_aside_rows(spec, options.data, options.etcd is not None)
         if self._ledger.unmerged():
             declare_progress(engine)
 
     def guard(self, me: Hello) -> SharingGuard:
-        """Return the judge of this node's peers."""
+        """Return the check that rejects peers which disagree about what is shared."""
         tables = {name for record in self._ledger.records for name in record.tables}
         return SharingGuard(self._spec, me, tables)
 
@@ -72,6 +77,7 @@ class OwnData:
         return True
 
     async def _merge_all(self, app: App, log: Callable[[str], None]) -> None:
+        """Merge each unmerged folder. One with known conflicts needs the option --merge."""
         choice = self._options.cluster.local_data
         for record in self._ledger.unmerged():
             if record.state == "conflicting" and choice != "merge":

@@ -18,7 +18,10 @@ if TYPE_CHECKING:
 
 
 class SharingGuard:
-    """Judges the peers of a node that has set the tables `formerly_own` aside."""
+    """Rejects peers that share a table which is this node's own, or the reverse.
+
+    `formerly_own` names the tables that this node has set aside.
+    """
 
     def __init__(self, spec: ProgramSpec, me: Hello, formerly_own: Collection[str]) -> None:
         self._me = me
@@ -26,17 +29,18 @@ class SharingGuard:
         parts = _strong_parts(spec, formerly_own)
         self._shared = [name for name in parts if _shares(me, name)]
 
-    def objection(self, peer: Hello) -> str:
+    def rejection_reason(self, peer: Hello) -> str:
         """Return why a peer is rejected, or "" to admit it."""
         if name := next((name for name in self._own if _shares(peer, name)), ""):
             return _reason(name, peer, self._me)
         if GUARDS_OWN_ROWS in peer.features:
-            return ""
+            return ""  # the peer makes the check above for its own tables
         name = next((name for name in self._shared if not _shares(peer, name)), "")
-        return name and _reason(name, self._me, peer)
+        return _reason(name, self._me, peer) if name else ""
 
 
 def _shares(node: Hello, name: str) -> bool:
+    """Return whether a node's handshake lists the cell or slot `name` as shared."""
     return name in node.digests or ENCRYPTED + name in node.digests
 
 

@@ -28,7 +28,7 @@ from ...core.model.migration_spec import MIGRATIONS
 from ...core.schema.coexistence import between_versions
 from ...core.schema.model import KEY, Schema, decode_record, schema_of
 from ...core.txn.file_store import FILES
-from ..strong.raft_driver import KEPT
+from ..strong.raft_driver import KNOWN_TABLES
 
 if TYPE_CHECKING:
     from ...core.txn.program import ProgramSpec
@@ -60,7 +60,8 @@ class Ledger:
     """The record of what a data directory has set aside. Raises SomaError or OSError."""
 
     def __init__(self, data: Path) -> None:
-        self.data, self._file = data, data / LEDGER
+        self.data = data
+        self._file = data / LEDGER
         try:
             content = self._file.read_bytes() if self._file.exists() else b'{"records": []}'
             self.records = msgspec.json.decode(content, type=_Stored).records
@@ -100,8 +101,8 @@ def set_aside_rows(spec: ProgramSpec, data: Path, uses_etcd: bool) -> Ledger:
         if tables := list(_newly_shared(spec, directory, old, uses_etcd)):
             # After a crash, the ledger may have tables that are still in place.
             known = {name for record in ledger.unmerged() for name in record.tables}
-            if fresh := [name for name in tables if name not in known]:
-                ledger.records.append(_archive(spec, directory, old, fresh, data))
+            if unarchived := [name for name in tables if name not in known]:
+                ledger.records.append(_archive(spec, directory, old, unarchived, data))
                 ledger.save()
             with directory.connection:
                 retire = "UPDATE soma_tables SET name = ? || tbl WHERE name = ?"
@@ -111,7 +112,7 @@ def set_aside_rows(spec: ProgramSpec, data: Path, uses_etcd: bool) -> Ledger:
 
 def _reject_own_files(spec: ProgramSpec, directory: ClosedDirectory) -> None:
     """Raise SomaError if a member's streamed files would become shared, since none are merged."""
-    is_unmarked = directory.string(SYSTEM + KEPT, FILES) is None
+    is_unmarked = directory.string(SYSTEM + KNOWN_TABLES, FILES) is None
     is_shared = FILES in strong_tables_of(spec) and spec.manifest.etcd is None
     if is_shared and is_unmarked and directory.is_member and directory.count(FILES):
         raise storage_error(
@@ -131,7 +132,7 @@ def _newly_shared(
     spec: ProgramSpec, directory: ClosedDirectory, old: Schema | None, uses_etcd: bool
 ) -> Iterator[str]:
     """Yield the stored tables that the program shares, but that were never replicated here."""
-    predates_marks = directory.count(RAFT_META) and not directory.count(SYSTEM + KEPT)
+    predates_marks = directory.count(RAFT_META) and not directory.count(SYSTEM + KNOWN_TABLES)
     if not directory.members or predates_marks:
         return  # a standalone or restored directory founds a cluster with all its rows
     # Tables can also lack a mark because a standalone process has created them, or etcd has them.
@@ -142,7 +143,7 @@ def _newly_shared(
             for name in shared_tables_of(cell)
             if name in directory.names
             and name + STAMPS not in directory.names
-            and directory.string(SYSTEM + KEPT, name) is None
+            and directory.string(SYSTEM + KNOWN_TABLES, name) is None
             and not name.endswith(MIGRATIONS)  # every node has run the same migrations
         ]
         own = [name for name in row_tables_of(cell) if name in unmarked]
@@ -151,6 +152,7 @@ def _newly_shared(
 
 
 def _was_local(old: Schema | None, table: str) -> bool:
+    """Return whether the previous schema shows that `table` was not shared."""
     if old is None or table not in old.tables:
         return False
     declared = (old.declarations or {}).get(table)
@@ -200,8 +202,13 @@ def _reject_other_changes(old: Schema, new: Schema, tables: Collection[str]) -> 
 
 def _copy_tables(directory: ClosedDirectory, sources: dict[str, str], file: Path) -> None:
     """Write a database whose tables have the stored rows of their `sources`. Raises apsw.Error."""
-    read, copy = directory.connection.execute, apsw.Connection(str(file))
-    present = {name: directory.names[of] for name, of in sources.items() if of in directory.names}
+    read = directory.connection.execute
+    copy = apsw.Connection(str(file))
+    present = {
+        name: directory.names[source]
+        for name, source in sources.items()
+        if source in directory.names
+    }
     try:
         with copy:
             for table in ("soma_meta", "soma_tables", *present.values()):

@@ -3,6 +3,7 @@
 * A handler that only reads, and has found its reads outdated, first waits for the read index.
 * A rerun that was kept from a row by a pending write reserves the row and waits for that write.
 * A handler that keeps losing against other nodes waits for this node's turn.
+* A handler that draws ids first waits for their reservation.
 
 A node whose transaction has lost twice names that handler's tables in a `TurnRequest`. For a few
 seconds, the handlers that use these tables then run only during their node's turn. Requests travel
@@ -29,9 +30,10 @@ from ..raft.errors import ConsensusFailure
 from ..raft.proposal import Proposal, TransactionId, TurnRequest
 from .commit_queue import StrongCommitQueue
 from .order_interface import EngineHost, Sequencer
-from .pending_writes import WHOLE, Members, RowId
+from .ordered_ids import CallIds, OrderedIds
+from .pending_writes import WHOLE, RowId, TransactionSet
 from .reader import SnapshotReader
-from .tickets import Outcome, error_of, lacks_quorum, not_tried
+from .tickets import Outcome, error_of, lacks_quorum, not_attempted_error
 
 _LOSSES_BEFORE_TURNS = 2
 _LOSSES_BEFORE_PAUSES = 4
@@ -52,12 +54,15 @@ class Turns:
     def __init__(self, send: Send) -> None:
         self._send = send
         self._queue: list[str] = []
-        self._tables: set[str] = set()
-        self._until = 0
+        """The nodes that want a turn, in log order. The first one has it."""
+        self._contended_tables: set[str] = set()
+        self._contended_until = 0
         self._unannounced: set[str] = set()
+        """Contended tables that this node has not named in a request yet."""
         self._waiting: dict[Callable[[], None], None] = {}
         self._sending = False
-        self._holds = False
+        """Whether a request of this node is on its way through the log."""
+        self._holds_turn = False
         self._was_used = False
         """Whether this node's last turn admitted a run. Its clients are then likely to return."""
         self._since = 0
@@ -67,19 +72,19 @@ class Turns:
 
     def blocks(self, tables: Iterable[str]) -> bool:
         """Return whether a handler that uses these tables has to `wait`."""
-        if not self._tables or (self._holds and self._queue == [_SELF]):
+        if not self._contended_tables or (self._holds_turn and self._queue == [_SELF]):
             return False
-        return not self._tables.isdisjoint(tables)
+        return not self._contended_tables.isdisjoint(tables)
 
     def require_turns(self, tables: Iterable[str], now: int) -> None:
         """Make all nodes take turns at these tables."""
-        if new := set(tables) - self._tables:
+        if new := set(tables) - self._contended_tables:
             self._unannounced |= new
             self._contend(new, now)
 
     def _contend(self, tables: Iterable[str], now: int) -> None:
-        self._tables.update(tables)
-        self._until = now + limits.TURNS_MS
+        self._contended_tables.update(tables)
+        self._contended_until = now + limits.TURNS_MS
 
     def wait(self, admit: Callable[[], None]) -> None:
         """Call `admit` when a run may begin. `leave` must follow the run."""
@@ -100,35 +105,40 @@ class Turns:
         if request.passes and node in queue:
             del queue[: queue.index(node) + 1]  # it has given up on those before it
             self._since = now
-            self._holds = self._holds and _SELF in queue
+            self._holds_turn = self._holds_turn and _SELF in queue
         if request.wants and node not in queue:
             queue.append(node)
 
     def poll(self, now: int, has_unsent: bool) -> None:
         """Begin, end or ask for a turn. `has_unsent`: some commits are not proposed yet."""
-        if self._tables and now >= self._until:
-            self._tables, self._unannounced = set(), set()
+        if self._contended_tables and now >= self._contended_until:
+            self._contended_tables.clear()
+            self._unannounced.clear()
             self._admit_all()
         if self._sending:
             return
-        is_first, is_late = self._queue[:1] == [_SELF], now - self._since > limits.TURN_MS
-        if self._holds:
-            if self._queue == [_SELF] and self._tables:
+        is_first = self._queue[:1] == [_SELF]
+        is_late = now - self._since > limits.TURN_MS
+        if self._holds_turn:
+            if self._queue == [_SELF] and self._contended_tables:  # no other node is waiting
                 self._admit_all()
             elif is_late or not (self.running or has_unsent):
-                self._holds = False
+                self._holds_turn = False
                 self._request(now, passes=True)
         elif is_first or (self._waiting and _SELF in self._queue and is_late):
-            self._holds, self._since, self._was_used = True, now, bool(self._waiting)
+            self._holds_turn = True
+            self._since = now
+            self._was_used = bool(self._waiting)
             self._admit_all()
-            if not self.running:
+            if not self.running:  # the turn is not needed, so pass it on at once
                 self.poll(now, has_unsent)
         elif self._waiting and _SELF not in self._queue:
             self._request(now, passes=False)
 
     def give_up(self) -> None:
         """Let all waiting runs begin, because the log cannot be written."""
-        self._tables, self._unannounced = set(), set()
+        self._contended_tables.clear()
+        self._unannounced.clear()
         self._admit_all()
 
     def _admit_all(self) -> None:
@@ -138,9 +148,12 @@ class Turns:
             admit()
 
     def _request(self, now: int, passes: bool) -> None:
-        tables, self._unannounced = tuple(sorted(self._unannounced)), set()
-        self._sending, self._since = True, now
-        wants = bool(self._waiting or (self._was_used and self._tables))
+        """Propose a turn request, which ends this node's turn if `passes`."""
+        tables = tuple(sorted(self._unannounced))
+        self._unannounced.clear()
+        self._sending = True
+        self._since = now
+        wants = bool(self._waiting or (self._was_used and self._contended_tables))
         self._send(TurnRequest(passes, wants, tables), self._on_sent)
 
     def _on_sent(self) -> None:
@@ -148,11 +161,19 @@ class Turns:
 
 
 class Grant:
-    """What one run was admitted with. `fresh`: the read index was applied after its call began."""
+    """What one run holds from its admission until `Admission.leave`.
 
-    __slots__ = ("fresh", "row", "snapshot", "turn")
+    * `fresh`: the read index was applied after its call began.
+    * `row`: the row that it has reserved.
+    * `turn`: its place in `Turns`.
+    * `snapshot`: the snapshot that it reads.
+    * `ids`: the ids of its call, which the next run takes over.
+    """
 
-    def __init__(self) -> None:
+    __slots__ = ("fresh", "ids", "row", "snapshot", "turn")
+
+    def __init__(self, ids: CallIds) -> None:
+        self.ids = ids
         self.fresh = False
         self.row: RowId | None = None
         self.turn: Callable[[], None] | None = None
@@ -165,16 +186,18 @@ class Admission(AdmissionControl):
     def __init__(
         self,
         node: str,
-        order: Sequencer,
+        sequencer: Sequencer,
         queue: StrongCommitQueue,
-        shell: EngineHost,
+        host: EngineHost,
         clock: Clock,
         waiter: Callable[[], Waiter],
+        ids: OrderedIds,
     ) -> None:
-        self._order = order
+        self._ids = ids
+        self._sequencer = sequencer
         self._pending = queue.pending
         self._halves = queue.halves
-        self._shell = shell
+        self._host = host
         self._now = clock.monotonic
         self._waiter = waiter
         self._jitter = random.Random(node)
@@ -184,6 +207,7 @@ class Admission(AdmissionControl):
         self._outdated: dict[Hashable, int] = {}
         """The handlers whose reads were outdated lately, and until when that counts."""
         self._reserved: dict[RowId, RunPlan] = {}
+        """The run that has reserved each row, or each table under the key WHOLE."""
 
     # --- what runs have shown ---------------------------------------------------------------------
 
@@ -211,37 +235,45 @@ class Admission(AdmissionControl):
 
     def speculates(self, plan: RunPlan) -> bool:
         """Return whether a run reads pending writes. It then cannot pass them on to anyone."""
-        return plan.atomic and not plan.read_only and self._order.groups_commits
+        return plan.atomic and not plan.read_only and self._sequencer.groups_commits
 
     def admits(self, plan: RunPlan) -> bool:
         """See `AdmissionControl.admits`."""
+        if self._ids.expects_ids(plan):
+            return False
         if plan.read_only:
             return not self._was_outdated(plan)
-        if self._reserved and not self._order.groups_commits:
+        if self._reserved and not self._sequencer.groups_commits:
             return False  # in a task, a conflict leads straight to the row's queue
         return not self.turns.blocks(self._tables.get(plan.name, ()))
 
     async def admit(self, plan: RunPlan) -> None:
         """See `AdmissionControl.admit`."""
-        grant = plan.admission = Grant()
+        grant = plan.admission = plan.admission or Grant(self._ids.for_call(plan))
+        if grant.ids.wanted:
+            plan.read_only = False  # its last run may have ended before its first write
+            await self._ids.prepare(grant.ids)
         if plan.read_only:
-            lost_on = "" if plan.conflict is None else plan.conflict.table
-            if self._was_outdated(plan) or lost_on in self._order.tables.tables:
+            conflict_table = "" if plan.conflict is None else plan.conflict.table
+            if self._was_outdated(plan) or conflict_table in self._sequencer.tables.tables:
                 await self._await_read_index()
                 grant.fresh = True
             return
+        # A `Busy` run has only met a pending write of this node, and waits for that below.
         if plan.conflicts and not isinstance(plan.conflict, Busy):
-            await self._pause(plan.conflicts)
-        if self._order.groups_commits and not (plan.nested or plan.exclusive):
+            await self._back_off(plan.conflicts)
+        if self._sequencer.groups_commits and not (plan.nested or plan.exclusive):
             await self._await_turn(plan, grant)
         if isinstance(plan.conflict, Busy) and (fence := self._halves.fence) is not None:
             await self._await_outcome(fence)
         if plan.exclusive:
-            await self._await_decisions(dict(self._pending.members))
+            await self._await_decisions(dict(self._pending.transactions))
         elif isinstance(plan.conflict, Busy):
             row = cast("RowId", plan.conflict.row)
             if not plan.nested and (row[1] is not WHOLE or plan.runs >= _RUNS_BEFORE_TABLE_LOCK):
-                grant.row, self._reserved[row] = row, plan
+                grant.row = row
+                self._reserved[row] = plan
+            # A run that reads pending writes need not wait for the writer of a single row.
             if row[1] is WHOLE or not self.speculates(plan):
                 await self._await_decisions(self._pending.writers_of(row))
 
@@ -250,15 +282,19 @@ class Admission(AdmissionControl):
         grant, plan.admission = plan.admission, None
         if grant is None:
             return
+        self._ids.finish_run(plan, grant.ids)
+        if grant.ids.reserved or grant.ids.wanted:
+            plan.admission = Grant(grant.ids)
         if grant.row is not None and self._reserved.get(grant.row) is plan:
             del self._reserved[grant.row]
         if grant.snapshot is not None:
             grant.snapshot.close()
         if grant.turn is not None:
             self.turns.leave(grant.turn)
-            self._shell.wake()
+            self._host.wake()
 
     async def _await_read_index(self) -> None:
+        """Wait until all acknowledged writes are applied on this node. Raises SomaError."""
         outcome = Outcome()
         self.read_index(lambda failure: outcome.decide(error_of(failure) if failure else None))
         await outcome.wait(self._waiter)
@@ -267,33 +303,36 @@ class Admission(AdmissionControl):
 
     def read_index(self, ready: Callable[[ConsensusFailure | None], None]) -> None:
         """Call `ready` when everything acknowledged before now is applied on this node."""
-        if why := self._shell.divergence_reason() or self._order.absent():
-            ready(ConsensusFailure(why, definite=True))
+        if reason := self._host.divergence_reason() or self._sequencer.unavailable_reason():
+            ready(ConsensusFailure(reason, definite=True))
         else:
-            self._order.read(ready)
-            self._shell.wake()
+            self._sequencer.read(ready)
+            self._host.wake()
 
-    async def _await_decisions(self, members: Members) -> None:
-        for member in members:
-            if not member.in_doubt:
-                await self._await_outcome(member.outcome)
+    async def _await_decisions(self, transactions: TransactionSet) -> None:
+        """Wait for pending transactions, except those that only a fence can decide."""
+        for transaction in transactions:
+            if not transaction.in_doubt:
+                await self._await_outcome(transaction.outcome)
 
     async def _await_outcome(self, outcome: Outcome) -> None:
+        """Wait for another transaction. Raises SomaError if that one found no quorum."""
         await outcome.wait(self._waiter)
         if lacks_quorum(outcome.failure):
-            raise not_tried()
+            raise not_attempted_error()
 
-    async def _pause(self, losses: int) -> None:
+    async def _back_off(self, losses: int) -> None:
         """Back off for a random time up to a bound that doubles with each loss."""
-        if losses >= (_LOSSES_BEFORE_PAUSES if self._order.groups_commits else 2):
+        if losses >= (_LOSSES_BEFORE_PAUSES if self._sequencer.groups_commits else 2):
             import trio
 
-            most = min(limits.CONFLICT_PAUSE_SECONDS, 0.001 * 2.0**losses)
-            await trio.sleep(self._jitter.uniform(0.0, most))
+            max_seconds = min(limits.CONFLICT_PAUSE_SECONDS, 0.001 * 2.0**losses)
+            await trio.sleep(self._jitter.uniform(0.0, max_seconds))
 
     # --- turns ------------------------------------------------------------------------------------
 
     async def _await_turn(self, plan: RunPlan, grant: Grant) -> None:
+        """Wait for this node's turn if the handler uses contended tables."""
         tables = self._tables.get(plan.name, ())
         if plan.conflicts >= _LOSSES_BEFORE_TURNS:
             self.turns.require_turns(tables, self._now())
@@ -305,25 +344,28 @@ class Admission(AdmissionControl):
 
             grant.turn = admit
             self.turns.wait(admit)
-            self._shell.wake()
+            self._host.wake()
             await event.wait()
 
     def _send(self, request: TurnRequest, sent: Callable[[], None]) -> None:
-        order = self._order
+        """Propose a turn request as an empty transaction, and call `sent` on any outcome."""
+        sequencer = self._sequencer
 
-        def make(given: TransactionId, oldest: int) -> Proposal:
-            return Proposal(given, oldest, order.revision, (), (), (), (), turn=request)
+        def make(transaction_id: TransactionId, oldest: int) -> Proposal:
+            return Proposal(
+                transaction_id, oldest, sequencer.revision, (), (), (), (), turn=request
+            )
 
         def done(outcome: object) -> None:
             sent()
             if isinstance(outcome, ConsensusFailure):
                 self.turns.give_up()
             else:
-                self._shell.wake()
+                self._host.wake()
 
         try:
-            if why := order.rejection():
-                raise ConsensusFailure(why, definite=True)
-            order.propose(make, done)
+            if reason := sequencer.rejection():
+                raise ConsensusFailure(reason, definite=True)
+            sequencer.propose(make, done)
         except ConsensusFailure as failure:
             done(failure)

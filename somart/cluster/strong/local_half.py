@@ -43,13 +43,16 @@ class _Intent(NamedTuple):
     id: str
     writes: Writes
     stored: bool
+    """Whether it has a row on disk, which it needs only if it writes durable memory."""
 
 
 class LocalHalves:
     """Commits the local writes of this node's groups. Call `open` once the tables are usable."""
 
-    def __init__(self, order: Sequencer, shared: ReplicatedStore, local: StandaloneEngine) -> None:
-        self._order = order
+    def __init__(
+        self, sequencer: Sequencer, shared: ReplicatedStore, local: StandaloneEngine
+    ) -> None:
+        self._sequencer = sequencer
         self._shared = shared
         self._local = local
         self._intent: _Intent | None = None
@@ -59,15 +62,15 @@ class LocalHalves:
         """Set while the intent is in doubt."""
         self.fence: Outcome | None = None
         """The outcome of the fence that is under way, if one is."""
-        self._lost = False
-        """Whether the disk has refused `finish`, which has restored the intent's row."""
+        self._finish_failed = False
+        """Whether the commit of `finish` was lost, which has restored the intent's row."""
         self.on_doubt: Callable[[Writes], Callable[[], None]]
         """Blocks the rows of an intent in doubt, and returns a function that unblocks them."""
 
     @property
     def is_open(self) -> bool:
         """Whether there is an intent."""
-        return self._intent is not None or self._lost
+        return self._intent is not None or self._finish_failed
 
     @property
     def in_doubt(self) -> bool:
@@ -93,7 +96,7 @@ class LocalHalves:
         ticket = self._last_ticket
         try:
             if rows:
-                ticket = self.commit(self._row([intent.node, intent.id, rows]))
+                ticket = self.commit(self._intent_writes([intent.node, intent.id, rows]))
         except SomaError as error:
             then(error)
             return
@@ -118,23 +121,24 @@ class LocalHalves:
         assert intent is not None
         if not intent.stored:
             return self.commit(intent.writes)
-        ticket = self._last_ticket = self.commit({**intent.writes, **self._row(None)})
+        ticket = self._last_ticket = self.commit({**intent.writes, **self._intent_writes(None)})
         self._shared.on_durable(ticket, self._on_finished)
         return ticket
 
     def _on_finished(self, stored: bool) -> None:
-        self._lost = self._lost or not stored
+        self._finish_failed = self._finish_failed or not stored
 
     def abandon(self) -> None:
         """Delete the intent, whose proposal will never be applied."""
         intent, self._intent = self._intent, None
-        if intent is not None and intent.stored and not self._lost:
+        if intent is not None and intent.stored and not self._finish_failed:
             try:
-                self.commit(self._row(None))
+                self.commit(self._intent_writes(None))
             except SomaError:  # a fence resolves it after the next start
                 return
 
-    def _row(self, value: list[Any] | None) -> Writes:
+    def _intent_writes(self, value: list[Any] | None) -> Writes:
+        """Return the writes that store an intent, or delete it if `value` is None."""
         pending = TableWrites()
         pending.put(_KEY, None if value is None else TableEntry(value))
         return {self.intents: pending}
@@ -142,7 +146,8 @@ class LocalHalves:
     # --- intents in doubt -------------------------------------------------------------------------
 
     def _recover(self) -> None:
-        self._lost = False
+        """Load the stored intent, if there is one, and treat it as in doubt."""
+        self._finish_failed = False
         entry = self._local.hints().get(self.intents, _KEY)
         if entry is None:
             return
@@ -158,34 +163,39 @@ class LocalHalves:
 
     def resolve(self) -> bool:
         """Propose a fence if one is needed and possible, and return whether that was done."""
-        if self._lost and self._intent is None:
+        if self._finish_failed and self._intent is None:
             self._recover()
-        intent, order = self._intent, self._order
-        if intent is None or not self.in_doubt or self.fence or order.rejection():
+        intent, sequencer = self._intent, self._sequencer
+        if intent is None or not self.in_doubt or self.fence or sequencer.rejection():
             return False
-        found = self._local.hints().get(self._markers, intent.node)
-        last = "" if found is None else found.value
-        row_id, at = (self._markers.name, intent.node), order.revision
+        marker = self._local.hints().get(self._markers, intent.node)
+        last_committed_id = "" if marker is None else marker.value
+        row_id = (self._markers.name, intent.node)
+        at = sequencer.revision
 
-        def make(given: TransactionId, oldest: int) -> Proposal:
-            write = (*row_id, row_of(TableEntry(last)))
-            return Proposal(given, oldest, at, (row_id,), (), (), (write,))
+        # The fence rewrites the row unchanged. It is applied only if the row has not changed since
+        # `at`, and the original proposal, which has read that row too, is rejected afterwards.
+        def make(transaction_id: TransactionId, oldest: int) -> Proposal:
+            write = (*row_id, row_of(TableEntry(last_committed_id)))
+            return Proposal(transaction_id, oldest, at, (row_id,), (), (), (write,))
 
         self.fence = Outcome()
         try:
-            order.propose(make, partial(self._on_fenced, last == intent.id))
+            sequencer.propose(make, partial(self._on_fenced, last_committed_id == intent.id))
         except ConsensusFailure:
             self.fence = None
         return self.fence is not None
 
     def _on_fenced(self, applied: bool, outcome: CommandOutcome | ConsensusFailure) -> None:
+        """Handle a fence's outcome. `applied`: the marker showed that the intent had committed."""
         fence, self.fence = self.fence, None
         assert fence is not None
-        if isinstance(outcome, CommandOutcome) and not outcome.refused:
-            self._settle(applied)
+        if isinstance(outcome, CommandOutcome) and not outcome.rejection:
+            self._resolve_intent(applied)
         fence.decide(error_of(outcome) if isinstance(outcome, ConsensusFailure) else None)
 
-    def _settle(self, applied: bool) -> None:
+    def _resolve_intent(self, applied: bool) -> None:
+        """Apply or delete the intent in doubt, and unblock its rows."""
         unblock, self._unblock = self._unblock, None
         assert unblock is not None
         try:
@@ -213,10 +223,11 @@ def merge_local_writes(transactions: Iterable[Writes]) -> dict[Table, TableWrite
 
 
 def _combined(old: TableEntry | None, new: TableEntry | None) -> TableEntry | None:
+    """Return the one write that has the effect of `old` followed by `new` on the same key."""
     if isinstance(new, IncrementEntry):
         if isinstance(old, IncrementEntry):
             return IncrementEntry(new.value, old.amount + new.amount, old.default, old.base)
-        return TableEntry(new.value)
+        return TableEntry(new.value)  # an increment of a plain write is a plain write
     if isinstance(new, TransitionEntry) and isinstance(old, TransitionEntry):
         return TransitionEntry(new.value, new.written, (*old.transitions, *new.transitions))
     return new

@@ -28,7 +28,7 @@ _LOST = "its disk failed while another node was joining; repair the disk and res
 
 
 class LogBypass:
-    """Opens once the lone member's log is idle, and closes for good when the group changes."""
+    """Opens once the lone member's log is idle, and closes permanently when the group changes."""
 
     def __init__(
         self,
@@ -38,10 +38,14 @@ class LogBypass:
         halt: Callable[[str], None],
         wake: Callable[[], None],
     ) -> None:
-        self._log, self._shared, self._local = log, shared, local
-        self._halt, self._wake = halt, wake
+        self._log = log
+        self._shared = shared
+        self._local = local
+        self._halt = halt
+        self._wake = wake
         self.is_open = False
-        self._was_alone = self._has_ended = False
+        self._was_alone = False
+        self._has_ended = False
 
     def poll(self, has_pending: bool) -> None:
         """Open or close. This precedes each poll of the group, and so each entry and snapshot."""
@@ -55,11 +59,15 @@ class LogBypass:
             return
         self._was_alone = True
         if not (self.is_open or has_pending) and service.empty_log():
-            self.is_open, self._local.check_size = True, _check_size
+            self.is_open = True
+            self._local.check_size = _check_size
             self._local.take_over_deferred_tables()
 
     def _close(self, service: ConsensusService) -> None:
-        was_open, self.is_open, self._has_ended = self.is_open, False, True
+        """End the bypass permanently, pausing the log until the direct commits are durable."""
+        was_open = self.is_open
+        self.is_open = False
+        self._has_ended = True
         self._local.check_size = None
         if self._was_alone:
             logs = (name for name, table in self._log.tables.tables.items() if table.log)
@@ -74,6 +82,7 @@ class LogBypass:
             self._local.owns_deferred_tables = False
 
     def _on_drained(self, stored: bool) -> None:
+        """Resume the log once the direct commits are stored, or halt if they were lost."""
         self._log.is_paused = self._local.owns_deferred_tables = False
         if not stored:  # waiting proposals may have read the lost writes
             self._halt(_LOST)
@@ -87,7 +96,8 @@ class LogBypass:
 
     def _commit_tick(self, transaction: Commit[Table, TableReader], tick: Tick) -> int:
         """Store the due time that a timer has served atomically with its writes."""
-        service, local, (schedule, due, term, _) = self._log.service, self._local, tick
+        service, local = self._log.service, self._local
+        schedule, due, term, _ = tick
         assert service is not None
         state = service.state
         if state.has_served(tick):
@@ -102,12 +112,14 @@ class LogBypass:
             local.attached.clear()
             restore(stored=False)
             raise
-        ticket = local.enqueue({}, []) if local.attached else ticket
+        if local.attached:  # the transaction stored nothing, so the tick needs its own commit
+            ticket = local.enqueue({}, [])
         if ticket != DURABLE:
             local.commits.on_durable(ticket, restore)
         return ticket
 
     def _restore_tick(self, schedule: str, earlier: tuple[int, int] | None, stored: bool) -> None:
+        """If a tick's commit was lost, put the schedule back to its `earlier` position."""
         if not stored and self._log.service is not None:
             ticks = self._log.service.state.ticks
             if earlier is None:
@@ -120,7 +132,9 @@ def _check_size(transaction: Commit[Table, TableReader], changes: Changes) -> No
     """Apply the log's limits, so that a program does not begin to fail when a node joins."""
     rows = size = 0
     for table, pending in transaction.writes.items():
-        for key, entry in pending.data.items() if table.strong else ():
+        if not table.strong:
+            continue
+        for key, entry in pending.data.items():
             rows += 1
             if entry is not None:
                 stored = (changes.get((table.name, key)) or encode(entry.value))[1]

@@ -1,6 +1,6 @@
 """Encrypts the Raft log on disk if it may hold the secrets of runs. This is log format 2.
 
-An entry's checksum stays that of its plain form, so version 0.4 refuses the log as damaged.
+An entry's checksum stays that of its plain form, so version 0.4 rejects the log as damaged.
 """
 
 from __future__ import annotations
@@ -22,7 +22,10 @@ PLAIN_LOG = (
 
 
 def needs_encryption(tables: Iterable[TableHandle]) -> bool:
-    """Other programs keep format 1, so that their nodes can go back to an earlier release."""
+    """Return whether the log must be encrypted, because a table may hold the secrets of runs.
+
+    Other programs keep format 1, so that their nodes can be rolled back to an earlier release.
+    """
     return any(table.rules.encrypted and table.rules.has_run_secrets for table in tables)
 
 
@@ -44,7 +47,7 @@ def is_sealed(row: tuple[Any, ...]) -> bool:
     return str(row[2]).startswith(_SEALED)
 
 
-def opened(row: tuple[Any, ...], cipher: Cipher) -> tuple[Any, ...]:
+def decrypted_row(row: tuple[Any, ...], cipher: Cipher) -> tuple[Any, ...]:
     """Return an encrypted entry in its plain form. Raises DamagedLog."""
     index, sealed, tag, *rest = row
     try:

@@ -11,11 +11,11 @@ from ...core.model.slot_properties import SlotRules
 from ...core.protocols.wire.raft_messages import ServiceMessage
 from ..raft.proposal import Key, Proposal, TransactionId
 from ..raft.replicated_state import RevisionChange
-from ..raft.service import Done, Ready
+from ..raft.service import ProposalCallback, ReadCallback
 from .tables import StrongTables
 
-Make = Callable[[TransactionId, int], Proposal]
-"""Gives a proposal, for its id and the oldest number that is in flight."""
+ProposalBuilder = Callable[[TransactionId, int], Proposal]
+"""Builds a proposal from its id and the oldest proposal number that is in flight."""
 
 
 class ScheduleFence(NamedTuple):
@@ -45,54 +45,56 @@ class Sequencer(Protocol):
 
     @property
     def revision(self) -> int:
-        """That of the newest transaction that is applied here."""
+        """The revision of the newest transaction that is applied on this node."""
 
     def table(self, local: StandaloneEngine, name: str, rules: SlotRules, log: bool) -> Table:
-        """Makes a strong table among those of the node. Raises SomaError if it cannot be kept."""
+        """Create a strong table in `local`. Raises SomaError if the sequencer cannot store it."""
 
     def open(self) -> None:
-        """The data directory is open."""
+        """Finish starting, now that the data directory is open."""
 
     def fence(self) -> ScheduleFence | None:
-        """For the timers of strong cells; None while nobody decides."""
+        """Return the fence for the timers of strong cells, or None until the sequencer starts."""
 
-    def absent(self) -> str:
-        """Why there is nobody to ask yet; empty if there is."""
+    def unavailable_reason(self) -> str:
+        """Return why the sequencer can take no requests at all, or "" if it can."""
 
     def rejection(self) -> str:
-        """Why no write is taken now; empty if they are."""
+        """Return why writes are rejected now, or "" if they are accepted."""
 
     def supports_range_reads(self) -> bool:
-        """Whether a proposal may name the parts of tables that it has read."""
+        """Return whether a proposal may list range reads instead of whole tables."""
 
-    def propose(self, make: Make, done: Done) -> None:
+    def propose(self, make: ProposalBuilder, done: ProposalCallback) -> None:
         """Propose the result of `make`, and later call `done` with the outcome.
 
         Raises ConsensusFailure, or SomaError if it can never be proposed.
         """
 
-    def read(self, ready: Ready) -> None:
-        """Calls `ready` when all that was acknowledged before now is applied here."""
+    def read(self, ready: ReadCallback) -> None:
+        """Call `ready` once everything acknowledged before now is applied on this node."""
 
     def changes_since(self, revision: int) -> list[RevisionChange] | None:
         """Return the changes applied after a revision, or None if they are not all known."""
 
     def overdue(self, table: Table) -> list[Key]:
-        """Keys whose time is over, as many as this node is to delete in one transaction."""
+        """Return the expired keys that this node should delete in one transaction."""
 
     def send_keepalives(self) -> None:
-        """To be called now and then amid work that holds the event loop up."""
+        """Tell the peers that this node is alive. Call it while the event loop is blocked."""
 
 
 class EngineHost(Protocol):
     """The node that hosts an engine: a real process with its bus, or a simulated one."""
 
     def wake(self) -> None:
-        """There is something to send or to store, at a time when nobody looks for it."""
+        """Signal that there is something to send or store, outside a call from the host."""
 
     def send_immediately(self, messages: list[tuple[str, ServiceMessage]]) -> None:
-        """Sends these to their voters at once, also amid a turn of the event loop."""
+        """Send messages at once, even in the middle of an event loop iteration."""
 
     def divergence_reason(self) -> str:
-        """Why strong memory here is not that of the cluster to which the node belongs; empty if it
-        is. Nobody is told anything of it, and nothing is taken, as it would be lost."""
+        """Return why this node's strong memory is not that of its cluster, or "" if it is.
+
+        Reads and writes are rejected meanwhile, since the data will be discarded.
+        """

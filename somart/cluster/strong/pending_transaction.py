@@ -24,7 +24,7 @@ from ..raft.proposal import (
     TransactionId,
 )
 from ..raft.replicated_state import WINDOW, WINDOW_KEYS, RevisionChange
-from .order_interface import Make, Sequencer
+from .order_interface import ProposalBuilder, Sequencer
 from .tables import row_of
 from .tickets import Outcome, too_many_rows
 
@@ -73,11 +73,17 @@ class PendingTransaction:
         self.tick: Tick | None = None
         self.events: tuple[Emitted, ...] = ()
         self.keys: dict[RowKey, None] = {}
+        """The strong keys that it has read, as an ordered set."""
         self.shapes: tuple[str, ...] = ()
+        """The strong tables whose set of keys it has read."""
         self.wholes: tuple[str, ...] = ()
+        """The strong tables whose whole contents it has read."""
         self.spans: list[RangeRead] = []
+        """Its range reads."""
         self.rows: dict[RowKey, Row | None] = {}
+        """Its strong writes. None deletes a key."""
         self.steps: list[Steps] = []
+        """The lines that it adds to entity histories."""
         self.size = 0
         self.sources: dict[PendingTransaction, None] = {}
         self.after: dict[PendingTransaction, None] = {}
@@ -101,15 +107,18 @@ class PendingTransaction:
 
     def encode_reads(self, with_ranges: bool) -> None:
         """List the strong reads. A range that cannot be listed counts as a read of its tables."""
-        reads, room = self.reads, limits.SPAN_KEYS if with_ranges else -1
+        reads = self.reads
+        remaining_keys = limits.SPAN_KEYS
         for part in reads.parts:
             if not (strong := [table for table in part.tables if table.strong]):
                 continue
             span = part.span()
-            fits = len(self.spans) < limits.SPANS and len(strong) == len(part.tables)
-            if span and fits and len(span.seen) <= room and _has_small_bounds(span):
+            fits = (
+                with_ranges and len(self.spans) < limits.SPANS and len(strong) == len(part.tables)
+            )
+            if span and fits and len(span.seen) <= remaining_keys and _has_small_bounds(span):
                 self.spans.append(span)
-                room -= len(span.seen)
+                remaining_keys -= len(span.seen)
             else:
                 for table in strong:
                     reads.add_table(table, span is None or span.values)
@@ -118,20 +127,27 @@ class PendingTransaction:
             self.shapes = tuple(table.name for table in reads.shapes if table.strong)
             self.wholes = tuple(table.name for table in reads.wholes if table.strong)
 
-    def encode_writes(self, order: Sequencer) -> None:
-        """Encode the strong writes. Raises SomaError for a bad value or too many rows."""
+    def encode_writes(self, sequencer: Sequencer) -> None:
+        """Fill `rows`, `steps` and `size` from the strong writes.
+
+        `table.beside` is the transition history of a state machine's table, and None for a slot.
+        Raises SomaError for a bad value or too many rows.
+        """
         strong = [(table, pending.data) for table, pending in self.writes.items() if table.strong]
         if (count := sum(len(data) for _, data in strong)) > limits.STRONG_ROWS:
             raise too_many_rows(f"{count:,} rows")
-        rows, size = self.rows, 0
+        rows = self.rows
+        size = 0
         for table, data in strong:
-            name, transitions = table.name, list[Move]()
-            for key, entry in with_keepalive(sorted(data.items()), order.send_keepalives):
+            name = table.name
+            transitions: list[Move] = []
+            for key, entry in with_keepalive(sorted(data.items()), sequencer.send_keepalives):
                 if entry is not None:
                     row = rows[name, key] = row_of(entry)
                     size += len(row[0])
                     if entry.__class__ is TransitionEntry:
                         transitions += entry.transitions
+                # A record that was both appended and deleted by this transaction leaves no write.
                 elif not _is_provisional(key):
                     rows[name, key] = None
                     if table.beside is not None:
@@ -161,34 +177,39 @@ class PendingTransaction:
 
 
 def merged_proposal(
-    group: Sequence[PendingTransaction], order: Sequencer, marker: tuple[RowKey, Row] | None = None
-) -> Make:
+    group: Sequence[PendingTransaction],
+    sequencer: Sequencer,
+    marker: tuple[RowKey, Row] | None = None,
+) -> ProposalBuilder:
     """Return one proposal with the effect of a group's transactions in their order.
 
     Their reads must be valid at the current revision. `marker` is one more row to read and write.
     """
     keys: dict[RowKey, None] = {}
     rows: dict[RowKey, Row | None] = {}
-    for member in group:
-        keys.update(member.keys)
-        rows.update(member.rows)
+    for transaction in group:
+        keys.update(transaction.keys)
+        rows.update(transaction.rows)
     if marker is not None:
-        keys[marker[0]], rows[marker[0]] = None, marker[1]
+        marker_key, marker_row = marker
+        keys[marker_key] = None
+        rows[marker_key] = marker_row
     writes = tuple(
         (name, APPENDED if _is_provisional(key) else key, row) for (name, key), row in rows.items()
     )
-    shapes = _distinct(name for member in group for name in member.shapes)
-    wholes = _distinct(name for member in group for name in member.wholes)
-    spans = tuple(span for member in group for span in member.spans)
-    steps = tuple(step for member in group for step in member.steps)
-    events = tuple(event for member in group for event in member.events)
-    parts = order.revision, tuple(keys), shapes, wholes, writes, group[0].tick, events
-    ranged = bool(spans) or (len(writes) > FEW_WRITES and order.supports_range_reads())
+    shapes = _distinct(name for transaction in group for name in transaction.shapes)
+    wholes = _distinct(name for transaction in group for name in transaction.wholes)
+    spans = tuple(span for transaction in group for span in transaction.spans)
+    steps = tuple(step for transaction in group for step in transaction.steps)
+    events = tuple(event for transaction in group for event in transaction.events)
+    parts = sequencer.revision, tuple(keys), shapes, wholes, writes, group[0].tick, events
+    # Only a `RangeProposal` may shrink the conflict window, so large writes use one too.
+    ranged = bool(spans) or (len(writes) > FEW_WRITES and sequencer.supports_range_reads())
 
-    def make(given: TransactionId, oldest: int) -> Proposal:
+    def make(transaction_id: TransactionId, oldest: int) -> Proposal:
         if ranged:
-            return RangeProposal(given, oldest, *parts, spans, steps=steps)
-        return Proposal(given, oldest, *parts, steps=steps)
+            return RangeProposal(transaction_id, oldest, *parts, spans, steps=steps)
+        return Proposal(transaction_id, oldest, *parts, steps=steps)
 
     return make
 
@@ -198,6 +219,7 @@ def _distinct(names: Iterable[str]) -> tuple[str, ...]:
 
 
 def _is_provisional(key: Key) -> bool:
+    """Return whether `key` is the placeholder of a log record that has no number yet."""
     return key.__class__ is int and key >= NEW_RECORDS
 
 

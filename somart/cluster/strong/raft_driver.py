@@ -18,20 +18,20 @@ from ...core.protocols.wire.clocks import Clock
 from ...core.protocols.wire.raft_messages import ServiceMessage
 from ...core.storage.rows import TableEntry
 from ..eventual.replicated_memory import ReplicatedStore
-from ..raft.keepalive import PART
+from ..raft.keepalive import KEEPALIVE_ROWS
 from ..raft.log_storage import TABLES, is_slow_write
-from ..raft.proposal import Key, Row, TurnRequest
+from ..raft.proposal import Command, Key, Row, TransactionId, TurnRequest
 from ..raft.replicated_state import RevisionChange
-from ..raft.service import ConsensusService, Done, Ready
+from ..raft.service import ConsensusService, ProposalCallback, ReadCallback
 from .log_encryption import (
     PLAIN_LOG,
+    decrypted_row,
     exposure_warning,
     is_sealed,
     needs_encryption,
-    opened,
     seal_entries,
 )
-from .order_interface import EngineHost, Make, ScheduleFence
+from .order_interface import EngineHost, ScheduleFence
 from .tables import StrongTables
 from .tickets import too_many_rows
 
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from ...core.backends.sqlite.encryption import Cipher
     from ...core.backends.tables.disk_table import RowStore
 
-KEPT = "kept"
+KNOWN_TABLES = "kept"
 """The system table that lists the strong tables of all builds that have run on this node."""
 
 RETRY_STORE_MS = 1_000
@@ -51,11 +51,12 @@ from keeping a leader in office.
 """
 APPLY_MS = 5_000
 """The additional time for applying a large write."""
-FEW = 2
+MAX_INLINE_PROPOSALS = 2
 """Up to this many pending proposals, a leader stores them without waiting for more."""
 
-FAR = 1 << 60
-SWEPT = 1_000
+NO_RETRY = 1 << 60
+"""The `retry_at` of a node that has no failed write."""
+MAX_EXPIRED_PER_PROPOSAL = 1_000
 """The maximum number of expired entries that one proposal deletes."""
 
 
@@ -72,20 +73,22 @@ class RaftSequencer:
     carries_events = groups_commits = True
 
     def __init__(
-        self, local: StandaloneEngine, shared: ReplicatedStore, clock: Clock, shell: EngineHost
+        self, local: StandaloneEngine, shared: ReplicatedStore, clock: Clock, host: EngineHost
     ) -> None:
         self._local = local
         self._shared = shared
         self._clock = clock
-        self._shell = shell
+        self._host = host
         self.tables = StrongTables(self)
         self.stores = False
+        """Whether the node has a data directory."""
         self._cipher: Cipher | None = None
         self.kept_encrypted: set[str] = set()
         """The encrypted tables that only another version of the program declares."""
-        self._kept: dict[str, Table] = {}
+        self._foreign_tables: dict[str, Table] = {}
+        """The strong tables that only another version of the program declares."""
         self.service: ConsensusService | None = None
-        self._standing: QuorumStatus | None = None
+        self._quorum: QuorumStatus | None = None
         self._halted = ""
         self.before_poll: Callable[[], None] | None = None
         """Called before the group is polled, as the last chance to join its next entry."""
@@ -94,23 +97,26 @@ class RaftSequencer:
         self.on_turn: Callable[[str, TurnRequest], None] | None = None
         self.outbox: list[tuple[str, ServiceMessage]] = []
         self._unstored: Changes | None = None
-        """The ticket of the commit that writes `_unstored`."""
+        """The write that is in progress or waits for a retry, or None."""
         self.queued = False
         """Whether `store` has work to do."""
         self._storing = False
-        self.retry_at = FAR
+        """Whether `store` is flushing synchronously."""
+        self.retry_at = NO_RETRY
         """The time at which `drive` should retry a failed write."""
-        self._long_until = 0
+        self._slow_write_until = 0
         """The time until which heartbeats are sent although a write is in progress."""
 
-    def start(self, service: ConsensusService, standing: QuorumStatus) -> None:
+    def start(self, service: ConsensusService, quorum: QuorumStatus) -> None:
         """Make this node a member of a Raft group."""
-        self.service, self._standing = service, standing
+        self.service = service
+        self._quorum = quorum
         service.on_turn = self.on_turn
 
     def halt(self, reason: str) -> None:
         """Take no further part in the group until the node restarts."""
-        self._halted, self.retry_at = reason, FAR
+        self._halted = reason
+        self.retry_at = NO_RETRY
         self.outbox.clear()
         if self.service is not None:
             self.service.abandon(reason)
@@ -131,38 +137,42 @@ class RaftSequencer:
             service.state.ticks, service.is_ready_leader, raft.term, raft.leader or ""
         )
 
-    def absent(self) -> str:
-        """See `Sequencer.absent`."""
-        return (
-            "this node is not a member of a cluster yet" if self.service is None else self._halted
-        )
+    def unavailable_reason(self) -> str:
+        """See `Sequencer.unavailable_reason`."""
+        if self.service is None:
+            return "this node is not a member of a cluster yet"
+        return self._halted
 
     def rejection(self) -> str:
         """See `Sequencer.rejection`."""
-        if self.service is None or self._standing is None or self._halted:
-            return self.absent()
-        why = self.stalled() or self._standing.rejection
+        if self.service is None or self._quorum is None or self._halted:
+            return self.unavailable_reason()
+        why = self.stalled() or self._quorum.rejection
         return f"no quorum: {why}" if why else ""
 
     def has_unscoped_members(self) -> bool:
         """Return whether a member of version 0.1.0 may look up idempotency records."""
         if (service := self.service) is None:
             return False
-        return any(member in service.unscoped for member in service.raft.configuration.members())
+        return any(
+            member in service.unscoped_members for member in service.raft.configuration.members()
+        )
 
     def supports_range_reads(self) -> bool:
         """Return whether all members can apply range reads. During an upgrade some cannot."""
         if (service := self.service) is None:
             return False
         members = service.raft.configuration.members()
-        return bool(members) and all(member in service.spanning for member in members)
+        return bool(members) and all(member in service.range_read_members for member in members)
 
-    def propose(self, make: Make, done: Done) -> None:
+    def propose(
+        self, make: Callable[[TransactionId, int], Command], done: ProposalCallback
+    ) -> None:
         """See `Sequencer.propose`."""
         assert self.service is not None
         self.service.propose(make, done, self._clock.monotonic())
 
-    def read(self, ready: Ready) -> None:
+    def read(self, ready: ReadCallback) -> None:
         """See `Sequencer.read`."""
         assert self.service is not None
         self.service.read(ready, self._clock.monotonic())
@@ -176,7 +186,7 @@ class RaftSequencer:
         if self.service is None or not self.service.leads or table.rules.ttl is None:
             return []
         table.ready()
-        return table.overdue(self._clock.wall(), SWEPT)
+        return table.overdue(self._clock.wall(), MAX_EXPIRED_PER_PROPOSAL)
 
     # --- tables ----------------------------------------------------------------------------------
 
@@ -184,7 +194,8 @@ class RaftSequencer:
         """Declare a strong table. It is always durable, since a Raft member must not lose data."""
         table = local.table(name, replace(rules, persistent=True), log, ahead=self)
         self.tables.add(table)
-        table.many, table.on_many = PART, self._check_row_limit
+        table.many = KEEPALIVE_ROWS
+        table.on_many = self._check_row_limit
         return table
 
     def unflushed_keys(self) -> Iterable[tuple[str, Key]]:
@@ -193,13 +204,17 @@ class RaftSequencer:
 
     def _check_row_limit(self, count: int) -> None:
         """Fail a handler as soon as it has written too many rows, rather than at its commit."""
-        if count % PART == 0:
+        if count % KEEPALIVE_ROWS == 0:
             self.send_keepalives()
         if count > limits.STRONG_ROWS:
             raise too_many_rows(f"{count:,} rows so far")
 
     def open(self) -> None:
-        """Create the Raft tables in the open data directory."""
+        """Create the Raft tables in the open data directory, and register the strong tables.
+
+        The log is encrypted only if it may hold the secrets of workflow runs. If it holds other
+        `encrypted` rows in plain text on this node's disk, the operator gets a warning.
+        """
         if (database := self._local.database) is not None:
             database.prepare(map(_raft_table, TABLES))
             database.on_wait = self.send_keepalives
@@ -209,7 +224,7 @@ class RaftSequencer:
             if warning := exposure_warning(self.tables.tables.values()):
                 self._local.notify(warning)
             self._register_tables(
-                {name: str(kind) for name, kind in self._shared.stored_rows(KEPT)}
+                {name: str(kind) for name, kind in self._shared.stored_rows(KNOWN_TABLES)}
             )
 
     def stored_rows(self, table: str) -> list[tuple[Any, ...]]:
@@ -217,19 +232,21 @@ class RaftSequencer:
         assert self._local.database is not None
         rows = self._local.database.rows(_raft_table(table))
         if any(map(is_sealed, rows)) and (cipher := self._local.database.cipher()):
-            return [opened(row, cipher) if is_sealed(row) else row for row in rows]
+            return [decrypted_row(row, cipher) if is_sealed(row) else row for row in rows]
         return rows
 
     def _register_tables(self, known: dict[str, str]) -> None:
         """Open the strong tables of other builds, and record those of this build."""
         own = {name: table.log for name, table in self.tables.tables.items() if table.durable}
-        fresh = {name: table_type(own[name]) for name in sorted(own) if name not in known}
+        unrecorded = {name: table_type(own[name]) for name in sorted(own) if name not in known}
         if own and not known:  # so that the members which join a restored node get all its rows
             restored = self._shared.stored_rows(RESTORED_STRONG)
-            fresh |= {name: str(kind) for name, kind in restored if self._local.known(name) is None}
-        if fresh:
-            self._shared.record({(KEPT, name): kind for name, kind in fresh.items()})
-        for name, kind in (known | fresh).items():
+            unrecorded |= {
+                name: str(kind) for name, kind in restored if self._local.known(name) is None
+            }
+        if unrecorded:
+            self._shared.record({(KNOWN_TABLES, name): kind for name, kind in unrecorded.items()})
+        for name, kind in (known | unrecorded).items():
             # An older version keeps the histories of a snapshot as a table that it does not know.
             if name not in own and not name.endswith(BUCKETS):
                 self._register_table(name, kind == table_type(log=True))
@@ -238,12 +255,13 @@ class RaftSequencer:
         """Create a table of a newer build, which another node is already running."""
         if self.service is None:
             return None
-        self._shared.record({(KEPT, name): table_type(log)})
+        self._shared.record({(KNOWN_TABLES, name): table_type(log)})
         return self._register_table(name, log)
 
     def _register_table(self, name: str, log: bool) -> Table:
+        """Open a strong table that this build does not declare, so that it is replicated."""
         table = self._local.table(name, SlotRules(persistent=True), log, ahead=self)
-        self._kept[name] = table
+        self._foreign_tables[name] = table
         self.tables.add(table)
         self._local.open_late(table)
         # Only after opening it, because this version must start without the key.
@@ -259,7 +277,11 @@ class RaftSequencer:
         A table that has plain rows stays so: a new key could lock the next version out of them.
         """
         tables, database = self.tables.tables, self._local.database
-        new = {x for x in names if x not in tables or (x in self._kept and not tables[x].total())}
+        new = {
+            name
+            for name in names
+            if name not in tables or (name in self._foreign_tables and not tables[name].total())
+        }
         new -= self.kept_encrypted
         if not new or database is None:
             return False
@@ -269,7 +291,7 @@ class RaftSequencer:
             self._local.notify(f"warning: {min(new)} cannot be encrypted on this node: {error}")
             return False
         self.kept_encrypted |= new
-        for table in (self._kept[name] for name in new & self._kept.keys()):
+        for table in (self._foreign_tables[name] for name in new & self._foreign_tables.keys()):
             table.rules = replace(table.rules, encrypted=True)
         self._local.notify(PLAIN_LOG)
         return True
@@ -306,31 +328,32 @@ class RaftSequencer:
             self.before_poll()
         if self.is_paused:
             return
+        # Only one write is in progress at a time. Wait for it, or retry it if it has failed.
         if self._unstored is not None:
             if now < self.retry_at:
-                if now < self._long_until:
+                if now < self._slow_write_until:
                     self.outbox += service.take_heartbeats()
                 return
             self._store(self._unstored)
             return
-        turn = service.poll(now)
-        self.outbox += turn.sends
-        if turn.write is not None:
-            self._store(turn.write)
+        output = service.poll(now)
+        self.outbox += output.sends
+        if output.write is not None:
+            self._store(output.write)
 
     def send_keepalives(self) -> None:
         """Send keepalives during work that blocks the event loop.
 
         Otherwise the peers would elect another leader or consider this node dead.
         """
-        if (service := self.service) and (
-            signs := service.keepalive_messages(self._clock.monotonic())
-        ):
-            self._shell.send_immediately(signs)
+        if self.service is None:
+            return
+        if keepalives := self.service.keepalive_messages(self._clock.monotonic()):
+            self._host.send_immediately(keepalives)
 
     def stalled(self) -> str:
         """Return why the log cannot currently be stored on this node, or ""."""
-        return "this node cannot write to its disk" if self.retry_at != FAR else ""
+        return "this node cannot write to its disk" if self.retry_at != NO_RETRY else ""
 
     def store(self) -> bool:
         """Write what `drive` has queued, and return whether `drive` may have more work.
@@ -339,11 +362,13 @@ class RaftSequencer:
         background flush, as it is on a leader with many proposals in flight, so that more of them
         share the sync.
         """
-        service, disk, commits = self.service, self._local.disk, self._local.commits
+        service = self.service
+        disk = self._local.disk
+        commits = self._local.commits
         if not self.queued or service is None:
             return False
         self.queued = False
-        if len(service.pending) <= FEW or not service.leads:
+        if len(service.pending) <= MAX_INLINE_PROPOSALS or not service.leads:
             self._storing = True
             try:
                 if disk.flush_if_fast(commits):
@@ -354,10 +379,11 @@ class RaftSequencer:
         return False
 
     def _store(self, changes: Changes) -> None:
+        """Queue a write of the service for the disk. `_stored` receives its outcome."""
         self._unstored = changes
         if self.service is not None and is_slow_write(changes):
-            self._long_until = self._clock.monotonic() + LONG_STORE_MS
-            self.service.stores_until = self._long_until
+            self._slow_write_until = self._clock.monotonic() + LONG_STORE_MS
+            self.service.stores_until = self._slow_write_until
         if not self.stores:
             self._stored(stored=True)
             return
@@ -365,9 +391,9 @@ class RaftSequencer:
             seal_entries(changes, self._cipher)
         ticket = self._local.enqueue(changes, [], unnoticed=True)
         self.queued = True
-        if self._long_until:
+        if self._slow_write_until:
             self._local.commits.large = ticket
-        self.retry_at = FAR
+        self.retry_at = NO_RETRY
         self._local.commits.on_durable(ticket, self._stored)
 
     def _stored(self, stored: bool) -> None:
@@ -377,8 +403,9 @@ class RaftSequencer:
         if service is None or self._halted:
             return
         now = self._clock.monotonic()
-        if self._long_until:  # allow time to apply the write and notify its waiters
-            self._long_until, service.stores_until = 0, now + APPLY_MS
+        if self._slow_write_until:  # allow time to apply the write and notify its waiters
+            self._slow_write_until = 0
+            service.stores_until = now + APPLY_MS
         if not stored:
             self.retry_at = now + RETRY_STORE_MS
             return
@@ -386,7 +413,7 @@ class RaftSequencer:
         # Votes and acknowledgements are released only here, once a crash cannot undo them.
         service.written(now)
         if not self._storing:  # the caller of `store` calls `drive` again
-            self._shell.wake()
+            self._host.wake()
 
 
 def _raft_table(name: str) -> Table:

@@ -20,10 +20,11 @@ class NodeReader(Overlay[Table]):
 
     Every row that it returns is in `reads`, also a pending one. `fresh` means that the node had
     applied everything acknowledged before the call began. `evicts_from` is a table whose eviction
-    order it has used although pending writes are going to change that.
+    order it has used although pending writes are going to change that. A run that `lacks_ids` has
+    to start over, even if something has caught the exception that says so.
     """
 
-    __slots__ = ("evicts_from", "fresh", "plan", "reads", "root")
+    __slots__ = ("evicts_from", "fresh", "lacks_ids", "plan", "reads", "root")
 
     def __init__(self, root: TableReader, writes: dict[Table, TableWrites], plan: RunPlan) -> None:
         assert root.reads is not None
@@ -32,7 +33,11 @@ class NodeReader(Overlay[Table]):
         self.writes = writes
         self.plan = plan
         self.fresh = False
+        self.lacks_ids = False
         self.evicts_from: Table | None = None
+
+    def note_lack_of_ids(self) -> None:
+        self.lacks_ids = True
 
     def get(self, table: Table, key: Key) -> TableEntry | None:
         entry = self.root.get(table, key)
@@ -45,16 +50,16 @@ class NodeReader(Overlay[Table]):
         return lacking(rows) if lacking else []
 
     def keys(self, table: Table, wanted: KeyRange = ALL) -> list[Key]:
-        found = super().keys(table, wanted)
+        keys = super().keys(table, wanted)
         if wanted != ALL:
-            self._record(table, found)
-        return found
+            self._record(table, keys)
+        return keys
 
     def scan(self, table: Table, wanted: KeyRange = ALL) -> list[Item]:
-        found = super().scan(table, wanted)
+        items = super().scan(table, wanted)
         if wanted != ALL:
-            self._record(table, (key for key, _ in found))
-        return found
+            self._record(table, (key for key, _ in items))
+        return items
 
     def _row(self, table: Table, key: Key) -> TableEntry | None:
         return self.get(table, key)
@@ -68,12 +73,13 @@ class NodeReader(Overlay[Table]):
             return
         for key in keys:
             if key in pending.data:
-                self.root.get(table, key)
+                self.root.get(table, key)  # adds the key to the read set
 
     def victims(self, table: Table) -> Iterator[Key]:
         return self._unsettled_victims(table) if table in self.writes else self.root.victims(table)
 
     def _unsettled_victims(self, table: Table) -> Iterator[Key]:
+        """Yield the committed eviction order, and record its use once it is iterated."""
         self.evicts_from = table
         yield from self.root.victims(table)
 
@@ -98,6 +104,7 @@ class SnapshotReader(NodeReader):
     def _on_change(
         self, table: Table, key: Key, old: TableEntry | None, new: TableEntry | None
     ) -> None:
+        """Save the entry that a key had before its first change. `key` is None for a reload."""
         if table.loading and key is not None:
             return
         if key is None or self._saved_rows >= limits.SNAPSHOT_ROWS:
@@ -128,5 +135,7 @@ class SnapshotReader(NodeReader):
     def close(self) -> None:
         """Stop keeping earlier entries."""
         for table in self._tables:
-            table.watchers = tuple(one for one in table.watchers if one != self._on_change)
+            table.watchers = tuple(
+                watcher for watcher in table.watchers if watcher != self._on_change
+            )
         self._tables = []

@@ -15,7 +15,7 @@ from ...core.storage.value_codec import decode, encode
 from ..raft.keepalive import with_keepalive
 from ..raft.log_storage import Changes
 from ..raft.proposal import Key, Row
-from ..raft.snapshot_chunks import Placed
+from ..raft.snapshot_chunks import SnapshotRow
 
 if TYPE_CHECKING:
     from ...core.backends.sqlite.database import Row as StoredRow
@@ -52,9 +52,9 @@ class StrongTables:
         self.tables: dict[str, Table] = {}
         self._storage = storage
         self._rows: Changes = {}
-        self._staged: list[Placed] = []
+        self._staged: list[SnapshotRow] = []
         """The staged rows of a snapshot, if there is no disk."""
-        self._begun: dict[str, None] = {}
+        self._staging: dict[str, None] = {}
         """The names of the tables that have a staging table."""
 
     def __contains__(self, table: Table) -> bool:
@@ -76,31 +76,31 @@ class StrongTables:
 
     # --- for the replicated state -----------------------------------------------------------------
 
-    def has(self, table: str, key: Key) -> bool:
+    def has(self, name: str, key: Key) -> bool:
         """Return whether a key exists, even if expired: replicas must not decide by their
         clocks."""
-        found = self.tables.get(table)
-        if found is None:
+        table = self.tables.get(name)
+        if table is None:
             return False
-        if found.loading:
-            found.ready()
-        return found.has(key)
+        if table.loading:
+            table.ready()
+        return table.has(key)
 
-    def entry(self, table: str, key: Key) -> TableEntry | None:
+    def entry(self, name: str, key: Key) -> TableEntry | None:
         """Return the entry of a key, even if it has expired."""
-        found = self.tables.get(table)
-        if found is None:
+        table = self.tables.get(name)
+        if table is None:
             return None
-        found.ready()
-        return found.entry(key)
+        table.ready()
+        return table.entry(key)
 
-    def next_key(self, table: str) -> Key:
+    def next_key(self, name: str) -> Key:
         """Return the number of a log's next record."""
-        found = self.tables.get(table) or self._unknown(table, True)
-        if found is None:
+        table = self.tables.get(name) or self._unknown(name, True)
+        if table is None:
             return 1
-        found.ready()
-        number: int = found.next_key
+        table.ready()
+        number: int = table.next_key
         return number
 
     def expect(self, tables: set[str]) -> None:
@@ -108,32 +108,32 @@ class StrongTables:
         for name in tables & self.tables.keys():
             self.tables[name].invalidate_key_order()
 
-    def write(self, table: str, key: Key, row: Row | None, revision: int) -> None:
+    def write(self, name: str, key: Key, row: Row | None, revision: int) -> None:
         """Write a row, or delete the key if `row` is None."""
-        found = self.tables.get(table) or self._unknown(table, isinstance(key, int))
-        if found is None:
+        table = self.tables.get(name) or self._unknown(name, isinstance(key, int))
+        if table is None:
             return
         storage = self._durable_storage()
-        if found.loading:
-            found.ready()
+        if table.loading:
+            table.ready()
         if row is None:
-            found.drop(key)
+            table.drop(key)
             if storage is not None:
-                self._rows[table, key] = None
+                self._rows[name, key] = None
             return
         text, kind, written, expires = row
         entry = TableEntry(decode(kind, text), written, expires, revision)
-        found.put(key, entry)
-        if found.log and isinstance(key, int):
-            found.next_key = max(found.next_key, key + 1)
+        table.put(key, entry)
+        if table.log and isinstance(key, int):
+            table.next_key = max(table.next_key, key + 1)
         if storage is not None:
-            self._rows[table, key] = storage.stored_form(found, key, entry, row)
+            self._rows[name, key] = storage.stored_form(table, key, entry, row)
 
-    def add_history(self, table: str, lines: str, mark: int) -> None:
+    def add_history(self, name: str, lines: str, mark: int) -> None:
         """Add lines to the histories of a table's entities, if this build has its state machine."""
-        found = self.tables.get(table)
-        if found is not None and found.beside is not None:
-            found.beside.agree(lines, mark)
+        table = self.tables.get(name)
+        if table is not None and table.beside is not None:
+            table.beside.agree(lines, mark)
 
     # --- for the service --------------------------------------------------------------------------
 
@@ -152,63 +152,65 @@ class StrongTables:
 
     # --- snapshots -------------------------------------------------------------------------------
 
-    def moment(self) -> tuple[int, Iterator[Placed]]:
+    def moment(self) -> tuple[int, Iterator[SnapshotRow]]:
         """Return the row count and an iterator over a point-in-time view of all rows."""
         tables = [self.tables[name] for name in sorted(self.tables)]
         for table in tables:
             table.ready()
-        moments = [_snapshot_rows(table.name, table.moment()) for table in tables]
-        number = sum(table.total() for table in tables)
+        snapshots = [_snapshot_rows(table.name, table.moment()) for table in tables]
+        row_count = sum(table.total() for table in tables)
         for beside in (table.beside for table in tables if table.beside is not None):
-            more, rows = beside.copy()
-            moments.append(_snapshot_rows(beside.buckets.name, rows))
-            number += more
-        return number, chain.from_iterable(moments)
+            history_rows, rows = beside.copy()
+            snapshots.append(_snapshot_rows(beside.buckets.name, rows))
+            row_count += history_rows
+        return row_count, chain.from_iterable(snapshots)
 
-    def stage(self, rows: Iterable[Placed], begin: bool) -> Changes:
+    def stage(self, rows: Iterable[SnapshotRow], begin: bool) -> Changes:
         """Stage snapshot rows alongside the current ones, and return the changes to store.
 
         `begin` marks the first rows of a snapshot.
         """
-        rows = [placed for placed in rows if not self._merge_histories(placed)]
+        rows = [snapshot_row for snapshot_row in rows if not self._merge_histories(snapshot_row)]
         if (storage := self._durable_storage()) is None:
             self._staged = [*rows] if begin else [*self._staged, *rows]
             return {}
         changes: Changes = {}
         if begin:
-            self._begun = {}
-            for table in self.tables.values():
-                self._begin(table, changes)
+            self._staging = {}
+            for existing in self.tables.values():
+                self._begin(existing, changes)
         for name, key, row in rows:
-            found = self.tables.get(name) or self._unknown(name, isinstance(key, int))
-            if found is not None:
-                if name not in self._begun:
-                    self._begin(found, changes)
+            table = self.tables.get(name) or self._unknown(name, isinstance(key, int))
+            if table is not None:
+                if name not in self._staging:
+                    self._begin(table, changes)
                 entry = TableEntry(decode(row[1], row[0]), row[2], row[3])
-                changes[name + NEXT, key] = storage.stored_form(found, key, entry, row)
+                changes[name + NEXT, key] = storage.stored_form(table, key, entry, row)
         return changes
 
-    def _merge_histories(self, placed: Placed) -> bool:
+    def _merge_histories(self, snapshot_row: SnapshotRow) -> bool:
         """Merge a snapshot row at once if it belongs to a history, and return whether it does.
 
         Histories only grow, so they need no staging.
         """
-        name, _, row = placed
+        name, _, row = snapshot_row
         if not name.endswith(BUCKETS):
             return False
-        found = self.tables.get(name.removesuffix(BUCKETS))
-        if found is not None and found.beside is not None:
-            found.beside.hear(row[0])
+        table = self.tables.get(name.removesuffix(BUCKETS))
+        if table is not None and table.beside is not None:
+            table.beside.hear(row[0])
         return True
 
     def _begin(self, table: Table, changes: Changes) -> None:
-        self._begun[table.name] = None
+        """Add the step that creates an empty staging table for `table` to `changes`."""
+        self._staging[table.name] = None
         changes[STEPS, table.name] = staging_step(table.name, "begin log" if table.log else "begin")
 
     def give_up(self) -> Changes:
         """Discard the staged rows, and return the changes to store."""
-        self._staged, begun, self._begun = [], self._begun, {}
-        return {(STEPS, name): staging_step(name, "give up") for name in begun}
+        self._staged = []
+        staging, self._staging = self._staging, {}
+        return {(STEPS, name): staging_step(name, "give up") for name in staging}
 
     def install(self, revision: int) -> Changes:
         """Replace all rows with the staged ones, which must already be stored.
@@ -219,16 +221,17 @@ class StrongTables:
             staged, self._staged = self._staged, []
             self.replace(staged, revision)
             return {}
-        self._rows, begun, self._begun = {}, self._begun, {}
+        self._rows = {}
+        staging, self._staging = self._staging, {}
         for name, table in self.tables.items():
-            if name not in begun:  # created since, so it is empty in the snapshot
+            if name not in staging:  # created since, so it is empty in the snapshot
                 self._drop_all_but({}, table, revision)
                 continue
             rows = storage.successor(table)
             assert isinstance(table, StoredTable)
             assert rows is not None, "the staging table must exist"
             table.replace(rows, revision, self._keepalive)
-        return {(STEPS, name): staging_step(name, "take") for name in begun}
+        return {(STEPS, name): staging_step(name, "take") for name in staging}
 
     def _drop_all_but(self, retained: Mapping[Key, Row], table: Table, revision: int) -> None:
         table.ready()
@@ -256,7 +259,7 @@ class StrongTables:
                 self.write(name, key, row, revision)
 
 
-def _snapshot_rows(name: str, entries: Iterable[tuple[Key, TableEntry]]) -> Iterator[Placed]:
+def _snapshot_rows(name: str, entries: Iterable[tuple[Key, TableEntry]]) -> Iterator[SnapshotRow]:
     for key, entry in entries:
         yield name, key, row_of(entry)
 

@@ -16,7 +16,7 @@ from ..raft.errors import ConsensusFailure, ProposalTooLarge
 class Outcome:
     """What becomes of the operation behind a negative ticket."""
 
-    follow: int = DURABLE
+    local_ticket: int = DURABLE
     """A local commit that must be durable too."""
     failure: SomaError | Conflict | None = None
     done: bool = False
@@ -26,7 +26,8 @@ class Outcome:
 
     def decide(self, failure: SomaError | Conflict | None = None) -> None:
         """Record the result and notify the listeners."""
-        self.failure, self.done = failure, True
+        self.failure = failure
+        self.done = True
         listeners, self.listeners = self.listeners, []
         for notify in listeners:
             notify()
@@ -40,7 +41,10 @@ class Outcome:
 
 
 class Tickets:
-    """Numbers the outcomes that nobody has collected yet."""
+    """Numbers the outcomes that have not been collected yet.
+
+    These tickets are negative, to tell them from those of local commits.
+    """
 
     def __init__(self) -> None:
         self._outcomes: dict[int, Outcome] = {}
@@ -74,7 +78,7 @@ def lacks_quorum(failure: SomaError | Conflict | None) -> bool:
     return isinstance(failure, SomaError) and failure.kind in (NO_QUORUM, UNKNOWN)
 
 
-def not_tried() -> SomaError:
+def not_attempted_error() -> SomaError:
     """Return the error of a transaction that waited for another one that found no quorum."""
     return SomaError("no quorum: the transaction was not attempted", NO_QUORUM)
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from itertools import chain
+from typing import cast
 
 from ...core.backends.sqlite.engine import LocalCommit, StandaloneEngine
 from ...core.backends.tables.log_tables import prepare_writes, provisional_key
@@ -22,6 +23,8 @@ from ...core.storage.interface import DURABLE, Busy, Commit, Conflict, RunPlan
 from ...core.storage.rows import Key
 from ...core.storage.table_writes import TableWrites
 from ...core.storage.value_codec import check_key
+from ...core.txn.transaction import CURRENT
+from ...core.txn.unplanned_reads import Unplanned
 from ...core.values.json_codec import to_json
 from ..eventual.remote_reads import Waiter
 from ..eventual.replicated_memory import ReplicatedStore
@@ -33,6 +36,7 @@ from .commit_queue import StrongCommitQueue
 from .local_half import INTENT, LocalHalves
 from .log_bypass import LogBypass
 from .order_interface import EngineHost, Sequencer
+from .ordered_ids import OrderedIds
 from .pending_transaction import PendingTransaction
 from .pending_writes import WHOLE
 from .reader import NodeReader, SnapshotReader
@@ -50,38 +54,44 @@ class StrongCommitter:
 
     def __init__(
         self,
-        order: Sequencer,
+        sequencer: Sequencer,
         shared: ReplicatedStore,
         local: StandaloneEngine,
-        shell: EngineHost,
+        host: EngineHost,
         clock: Clock,
         waiter: Callable[[], Waiter],
         bypass: LogBypass,
+        ids: OrderedIds,
     ) -> None:
+        self._ids = ids
         self._bypass = bypass
-        self._order = order
+        self._sequencer = sequencer
         self._shared = shared
         self._local = local
-        self._shell = shell
+        self._host = host
         self._now = clock.monotonic
         self._waiter = waiter
         self.halted = ""
         """Why no transaction of any kind is accepted; empty while they are."""
         self.tickets = Tickets()
-        self.halves = LocalHalves(order, shared, local)
-        self.queue = StrongCommitQueue(order, self.halves, shell)
+        self.halves = LocalHalves(sequencer, shared, local)
+        self.queue = StrongCommitQueue(sequencer, self.halves, host)
         self._pending = self.queue.pending
-        self.admission = Admission(shared.node_id, order, self.queue, shell, clock, waiter)
+        self.admission = Admission(shared.node_id, sequencer, self.queue, host, clock, waiter, ids)
 
     def _is_direct(self) -> bool:
         """Return whether transactions bypass the log. If not, the log reports what is wrong."""
-        return self._bypass.is_open and not (self.halted or self._shell.divergence_reason())
+        return self._bypass.is_open and not (self.halted or self._host.divergence_reason())
 
     def begin(self, plan: RunPlan) -> AnyReader:
         """See `Store.begin`."""
-        if plan.atomic and self._is_direct():  # the bypass cannot close before this run ends
+        # The bypass cannot close before an atomic run ends. A member whose peers have left still
+        # takes its ids from the log, for which a run needs its plan.
+        if plan.atomic and self._is_direct() and not self._ids.is_in_use:
             return self._shared.reader()
-        root, grant = self._shared.reader(ReadSet()), plan.admission
+        root = self._shared.reader(ReadSet())
+        grant = plan.admission
+        # The rerun of a read-only handler reads a snapshot, which later writes do not invalidate.
         if grant is not None and plan.read_only and plan.runs and not plan.atomic:
             grant.snapshot = SnapshotReader(root, self._local.tables, plan)
             reader: NodeReader = grant.snapshot
@@ -91,6 +101,22 @@ class StrongCommitter:
         reader.fresh = grant is not None and grant.fresh
         return reader
 
+    def ordered_id_after(self, table: Table, last: int) -> int:
+        """See `Store.id_after`. Raises NotFetched or Unplanned if the call has too few ids."""
+        transaction = CURRENT.get()
+        reader = cast("NodeReader", transaction.base)  # or a wrapper that passes attributes on
+        # The stored row is that of the node's last commit, which says nothing about this call.
+        reader.reads.keys.pop((table, "next_id"), None)
+        pending = transaction.writes.get(table)
+        is_own = pending is not None and "next_id" in pending.data
+        above = max(last if is_own else 0, self._shared.ids.floor(table.name))
+        grant = reader.plan.admission
+        try:
+            return self._ids.id_after(reader.plan, grant and grant.ids, table.name, above)
+        except Unplanned:
+            reader.note_lack_of_ids()
+            raise
+
     # --- commits ---------------------------------------------------------------------------------
 
     def commit(self, transaction: Commit[Table, AnyReader]) -> int:
@@ -99,9 +125,13 @@ class StrongCommitter:
             raise SomaError(self.halted, UNAVAILABLE)
         reader = transaction.base
         if not isinstance(reader, NodeReader):
+            # The run began while the bypass was open, and recorded no reads that could be
+            # validated.
             if not self._bypass.is_open:
                 raise Conflict
             return self._bypass.commit(LocalCommit(reader, transaction.writes))
+        if reader.lacks_ids:
+            raise Unplanned
         writes = {table: pending for table, pending in transaction.writes.items() if pending.data}
         tick = TICK.get()
         if not writes and tick is None:
@@ -127,22 +157,28 @@ class StrongCommitter:
             if (row := self._pending.unseen_write(reader.reads)) is not None:
                 raise Busy(row[0].name, row)
             sources = {}
-        if self.halves.in_doubt and any(t.log and t in self._pending.overlay for t in writes):
+        if self.halves.in_doubt and any(
+            table.log and table in self._pending.overlay for table in writes
+        ):
             raise self._blocked_by_doubt()  # the records in doubt must come first
         # Skipping the queue is safe only if no other node and no pending commit can affect this.
         if not (proposes or sources or _reads_strong(reader) or self._pending.predecessors(writes)):
             reader.root.reads = None  # validated above
             return self._shared.commit(LocalCommit(reader.root, writes))
-        member = self._pending_transaction(reader, writes, sources)
-        member.tick = tick
-        if proposes and transaction.events and self._order.carries_events:
+        pending_transaction = self._pending_transaction(reader, writes, sources)
+        pending_transaction.tick = tick
+        if proposes and transaction.events and self._sequencer.carries_events:
             transaction.events_replicated = True
             events = transaction.events
-            member.events = tuple((e.name, to_json(e.content), e.published) for e in events)
-        return self._enqueue(member)
+            pending_transaction.events = tuple(
+                (event.name, to_json(event.content), event.published) for event in events
+            )
+        return self._enqueue(pending_transaction)
 
     def confirm(self, reader: NodeReader) -> int:
         """See `Store.confirm`."""
+        if reader.lacks_ids:
+            raise Unplanned
         snapshot = isinstance(reader, SnapshotReader) and not reader.broken
         if not (snapshot or reader.plan.atomic):
             self._validate_read_only(reader)
@@ -172,6 +208,7 @@ class StrongCommitter:
         return self.tickets.issue(outcome)
 
     def _validate_read_only(self, reader: NodeReader) -> None:
+        """Raise Conflict if the reads are outdated. The next runs then wait for a read index."""
         try:
             self._validate(reader)
         except Conflict as conflict:
@@ -191,7 +228,7 @@ class StrongCommitter:
 
         Raises SomaError if one is in doubt, and Busy if their effect on the run is not known yet.
         """
-        if not self._pending.members:
+        if not self._pending.transactions:
             return {}
         sources = self._pending.sources(reader.reads)
         if any(source.in_doubt for source in sources):
@@ -207,7 +244,7 @@ class StrongCommitter:
         """Return Busy if a fence is about to resolve the intent in doubt, and otherwise an
         error."""
         if self.halves.resolve():
-            self._shell.wake()
+            self._host.wake()
         if self.halves.fence is None:
             return SomaError(_IN_DOUBT, NO_QUORUM)
         return Busy(INTENT, (self.halves.intents, WHOLE))
@@ -216,28 +253,35 @@ class StrongCommitter:
         self, reader: NodeReader, writes: Writes, sources: dict[PendingTransaction, None]
     ) -> PendingTransaction:
         """Return a transaction for the queue. Raises SomaError if it can never be committed."""
-        ids = {table: writes[table] for table in writes if self._shared.is_id_counter(table)}
-        others = {table: writes[table] for table in writes if table not in ids} if ids else writes
-        member = PendingTransaction(reader.reads, others, self._order.revision)
-        member.sources = sources
-        member.encode_writes(self._order)
-        member.encode_reads(self._order.supports_range_reads())
-        if member.has_local_writes:
+        id_counters = {
+            table: writes[table] for table in writes if self._shared.is_id_counter(table)
+        }
+        others = (
+            {table: writes[table] for table in writes if table not in id_counters}
+            if id_counters
+            else writes
+        )
+        transaction = PendingTransaction(reader.reads, others, self._sequencer.revision)
+        transaction.sources = sources
+        transaction.encode_writes(self._sequencer)
+        transaction.encode_reads(self._sequencer.supports_range_reads())
+        if transaction.has_local_writes:
             if self.halves.in_doubt:
                 raise self._blocked_by_doubt()
             for table in (table for table in others if not (table.strong or table.log)):
                 for key in others[table].data:
                     check_key(key)
         # An id is used up whatever the outcome, so transactions do not contend for the counter.
-        ticket = self.halves.commit(ids) if ids else DURABLE
-        for table in ids:
+        ticket = self.halves.commit(id_counters) if id_counters else DURABLE
+        for table in id_counters:
             reader.reads.keys.pop((table, "next_id"), None)
-        member.outcome.follow = max(reader.root.wait_for, ticket)
-        return member
+        transaction.outcome.local_ticket = max(reader.root.wait_for, ticket)
+        return transaction
 
-    def _enqueue(self, member: PendingTransaction) -> int:
-        self.queue.add(member, hold=self.admission.turns.running > 0)
-        return self.tickets.issue(member.outcome)
+    def _enqueue(self, transaction: PendingTransaction) -> int:
+        """Queue a transaction and return its ticket. During a turn it waits for a group."""
+        self.queue.add(transaction, hold=self.admission.turns.running > 0)
+        return self.tickets.issue(transaction.outcome)
 
     async def wait_durable(self, ticket: int) -> None:
         """See `Store.wait_durable`."""
@@ -246,8 +290,8 @@ class StrongCommitter:
         try:
             if outcome.failure is not None:
                 raise outcome.failure
-            if outcome.follow > DURABLE:
-                await self._local.wait_durable(outcome.follow)
+            if outcome.local_ticket > DURABLE:
+                await self._local.wait_durable(outcome.local_ticket)
         except SomaError as error:
             if not outcome.committed:
                 raise
@@ -261,47 +305,49 @@ class StrongCommitter:
         self.queue.release()
         self.admission.turns.poll(self._now(), self.queue.has_unsent)
         self.halves.resolve()
-        self._bypass.poll(bool(self._pending.members))
+        self._bypass.poll(bool(self._pending.transactions))
 
     def on_turn(self, node: str, request: TurnRequest) -> None:
         """Apply a turn request from the log."""
         self.admission.turns.observe(node, request, self._now())
-        self._shell.wake()
+        self._host.wake()
 
     def sweep(self) -> int:
         """Propose to delete some expired rows, if that is this node's duty. Returns a ticket."""
         self.queue.release()
         if self.halves.resolve():
-            self._shell.wake()
-        for table in self._order.tables.tables.values():
-            if late := self._order.overdue(table):
+            self._host.wake()
+        for table in self._sequencer.tables.tables.values():
+            if expired_keys := self._sequencer.overdue(table):
                 if not self._bypass.is_open:
-                    return self.tickets.issue(self._propose_deletion(table.name, late))
+                    return self.tickets.issue(self._propose_deletion(table.name, expired_keys))
                 deletions = TableWrites()
-                for key in late:
+                for key in expired_keys:
                     deletions.put(key, None)
                 return self._local.commit(LocalCommit(self._local.hints(), {table: deletions}))
         return DURABLE
 
-    def _propose_deletion(self, table: str, late: list[Key]) -> Outcome:
-        keys = tuple((table, key) for key in late)
-        writes = tuple((table, key, None) for key in late)
-        at, outcome = self._order.revision, Outcome()
+    def _propose_deletion(self, table: str, expired_keys: list[Key]) -> Outcome:
+        """Propose to delete expired keys, unless any of them is written again first."""
+        keys = tuple((table, key) for key in expired_keys)
+        writes = tuple((table, key, None) for key in expired_keys)
+        at = self._sequencer.revision
+        outcome = Outcome()
 
-        def make(given: TransactionId, oldest: int) -> Proposal:
-            return Proposal(given, oldest, at, keys, (), (), writes)
+        def make(transaction_id: TransactionId, oldest: int) -> Proposal:
+            return Proposal(transaction_id, oldest, at, keys, (), (), writes)
 
         def done(response: CommandOutcome | ConsensusFailure) -> None:
             if isinstance(response, ConsensusFailure):
                 outcome.decide(error_of(response))
             else:
-                outcome.decide(Conflict(table) if response.refused else None)
+                outcome.decide(Conflict(table) if response.rejection else None)
 
         try:
-            self._order.propose(make, done)
+            self._sequencer.propose(make, done)
         except ConsensusFailure as failure:
             done(failure)
-        self._shell.wake()
+        self._host.wake()
         return outcome
 
 

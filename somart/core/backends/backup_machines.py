@@ -21,5 +21,6 @@ def machine_of(table: str) -> str:
 
 def transitions_of(table: str, key: str, value: str) -> Iterator[tuple[str, HistoryRecord]]:
     """Yield each transition in a row of a history table, with its entity."""
-    for entity, row, _ in rows_of_bucket(value) if table.endswith(BUCKETS) else [(key, value, 0)]:
+    rows = rows_of_bucket(value) if table.endswith(BUCKETS) else [(key, value, 0)]
+    for entity, row, _ in rows:
         yield from ((entity, step) for step in parse_history_row(row))

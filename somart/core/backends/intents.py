@@ -19,7 +19,8 @@ def encode_writes(writes: Writes) -> list[list[Any]]:
     return [
         [table.name, key, _encode(entry)]
         for table, pending in writes.items()
-        for key, entry in (pending.data.items() if table.durable else ())
+        if table.durable
+        for key, entry in pending.data.items()
     ]
 
 

@@ -63,8 +63,9 @@ def placements_of(spec: ProgramSpec) -> dict[str, Placement]:
             if any(timer.kind == "every" for timer in cell.soma_timers):
                 found[due_table(cell.soma_path)] = location  # the next leader resumes from it
     # A program that stays available in a partition must still read these there.
-    for name in _global_tables(spec) if found else ():
-        found[name] = next(iter(found.values()))._replace(copies=None, stamped=False)
+    if found:
+        for name in _global_tables(spec):
+            found[name] = next(iter(found.values()))._replace(copies=None, stamped=False)
     return found
 
 
@@ -161,9 +162,10 @@ def _distribution_of(cell: type[Cell], scale: ScaleSpec) -> Iterator[tuple[str, 
             yield from ((table, REFERENCE) for table in _companion_tables(cell, slot.name))
     if cell.soma_migrations is not None:  # every transaction reads the fence
         yield f"{cell.soma_path}.{MIGRATIONS}", REFERENCE
-    for name in _placements_of(cell, replace(scale, consistency=STRONG)) if scale.shards else ():
-        if name.startswith(f"{cell.soma_path}.#machine.") or name.endswith(OUTBOX):
-            yield name, SHARDED
+    if scale.shards:
+        for name in _placements_of(cell, replace(scale, consistency=STRONG)):
+            if name.startswith(f"{cell.soma_path}.#machine.") or name.endswith(OUTBOX):
+                yield name, SHARDED
 
 
 def _companion_tables(cell: type[Cell], slot: str) -> list[str]:
@@ -222,10 +224,28 @@ def _copies(scale: ScaleSpec) -> int | None:
     return None if scale.consistency == "strong" else scale.tolerance + 1
 
 
+def has_counters(spec: ProgramSpec) -> bool:
+    """Return whether a program stores `next_id` counters. Without any state, each id is 1."""
+    return any(cell.soma_slots or cell.soma_machines for cell in spec.all_cells)
+
+
 def counters_of(spec: ProgramSpec) -> list[str]:
     """Return the tables of the cluster-wide `next_id` counters: those of cells with `scale`."""
+    if not has_counters(spec):
+        return []
     scaled = [cell for cell in spec.all_cells if cell.soma_scale is not None]
     return list(dict.fromkeys(name for cell in scaled for name in cell_counters(cell)))
+
+
+def ordered_counters_of(spec: ProgramSpec) -> list[str]:
+    """Return the counters whose ids follow time in a cluster: those that only strong cells use."""
+    if not strong_tables_of(spec):  # then there is no consensus to reserve them
+        return []
+    weak = (
+        cell for cell in spec.all_cells if cell.soma_scale and cell.soma_scale.consistency != STRONG
+    )
+    available = {name for cell in weak for name in cell_counters(cell)}
+    return [name for name in counters_of(spec) if name not in available]
 
 
 def cell_counters(cell: type[Cell]) -> list[str]:

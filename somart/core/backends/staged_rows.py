@@ -216,7 +216,7 @@ class StagedRows:
         bounds = {op: key for op, key in zip("><", wanted, strict=False) if key is not None}
         sql = f"""select key, kind, content from {self._names[table]}
             where {"".join(f"key {op} ? and " for op in bounds)} {_LIVE}
-            order by key {"desc" * wanted.last} limit coalesce(?, -1)"""
+            order by key {"desc" if wanted.last else ""} limit coalesce(?, -1)"""
         rows = self._run(sql, (*bounds.values(), wanted.limit))
         items = [(key, TableEntry(decode(kind, content))) for key, kind, content in rows]
         return items[::-1] if wanted.last else items
@@ -235,7 +235,7 @@ class StagedRows:
             raise IndexUnusable  # a marker
         sql = f"""select entry, kind, content from {name} cross join {self._names[table]}
             using (position) where entry >= ? and entry < ? and {_LIVE}
-            order by entry {"desc" * wanted.backwards} limit coalesce(?, -1)"""
+            order by entry {"desc" if wanted.backwards else ""} limit coalesce(?, -1)"""
         limit = wanted.limit if wanted.lists_entries else None
         rows = self._run(sql, (wanted.low, wanted.high, limit))
         return wanted.page((wanted.match(x, TableEntry(decode(*row))) for x, *row in rows), 0)

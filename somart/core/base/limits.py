@@ -563,6 +563,25 @@ JOBS_PER_KEY = 192
 IDLE_JOBS = 512
 """Jobs that may wait for a connection to a busy host without counting towards those limits."""
 
+TIMER_REPORT_MS = 600_000
+"""How often error trackers are told of a timer that keeps failing at one line."""
+
+DUE_JOBS_COUNTED = 1_000
+"""Maximum due jobs that the dashboard and metrics count per cell."""
+
+JOB_LATE_SECONDS, JOB_BACKLOG_SECONDS = 60, 300
+"""How long a job is due before the dashboard shows it, and before that is a problem even though
+other jobs of its handler run."""
+
+BLOCKING_SHOWN_SECONDS, BLOCKING_SECONDS = 1, 10
+"""How long a call blocks a cell before the dashboard names it, and before that is a problem."""
+
+LONG_CALL_SECONDS = 60
+"""How long a client's call runs before the dashboard reports it."""
+
+SHEDDING_SHOWN_MS = 60_000
+"""How long the dashboard reports an overload after the last rejected request."""
+
 STRANDED_MS = 60_000
 """How long a job that a node cannot run is overdue before the dashboard reports it."""
 
@@ -710,6 +729,12 @@ INDEX_VALUE_BYTES = 256
 QUERY_PLANS = 512
 """Cached plans per slot. Optional conditions multiply the shapes of a query."""
 
+SEARCH_CHARACTERS = 256
+"""The length of what `text_search` looks for. Each word is tested on each row that may match."""
+
+INTERSECTED_RANGES = 32
+"""The items of a List whose ranges a store intersects. The query tests rows for any others."""
+
 QUERY_PROBE_KEYS = 32
 """The least that a query reads at a time when it cannot know how many rows it needs."""
 
@@ -818,9 +843,20 @@ DATA_SHOWN = 4_000
 POSTGRES_KEY_BYTES = 1_024
 """The longest key. A B-tree entry of about 2,700 bytes must hold it together with an index key."""
 
-POSTGRES_CONNECTIONS = 8
+POSTGRES_CONNECTIONS = 12
+POSTGRES_FEWEST_CONNECTIONS = 4
+"""The default for a node's connections to one database, and the lowest setting: one each for a slow
+read, a snapshot, a transaction that holds locks, and everything else.
+"""
+
 POSTGRES_SNAPSHOTS = 2
-"""The connections of a node for reads, commits and background work, and those for snapshots."""
+"""The snapshots that a node holds at once for calls that read much."""
+
+POSTGRES_IDLE_SECONDS = 10.0
+"""How long a connection stays open without being used."""
+
+POSTGRES_SLOW_SECONDS = 0.02
+"""The server's time from which a read that grows with the data stops sharing round trips."""
 
 POSTGRES_SECONDS = 5.0
 POSTGRES_SCAN_SECONDS = 60.0
@@ -838,8 +874,11 @@ POSTGRES_RETRY_SECONDS = 0.2
 POSTGRES_COMMIT_ATTEMPTS = 16
 """How often a batch is sent with the same members. More attempts would only block the queue."""
 
-POSTGRES_GATHER_SECONDS = 0.05
-"""The longest wait of a batch for handlers that are about to commit too."""
+POSTGRES_LARGE_COMMIT_BYTES = 128 * 1024
+"""The size from which a commit has a connection of its own: about 200 short rows."""
+
+POSTGRES_PLAIN_ROWS = 200
+"""The rows from which a batch uses the procedure, which replaces many index entries faster."""
 
 POSTGRES_TRANSACTION_BYTES = 64 * 1024 * 1024
 """The default for what one transaction may write. Its commit needs up to five times as much."""
@@ -907,11 +946,13 @@ POSTGRES_FEED_ROWS = 10_000
 """How long events stay in the database, and the commits that one poll catches up with."""
 
 POSTGRES_IDS = 4_096
-POSTGRES_ID_SECONDS = 0.1
-"""The largest block of ids, and the time within which a block must run out for the next to grow."""
+POSTGRES_ID_SECONDS = 1.0
+"""The largest block of ids, and how long a node uses one."""
+POSTGRES_BUSY_IDS = 32
+"""The ids within about half of that time from which a node reserves blocks."""
 
 SHARD_CONNECTIONS = 4
-"""A node's further connections to each shard, and so the transactions that it prepares there."""
+"""The transactions that a node prepares in each shard at once, each on a connection."""
 
 SHARD_LOCK_SECONDS = 1.0
 """How long a cross-shard transaction waits for a lock. It then runs again, which ends deadlocks."""

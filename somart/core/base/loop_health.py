@@ -7,6 +7,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from . import limits
+from .error_tracking import NODE
+from .log_escaping import printable
+from .url_credentials import without_url_paths
 
 
 @dataclass(slots=True)
@@ -38,6 +41,8 @@ class LoopHealth:
         if failure is None or now - failure.last > limits.LOOP_QUIET_SECONDS:
             failure = self._failures[loop] = LoopFailure(loop, now)
         failure.last, failure.count, failure.error = now, failure.count + 1, str(error)
+        if failure.count == limits.LOOP_FAILURES:  # A single failure is usual in a failover.
+            NODE.error("%s keeps failing: %s", loop, printable(without_url_paths(failure.error)))
         if getattr(error, "is_shared", False):
             self._degraded_until = now + 2 * limits.LOOP_QUIET_SECONDS
 

@@ -108,9 +108,12 @@ def _digests_of_cell(cell: type[Cell], former_types: Mapping[str, str]) -> dict[
         home, _, name = machine.table.partition(".#machine.")
         lifecycle = f"lifecycle {name} of {home}"
         digests[lifecycle] = _digest([machine.stored(machine.initial)])
-        for transition in () if cell.soma_steps(machine.name) else machine.arrows:
-            source, target = machine.stored(transition.source), machine.stored(transition.target)
-            digests[_shorten_name(f"arrow {source} -> {target} of {lifecycle}")] = ""
+        if not cell.soma_steps(machine.name):
+            for transition in machine.arrows:
+                source, target = machine.stored(transition.source), machine.stored(
+                    transition.target
+                )
+                digests[_shorten_name(f"arrow {source} -> {target} of {lifecycle}")] = ""
     return digests
 
 

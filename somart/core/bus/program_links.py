@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import trio
 
 from ..base.log_escaping import printable
-from ..errors import SomaError
+from ..errors import SomaError, error_status
 from ..protocols.wire.backoff import Backoff
 from ..protocols.wire.cluster_config import ClusterConfig
 from ..protocols.wire.frames import Received
@@ -25,6 +25,7 @@ from ..protocols.wire.handshake import Hello
 from ..protocols.wire.messages import Handled, Message, Signal
 from ..protocols.wire.transport_security import BusSecurity
 from ..storage.interface import DURABLE, Conflict
+from ..txn.failure_reports import report_failure
 from ..validation.dispatcher import Dispatcher, Principal
 from ..validation.handler_signature import ValidationError
 from ..validation.request_type import BUS
@@ -389,6 +390,7 @@ class _Link:
             else:
                 return self._complete_run(signal, ended, None)
         except SomaError as error:
+            self._report(signal, error)
             return await self._mark_handled(signal, str(error))
         finally:
             _CAUSE.reset(token)
@@ -461,6 +463,7 @@ class _Link:
             cell = self._links.find(signal, self._channel.dialled)
             await self._app.invoke(cell, signal.name, cause.args, BUS)
         except SomaError as error:
+            self._report(signal, error)
             self._links.failed(signal, str(error))
             self._failed += 1
 
@@ -471,8 +474,13 @@ class _Link:
                 raise lost
             self._app.end(ended)
         except SomaError as error:
+            self._report(signal, error)
             self._links.failed(signal, str(error))
             self._failed += 1
+
+    def _report(self, signal: Signal, error: SomaError) -> None:
+        if error_status(error) >= 500:
+            report_failure(error, self._app.spec.source_map, f"signal {signal.name}")
 
     def _send_ack(self) -> None:
         if self._count:

@@ -14,6 +14,7 @@ from typing import Protocol
 
 import trio
 
+from ..base.listeners import RetryingListener
 from ..base.log_escaping import printable
 from ..errors import SomaError
 from ..jobs.job_commands import LIST
@@ -205,9 +206,8 @@ class Bus:
                 with self._accepting:
                     if not listeners:  # outgoing connections only
                         await trio.sleep_forever()
-                    await trio.serve_listeners(
-                        self._accept, list(listeners), handler_nursery=nursery
-                    )
+                    retrying = [RetryingListener(listener, self._log) for listener in listeners]
+                    await trio.serve_listeners(self._accept, retrying, handler_nursery=nursery)
                 for listener in listeners:
                     await listener.aclose()
                 with trio.move_on_after(FAREWELL_SECONDS):

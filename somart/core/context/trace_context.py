@@ -109,6 +109,9 @@ class TraceSpan(Protocol):
 
     trace: TraceContext
 
+    def add_exception(self, kind: str, message: str, stack_trace: str) -> None:
+        """Record a failure as an event of the span."""
+
     def end(self, name: str, attributes: Mapping[str, Any], error: str | None = None) -> None:
         """End the span. The name is given here because it is not certain until then."""
 
@@ -122,6 +125,8 @@ class SpanRecorder(Protocol):
 
 recorder: SpanRecorder | None = None
 """The process's span recorder, or None if spans are not exported."""
+CURRENT_SPAN: ContextVar[TraceSpan | None] = ContextVar("somart_span", default=None)
+"""The span of the innermost `start_span`, if it is recorded."""
 
 
 @contextmanager
@@ -133,6 +138,7 @@ def start_span(name: str, kind: str, parent: TraceContext | None) -> Iterator[di
             yield attributes
         return
     span, error = recorder.begin(kind, parent), None
+    token = CURRENT_SPAN.set(span)
     try:
         with use_trace(span.trace):
             yield attributes
@@ -141,6 +147,7 @@ def start_span(name: str, kind: str, parent: TraceContext | None) -> Iterator[di
         error = "" if kind == CLIENT else str(failure)  # a library's message may quote a header
         raise
     finally:
+        CURRENT_SPAN.reset(token)
         span.end(name, attributes, error)
 
 

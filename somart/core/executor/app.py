@@ -9,6 +9,7 @@ retried if what they read has changed (`transaction_loop.py`). So are those that
 from __future__ import annotations
 
 import secrets
+import sys
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, contextmanager
 from dataclasses import replace
@@ -17,7 +18,7 @@ from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar, cast
 from weakref import WeakKeyDictionary
 
-from ..backends.placement import placements_of
+from ..backends.placement import has_counters, placements_of
 from ..backends.sqlite.engine import StandaloneEngine
 from ..base import limits
 from ..base.loop_health import LoopHealth
@@ -125,6 +126,8 @@ class App:
         self.engine: Store = backend
         self.events = EventHub()
         self.loops = LoopHealth()
+        self.log_failure: Callable[[str], None] = _print_error
+        """Takes the lines about a failure of the program. A node sets it to its log."""
         self.start_failure = ""
         self.startup = StartupStatus()
         self.call_metrics = CallMetrics(self.engine.clock, spec.source_map)
@@ -378,7 +381,7 @@ class App:
         return [(cell, handler, form) for form in self.job_arguments.sought(info, args)]
 
     def _declare_counters(self, cell: Cell) -> None:
-        if any(kind.soma_slots or kind.soma_machines for kind in self.spec.all_cells):
+        if has_counters(self.spec):
             own = {cell.soma_path: self.is_persistent(cell)}
             for path, persistent in (
                 own | dict.fromkeys(cell.soma_counters, self.persistent)
@@ -659,3 +662,7 @@ def _workers() -> trio.CapacityLimiter:
 
 def _persistent(cell: type[Cell]) -> bool:
     return any(rules_of(slot.props).persistent for slot in cell.soma_slots.values())
+
+
+def _print_error(text: str) -> None:
+    sys.stderr.write(f"{text}\n")

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from ..base.event_loop import let_others_run
+from ..errors import UNAVAILABLE, SomaError
 
 if TYPE_CHECKING:
     from ..storage.interface import Conflict
@@ -51,6 +52,10 @@ class Overloaded(Exception):
     def __init__(self, reason: str) -> None:
         super().__init__("the server is overloaded: retry later")
         self.reason = reason
+
+
+class ShedCall(SomaError):
+    """The error for an `Overloaded` call. No tracker is told of it, which would add to the load."""
 
 
 class Permit:
@@ -131,6 +136,13 @@ class CallQueue:
     @property
     def running(self) -> int:
         return sum(queue.running for queue in self._queues.values())
+
+    def count_rejection(self, error: Overloaded) -> ShedCall:
+        """Count a call that was shed, and return the error for its client."""
+        self.rejected[error.reason] += 1
+        if error.reason != DISCONNECTED:  # A client that has left is no sign of an overload.
+            self._app.call_metrics.count_shed_call()
+        return ShedCall(str(error), UNAVAILABLE)
 
     def try_acquire(self, permit: Permit, ready: BoundHandler) -> bool:
         """Grant a permit whose `began` is set, if its call need not wait."""

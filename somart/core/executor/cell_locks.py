@@ -8,10 +8,12 @@ others may be queued behind it for its row.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterator
+from time import perf_counter
 from typing import TYPE_CHECKING
 
 from ..base import limits
+from ..context.call_context import CAUSE, CallContext
 from ..errors import SomaError
 
 if TYPE_CHECKING:
@@ -30,7 +32,15 @@ class CellLock:
     It passes directly to the next task, so a task that is cancelled in the queue never has it.
     """
 
-    __slots__ = ("_first_runs", "_overtaken", "_reruns", "is_locked")
+    __slots__ = (
+        "_first_runs",
+        "_overtaken",
+        "_reruns",
+        "has_blocked",
+        "holder",
+        "is_locked",
+        "since",
+    )
 
     def __init__(self) -> None:
         import trio
@@ -40,12 +50,24 @@ class CellLock:
         self._overtaken = 0
         """How many reruns in a row have gone before a first run that was waiting."""
 
+        self.holder: CallContext | None = None
+        self.since = 0.0
+        self.has_blocked = False
+        """Whether a task has waited for the `holder`. It may have given up since."""
+
+    def take(self) -> None:
+        """Mark the lock as held by the current call, once it is free or has been passed on."""
+        self.is_locked, self.holder, self.since = True, CAUSE.get(), perf_counter()
+        self.has_blocked = bool(self._first_runs or self._reruns)
+
     async def wait(self, is_rerun: bool) -> None:
         """Acquire the lock while another task has it."""
+        self.has_blocked = True
         await (self._reruns if is_rerun else self._first_runs).park()
 
     def release(self) -> None:
         """Pass the lock on, or free it if nobody waits."""
+        self.holder = None
         if self._reruns and (self._overtaken < limits.OVERTAKING_RERUNS or not self._first_runs):
             self._overtaken += bool(self._first_runs)
             self._reruns.unpark()
@@ -76,6 +98,12 @@ class CellLocks:
             return False
         lock = self._cells.get(cell)
         return lock is None or not lock.is_locked
+
+    def blockers(self) -> Iterator[tuple[Cell, CallContext, float]]:
+        """Yield each cell whose lock has kept a call waiting, its holder and since when."""
+        for cell, lock in self._cells.items():
+            if lock.holder is not None and lock.has_blocked:
+                yield cell, lock.holder, lock.since
 
     def _of(self, cell: Cell) -> CellLock:
         lock = self._cells.get(cell)
@@ -156,7 +184,7 @@ class _LockContext:
             return
         if lock.is_locked:
             await lock.wait(self._is_rerun)
-        lock.is_locked = True
+        lock.take()
         try:
             await self._locks.enter(self._alone)
         except BaseException:

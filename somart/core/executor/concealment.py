@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from ..errors import CONCEALED
 from ..model.slot_properties import SlotRules, rules_of
+from ..txn.job_failures import LOST_ACCESS
 
 if TYPE_CHECKING:
     from ..storage.readers import TableHandle
@@ -33,6 +34,11 @@ def outbox_rules(cell: Cell, is_persistent: bool) -> SlotRules:
 
 def shown_error(outbox: TableHandle, message: str) -> str:
     """Return the error of a job or a step, or only its status if it may quote a secret."""
-    if not message or message == CONCEALED or not outbox.rules.has_run_secrets:
+    if message in ("", CONCEALED, LOST_ACCESS) or not outbox.rules.has_run_secrets:
         return message
+    return without_values(message)
+
+
+def without_values(message: str) -> str:
+    """Return the status or the timeout that an error names, without anything that it quotes."""
     return "; ".join([*_WITHOUT_VALUES.findall(message)[-1:], _HIDDEN_ERROR])

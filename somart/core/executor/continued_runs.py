@@ -11,6 +11,7 @@ from dataclasses import replace
 from functools import partial
 
 from ..model import workflow_spec as w
+from ..model.stored_types import StoredRecord
 from ..storage.interface import TableHandle
 from ..storage.rows import Key, TableEntry
 from ..txn.host import Host
@@ -19,6 +20,8 @@ from ..txn.job_ranks import RANK, position_of
 from ..txn.loop_extension import LoopExtension, Stage
 from ..txn.slot import Slot
 from ..txn.transaction import Transaction, fetched
+from ..validation.codecs import Codecs
+from ..validation.removed_fields import with_pruned_fields
 from ..values import Value
 from .transaction_loop import TransactionLoop
 
@@ -38,7 +41,14 @@ class ContinuedRuns(LoopExtension):
         self._own_stems: dict[str, str] = {}
         self._slots: dict[str, Slot] = {}
         """The slot of the runs, by this version's job stem of each step that continues some."""
+        self._pruned_tables: set[str] = set()
         self.on_change: Callable[[], None] = lambda: None
+
+    def drop_removed_fields(self, table: str, codecs: Codecs, row: StoredRecord) -> None:
+        """Read the variables of the runs in a table without the fields that this version lacks."""
+        if table not in self._pruned_tables:
+            self._pruned_tables.add(table)
+            self._slot_of(table).convert_reads(partial(with_pruned_fields, codecs, row))
 
     def admit(self, table: str, positions: Mapping[str, str], flags: Flags) -> None:
         """Continue the runs in a table at each of `positions` as if they were at its value."""
@@ -80,9 +90,10 @@ class ContinuedRuns(LoopExtension):
         for table in (*self._positions, *self._app.outboxes.values()):
             keep = self._keep_position if table in self._positions else self._keep_job_name
             writes = transaction.writes.get(table)
-            for key, entry in [*writes.data.items()] if writes else ():
-                if entry is not None:
-                    keep(transaction, table, key, entry.value)
+            if writes:
+                for key, entry in [*writes.data.items()]:
+                    if entry is not None:
+                        keep(transaction, table, key, entry.value)
 
     def _keep_position(
         self, transaction: Transaction, table: TableHandle, key: Key, run: Value

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from ..model.program_spec import IN_VALUES
+from ..model.stored_types import IN_VALUES
 from ..storage.rows import TableEntry
 from ..txn.transaction import CURRENT
 
@@ -28,8 +28,9 @@ def apply_reserved_ids(app: App) -> None:
     """Advance the counters that a new version uses for tables with imported rows."""
     for source, target in _moves(app):
         reserve_ids(app, target, _recorded(app).get(source, 0))
-    for table, used in _recorded(app).items() if app.id_floors else ():
-        _raise_floors(app, table, used)
+    if app.id_floors:
+        for table, used in _recorded(app).items():
+            _raise_floors(app, table, used)
 
 
 def _moves(app: App) -> Iterator[tuple[str, str]]:

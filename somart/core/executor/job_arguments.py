@@ -9,6 +9,7 @@ from ..model.stored_types import parse_type
 from ..txn.stored_callers import StoredCallers
 from ..txn.translation import Translator
 from ..validation.codecs import Codecs
+from ..validation.removed_fields import without_removed_fields
 from ..validation.violations import ConstraintViolation
 from ..values import Value, Variant, debug
 
@@ -36,6 +37,10 @@ class JobArguments:
     def validated(self, info: HandlerInfo, args: list[Value]) -> list[Value]:
         """Do what `read` does, but tolerate only what stored rows may still have."""
         args = _with_requests(self._callers.read, info, args)
+        if self._codecs.types.has.enforced_types:
+            typed = zip(map(parse_type, info.types), args, strict=False)
+            pruned = [without_removed_fields(self._codecs, kind, arg) for kind, arg in typed]
+            args = pruned + args[len(pruned) :]
         return self._codecs.arguments(info, _translated(self._reading, info, args))
 
     def stored(self, info: HandlerInfo, args: list[Value]) -> list[Value]:

@@ -99,8 +99,9 @@ class OperatorActions:
         for cell, table in self.tables.items():
             for key, entry in (hints or self._app.engine.hints()).scan(table):
                 kind, _, what = str(key).partition(" ")
-                for step in parse_history_row(entry.value) if kind != NODE else ():
-                    yield OperatorAction(cell.soma_path, kind, what, step)
+                if kind != NODE:
+                    for step in parse_history_row(entry.value):
+                        yield OperatorAction(cell.soma_path, kind, what, step)
 
     def note(self, cell: Cell, kind: str, what: str, state: str, by: str) -> None:
         """Append an action to the history. Must be called in a transaction of `cell`."""

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Callable, Hashable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
 from inspect import isawaitable
+from time import perf_counter
 from typing import Any, Protocol, TypeVar
 
 from ..base import limits
@@ -119,6 +120,8 @@ class TransactionLoop:
         self._calls = calls
         self.locks = CellLocks()
         self._rows = RowQueues()
+        self.running: dict[RunPlan, tuple[CallContext, float]] = {}
+        """The calls that are in `run` and since when, oldest first."""
         self.local_runs: dict[Body, int] = {}
         """How often each handler has run, of those that have never needed remote data."""
         self.keys: dict[Hashable, Callable[[Sequence[Value]], list[RowKey]]] = {}
@@ -372,6 +375,7 @@ class TransactionLoop:
         self, owner: Cell, body: Body, args: Sequence[Value], plan: RunPlan
     ) -> Ended:
         interleavings, turn = 0, RowTurn(self._rows)
+        self._note_start(plan)
         try:
             while plan.conflicts < (limits.NESTED_RUNS if plan.nested else limits.COMMIT_RUNS):
                 # Holding the whole node is the last resort, and never while a read waits.
@@ -409,9 +413,14 @@ class TransactionLoop:
                 finally:
                     ended = _NOT_ENDED  # its error would keep this frame, and the frame the error
         finally:
+            self.running.pop(plan, None)
             turn.release()
             plan.admission = None  # its reader refers to the plan, and would keep all that it read
         raise _too_many_conflicts(plan)
+
+    def _note_start(self, plan: RunPlan) -> None:
+        if (cause := CAUSE.get()) is not None:
+            self.running[plan] = cause, perf_counter()
 
     async def _run_once(
         self,
@@ -467,11 +476,13 @@ class TransactionLoop:
         self._configure_reads(transaction)
         token = CURRENT.set(transaction)
         result = failure = None
+        self._note_start(plan)
         try:
             result = await self._start(transaction, body, plan)
         except Exception as error:
             failure = as_soma_error(error)
         finally:
+            self.running.pop(plan, None)
             CURRENT.reset(token)
             _count_reads(transaction, plan)
             if transaction.publisher is not None:  # a job's progress precedes its callback's

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -11,6 +13,7 @@ from ..model.workflow_spec import StepSpec, WorkflowSpec, is_generated
 from ..storage.hints import hinted
 from ..storage.interface import TRANSIENT
 from ..txn.job_outbox import CALL, Job, decode_job, failed_jobs
+from ..txn.transaction import CURRENT
 from ..values import Value, text
 from .job_binding import find_handler, is_outside
 
@@ -45,6 +48,31 @@ def run_of(app: App, job: Job) -> RunJob | None:
         if step or name in workflow.handlers.values():
             return RunJob(cell, workflow, text(job.args[0]), step)
     return None
+
+
+def typed_id(cell: Cell, workflow: WorkflowSpec, run: str) -> Value:
+    """Return the id of a run, given as a string, with the type that its workflow declares."""
+    is_number = cell.soma_handlers[workflow.handlers["abort"]].given.types[0] == "Int"
+    return int(run) if is_number and re.fullmatch(r"-?[0-9]{1,30}", run) else run
+
+
+def admission_of(app: App, job: Job) -> Callable[[], Job] | None:
+    """Return `Workflow.admit_job` for a job that continues a run under policies, or else None."""
+    owner = run_of(app, job) if app.policies and is_generated(job.handler) else None
+    flow = owner and app.workflows and app.workflows.by_name.get((owner.cell, owner.workflow.name))
+    if not (owner and flow and flow.has_users):
+        return None
+    handler = find_handler(app, job, job.handler)
+    is_wake = handler is not None and handler[0].name == flow.spec.handlers["wake"]
+    return partial(flow.admit_job, job, is_wake) if owner.step or is_wake else None
+
+
+def resume_run(app: App, job: Job) -> None:
+    """Give the transaction of a run's job the present user of that run. Raises AccessLost."""
+    admit, cause = admission_of(app, job), CURRENT.get().cause
+    if admit is not None and cause is not None and (admitted := admit()) is not job:
+        cause.caller = cause.origin = admitted.identity(app.spec.callers)
+        cause.audience = admitted.owner
 
 
 def failure_of(app: App, job: Job, error: SomaError) -> dict[str, Value]:

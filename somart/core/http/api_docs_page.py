@@ -194,14 +194,20 @@ def _body(media: str, schema: Json, document: Json) -> str:
 
 
 def _input(name: str, location: str, schema: Json, needed: bool) -> str:
-    attributes = f'name="{escape(name)}" data-in="{location}"{" required" * needed}'
+    attributes = f'name="{escape(name)}" data-in="{location}"'
+    if needed:
+        attributes += " required"
     if schema.get("items", schema).get("format") == "binary":
-        attributes += ' type="file"' + " multiple" * ("items" in schema)
+        attributes += ' type="file"'
+        if "items" in schema:
+            attributes += " multiple"
     elif name in ("password", "client_secret"):
         attributes += ' type="password"'
     elif (default := schema.get("default")) is not None:
         attributes += f' value="{escape(default if type(default) is str else json.dumps(default))}"'
-    note = f"{_type(schema)}, in the {location}{', required' * needed}"
+    note = f"{_type(schema)}, in the {location}"
+    if needed:
+        note += ", required"
     return f"<label><span>{escape(name)}</span> <input {attributes}><small>{note}</small></label>"
 
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from abc import ABC, abstractmethod
+from collections.abc import Awaitable, Callable, Container, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass
 from functools import partial
@@ -14,12 +15,13 @@ import trio
 
 from .. import parts
 from ..base import limits
-from ..base.log_escaping import printable
+from ..base.log_escaping import HIDDEN, SECRET_NAME, printable
+from ..base.metrics import MetricFamily
 from ..context import trace_context
 from ..context.call_context import call_scope
-from ..errors import UNAVAILABLE, SomaError, as_soma_error
+from ..errors import UNAVAILABLE, SomaError, as_soma_error, error_status
 from ..executor import reentrant_calls
-from ..executor.call_queue import CallQueue, Overloaded, Permit
+from ..executor.call_queue import CallQueue, Overloaded, Permit, ShedCall
 from ..executor.job_switch import JOBS
 from ..executor.transaction_loop import memory_only
 from ..model import parameter_sources
@@ -27,6 +29,7 @@ from ..model.error_location import callers, locate
 from ..model.program_spec import Exposure, HandlerInfo, HttpRoute
 from ..txn.call_metrics import is_rejection
 from ..txn.cell import handler_info
+from ..txn.failure_reports import report_failure
 from ..txn.program import served_cell as served_cell
 from ..txn.sessions import CURRENT_SESSIONS
 from ..txn.transaction import Transaction
@@ -34,13 +37,12 @@ from ..validation.dispatcher import Dispatcher
 from ..validation.handler_signature import CATCH_ALL, ContractRegistry, ValidationError
 from ..values import Value
 from ..values.file_references import described_text
-from .access_log import HIDDEN, SECRET_NAME, ServerLog
 from .admission import Admission, Confirmation, with_confirmation
+from .api_docs import ApiDocs
 from .auth.credentials import Credentials, credentials_of
 from .authenticator import NOBODY, Caller
 from .cell_headers import CellHeaders
 from .cors import CorsPolicy
-from .dashboard.routes import Dashboard
 from .disclosure import Disclosure
 from .dry_run import with_rollback
 from .error_handler import shape_error
@@ -49,17 +51,16 @@ from .idempotency import HEADER, REUSED_KEY, IdempotencyStore, RequestIdentity, 
 from .limits import DEFAULT_LIMITS, ServeLimits
 from .message import Request, RequestRejected, Response
 from .oauth import is_token_endpoint
-from .prometheus import MetricFamily, metrics, queue_metrics
 from .rate_limiter import Charges, RateLimiter
 from .request_head_cache import FastPath
 from .response_builder import error_reply, finish_redirect, rejection_reply, reply, validation_reply
 from .result_encoding import encoding_result
 from .route_parameters import RouteParameters
 from .route_table import Endpoint, RouteTable
-from .routing import GuardedRoute, HandlerCall, Router, StaticFile, SystemPage
+from .routing import DOCS, DOCUMENT, GuardedRoute, HandlerCall, Router, StaticFile, SystemPage
+from .site_log import SiteLog
 from .static_files import StaticFolder
 from .stream_guard import StreamGuard
-from .system_pages import ApiDocs, SystemPages
 from .trusted_proxies import TrustedProxies
 from .uploads import Uploads
 
@@ -138,23 +139,33 @@ class Forwarding(Protocol):
     def metrics(self) -> list[MetricFamily]: ...
 
 
+class LoginPages(Protocol):
+    """The pages of the `login` part."""
+
+    @property
+    def paths(self) -> Container[str]: ...
+
+    async def respond(self, path: str, request: Request, sender: str) -> Response: ...
+
+
 @dataclass(frozen=True, slots=True)
 class SiteOptions:
     """A site's configuration.
 
-    `cors` lists the allowed origins, or `*` for all. The dashboard is only served to this machine
-    unless `page_everywhere` is set.
+    `cors` lists the allowed origins, or `*` for all. `page_everywhere` and `page_behind_proxy` are
+    the `--dashboard-…` options.
     """
 
     static_root: Path | None = None
     cors: tuple[str, ...] = ()
     page_everywhere: bool = False
+    page_behind_proxy: bool = False
     limits: ServeLimits = DEFAULT_LIMITS
     credentials: Credentials | None = None
     """If None, callers are identified only by sessions, which end with the process."""
 
 
-class Site:
+class ProgramSite(ABC):
     """Routes requests to the handlers of the served cell.
 
     Requests that arrive before `open` wait briefly. After `stop`, the site is not ready.
@@ -165,7 +176,7 @@ class Site:
         app: App,
         cell: type[Cell],
         options: SiteOptions,
-        log: ServerLog,
+        log: SiteLog,
         node: NodeStatusSource | None = None,
         idempotency_store: IdempotencyStore | None = None,
     ) -> None:
@@ -186,7 +197,6 @@ class Site:
         self._causal = node if node is not None and node.causal else None
         self._opened = trio.Event()
         self._is_stopped = False
-        self._options = options
         self.origins = CorsPolicy(options.cors)
         self._cors = bool(options.cors)
         self._handlers = {
@@ -196,13 +206,13 @@ class Site:
         }
         self._contracts = dispatcher.contracts
         self._bound: dict[tuple[str, str], BoundHandler] = {}
-        self.disclosure = Disclosure(app.spec, log)
+        self.disclosure = Disclosure(app.spec)
         self._routes = make_route_table(self._handlers, self._contracts)
         self._router = make_router(dispatcher, self._routes)
         shaping = (handler_id for handler_id, info in self._handlers.items() if info.error_handler)
         self._error_handler = next(shaping, None)
         credentials = options.credentials or credentials_of(app.spec)
-        self.proxies = TrustedProxies(app.spec.manifest.serve.proxies)
+        self.proxies = TrustedProxies.configured(app.spec.manifest.serve.proxies, log.line)
         self._admission = Admission(
             app, credentials, self.origins, self.proxies, self.wait_until_open, self.queue
         )
@@ -219,37 +229,24 @@ class Site:
         if credentials.tokens is not None and credentials.tokens.issuer is not None:
             app.sessions.issue_token = credentials.tokens.issuer.issue
         self._static = StaticFolder(options.static_root)
-        self.dashboard = self._make_dashboard()
-        self.pages = self._make_pages()
+        self._docs = ApiDocs(app, self.cell, self._handlers, self._contracts, self._router)
+        self._logins: LoginPages | None = None
         if credentials.logins:
             logins = parts.load("login").LoginPages(app, credentials, self._admission, self.proxies)
-            self.pages.logins, self._router.login_paths = logins, logins.paths
+            self._logins, self._router.login_paths = logins, logins.paths
 
-    def _make_pages(self) -> SystemPages:
-        docs = ApiDocs(self.app, self.cell, self._handlers, self._contracts, self._router)
-        return SystemPages(
-            self.app,
-            self.dashboard,
-            docs,
-            self.disclosure,
-            self._status,
-            self.unready_reason,
-            self.metrics,
-            self._options.page_everywhere,
-        )
+    async def _system_page(self, name: str, request: Request, local: bool, sender: str) -> Response:
+        if self._logins is not None and name in self._logins.paths:
+            return await self._logins.respond(name, request, sender)
+        if name in (DOCUMENT, DOCS):
+            return self._docs.respond(name, request)
+        return await self._operations_page(name, request, local, sender)
 
-    def _make_dashboard(self) -> Dashboard:
-        return Dashboard(
-            self.app,
-            self.cell,
-            self.gate,
-            self.disclosure,
-            self._status,
-            self.unready_reason,
-            self._admission.authenticate_operator,
-            self.log,
-            self._options.page_everywhere,
-        )
+    @abstractmethod
+    async def _operations_page(
+        self, name: str, request: Request, local: bool, sender: str
+    ) -> Response:
+        """Return a probe, the metrics or a page of the dashboard."""
 
     def _served(self, cell: str, handler: str) -> BoundHandler:
         """Return a handler whose result is ready to be sent. An empty `cell` is the served one."""
@@ -264,14 +261,13 @@ class Site:
 
     def open(self) -> None:
         """Start serving requests. Called after `on init` has run."""
-        self.dashboard.prepare()
         self.ready = True
         self._opened.set()
 
     def stop(self) -> None:
         """Report the site as not ready, and reject the requests that are waiting for `open`."""
         self.ready = False
-        self._is_stopped = self.dashboard.stopping = True
+        self._is_stopped = True
 
     async def respond(
         self, request: Request, local: bool, sender: str = "", permit: Permit | None = None
@@ -299,7 +295,7 @@ class Site:
                 call = self._call_limited if info.rate_limits else self._call_guarded
                 response = await call(route, info, request, sender)
             elif isinstance(route, SystemPage):
-                response = await self.pages.respond(route.name, request, local, sender)
+                response = await self._system_page(route.name, request, local, sender)
             elif isinstance(route, StaticFile):
                 response = self._static.respond(route.name, request)
             elif route.status == 404 and self._error_handler is not None:
@@ -307,7 +303,7 @@ class Site:
             else:
                 response = route
         except Overloaded as error:  # the error handler would add to the load
-            response = error_reply(self._count_rejection(error))
+            response = error_reply(self.queue.count_rejection(error))
         except Exception as error:  # from the client, the program or the runtime
             if request.is_forwarded and self.forwarding is not None:
                 self.forwarding.failed(request, error)
@@ -318,10 +314,6 @@ class Site:
             reused = RequestRejected(response.status, REUSED_KEY)
             response = await self._shape_error(self._error_handler, request, reused, response, {})
         return self._finish(request, response)
-
-    def _count_rejection(self, error: Overloaded) -> SomaError:
-        self.queue.rejected[error.reason] += 1
-        return SomaError(str(error), UNAVAILABLE)
 
     async def _failure(self, request: Request, error: Exception, local: bool) -> Response:
         """Return the finished response to an error, which the program's error handler may shape."""
@@ -374,7 +366,9 @@ class Site:
                 self.app.spec.exposure.searches_messages,
             )
         except Exception as failure:
-            self.log.line(f"error: error handler '{name}' failed: {printable(str(failure))}")
+            self.log.error(f"error handler '{name}' failed: {printable(str(failure))}")
+            source_map = self.app.spec.source_map
+            report_failure(as_soma_error(failure), source_map, f"error handler {cell}.{name}")
             return default
 
     def _finish(self, request: Request, response: Response) -> Response:
@@ -434,10 +428,10 @@ class Site:
     ) -> Response:
         """Call a handler that has rate limits."""
         if request.is_forwarded:  # the client's node has counted it
-            request.charges = Charges(self.rate_limiter, (), sender)
+            request.charges = Charges(self.rate_limiter, (), lambda: sender)
             return await self._call_guarded(route, info, request, sender)
         await self.wait_until_open()
-        address = self.proxies.caller(request, sender)
+        address = partial(self.proxies.limited_caller, request, sender)
         async with self.rate_limiter.counting(info, address) as request.charges:
             return await self._call_guarded(route, info, request, sender)
 
@@ -745,7 +739,7 @@ class Site:
                 run = app.settled(owner, info.is_async, body, args, permit)
                 return await app.finish(owner, await run)
         except Overloaded as error:
-            raise self._count_rejection(error) from None
+            raise self.queue.count_rejection(error) from None
         finally:
             self.queue.release(permit)
 
@@ -797,11 +791,41 @@ class Site:
             return rejection_reply(508, "too many nested requests to this server"), {}
         failure = as_soma_error(error)
         shown = self.disclosure.error_fields(failure, request, local)
+        self.report(failure, request, shown)
         response = error_reply(failure, shown, self.app.spec.to_wire)
         if "request_id" in shown:  # also as a header, which survives an error handler
             response.headers += (("Soma-Request-Id", shown["request_id"]),)
         response.location = self.error_location(failure)
         return response, shown
+
+    def report(
+        self, error: SomaError, request: Request, shown: dict[str, Value], subject: str = ""
+    ) -> None:
+        """Log what the `shown` fields withhold, and tell error trackers of a failure."""
+        request_id, source_map = shown.get("request_id"), self.app.spec.source_map
+        is_failure = error_status(error) >= 500 and not isinstance(error, ShedCall)
+        if request_id is None and not is_failure:
+            return
+        # A path may hold a user's data, and would split one failure into many.
+        handler, route = self.handler_of(request), self.route_of(request)
+        subject = subject or f"{request.method} {route.path if route else handler or 'page'}"
+        if request_id is not None:
+            at = locate(error, source_map)
+            self.log.withheld(request_id, str(error), subject, at and f"{at.file}:{at.line}")
+        if is_failure:
+            report_failure(
+                error,
+                source_map,
+                subject,
+                request.span,
+                route=subject,
+                handler=handler,
+                user=request.user,
+                request_id=request_id,
+                client_request_id=request.headers.get(b"x-request-id", b"").decode("latin-1")
+                or None,
+                trace_id=None if request.trace is None else request.trace.id,
+            )
 
     def error_location(self, error: SomaError) -> str | None:
         """Return an error's location for the log. A failure has one more line for each caller."""
@@ -810,16 +834,6 @@ class Site:
             return None
         chain = () if is_rejection(error) else callers(error, self.app.spec.source_map)
         return "\n".join([str(location), *chain])
-
-    def _status(self) -> dict[str, object]:
-        return {} if self._node is None else self._node.status()
-
-    async def metrics(self) -> list[MetricFamily]:
-        """Return the node's metrics."""
-        found = await metrics(self.app, self.ready and not self.unready_reason(), self._status())
-        found += queue_metrics(self.queue)
-        found += self.forwarding.metrics() if self.forwarding else []
-        return found if self._routes is None else [*found, self._routes.metrics()]
 
     def unready_reason(self) -> str | None:
         """Return why the node is not ready for requests, or None if it is."""

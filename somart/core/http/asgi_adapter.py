@@ -79,7 +79,9 @@ class HostedResponse:
         if self._request.method == "HEAD" or self.status in (204, 304):
             body = b""
         elif self._chunked:
-            body = (b"%x\r\n%b\r\n" % (len(body), body) if body else b"") + b"0\r\n\r\n" * last
+            body = b"%x\r\n%b\r\n" % (len(body), body) if body else b""
+            if last:
+                body += b"0\r\n\r\n"
         head, self._head = self._head or b"", None
         self.complete = self.complete or last
         if head or body:

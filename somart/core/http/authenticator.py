@@ -98,7 +98,8 @@ class Authenticator:
         if dashboard:
             caller = self.identify(info, request, sender)
             if request.bearer is not None:
-                caller = caller._replace(roles=(OPERATOR,) * request.bearer.is_operator)
+                roles = (OPERATOR,) if request.bearer.is_operator else ()
+                caller = caller._replace(roles=roles)
         else:
             caller = self.typed_caller(info, request, sender)
         unaccepted = (request.identified or NOBODY).problem

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from ..executor.app import BoundHandler
     from ..executor.transaction_loop import Ended
     from ..values import Value
-    from .application import Postpone, Site
+    from .application import Postpone, ProgramSite
     from .authenticator import Caller
     from .commit_waiter import CommitWaiter
     from .limits import ServeLimits
@@ -44,7 +44,7 @@ Exchange = tuple[Request, Response, float]
 class ConnectionHost(Protocol):
     """What the connections of a server share. `now` is a coarse clock for their deadlines."""
 
-    site: Site
+    site: ProgramSite
     limits: ServeLimits
     commit_waiter: CommitWaiter
     streams: set[HttpConnection]

@@ -8,16 +8,13 @@ from ipaddress import ip_address
 from urllib.parse import urlsplit
 
 from ..base.dashboard_token import TOKEN_HEADER, dashboard_token
-from ..base.log_escaping import printable
 from ..errors import SomaError, error_status
 from ..txn.program import ProgramSpec
 from ..validation.violations import ConstraintViolation
 from ..values import Value
-from .access_log import ServerLog
 from .body_parsing import parse_query
 from .client_messages import client_message, reason_of
 from .cors import is_forwarded
-from .log_format import ERROR
 from .message import Headers, Request
 from .request_value import cookies_of
 
@@ -31,8 +28,7 @@ class Disclosure:
     A loopback address is not enough, because a proxy on this machine gives it to every client.
     """
 
-    def __init__(self, spec: ProgramSpec, log: ServerLog) -> None:
-        self._log = log
+    def __init__(self, spec: ProgramSpec) -> None:
         self._token = dashboard_token() if spec.exposure.dashboard_token else None
         self._rewords = spec.has.client_responses
         self._is_built = spec.folder is not None
@@ -54,7 +50,10 @@ class Disclosure:
         )
 
     def error_fields(self, error: SomaError, request: Request, local: bool) -> dict[str, Value]:
-        """Return the fields that replace an error's message, if any, and log what they withhold."""
+        """Return the fields that replace an error's message, if any.
+
+        If they have a `request_id`, the log must get the message under that id.
+        """
         status = error_status(error)
         if status >= 500 and error.value is None and not self.shows_errors(request, local):
             message = _FIXED_TEXTS.get(status, "internal server error")
@@ -64,10 +63,7 @@ class Disclosure:
             return {}
         elif isinstance(error, ConstraintViolation):  # no failure, and the request's line has it
             return {"error": message}
-        request_id = secrets.token_hex(8)
-        line = f"request {request_id} failed: {printable(str(error))}"
-        self._log.record(ERROR, line, {"request_id": request_id})
-        return {"error": message, "request_id": request_id}
+        return {"error": message, "request_id": secrets.token_hex(8)}
 
     def socket_error(self, error: SomaError, request: Request, local: bool) -> dict[str, Value]:
         """Return what `error_fields` does for a WebSocket client, which gets no status or value."""

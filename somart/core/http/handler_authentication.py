@@ -8,7 +8,7 @@ import trio
 
 from ..base import limits
 from ..context.call_context import SYSTEM, call_scope
-from ..errors import UNAVAILABLE, SomaError, type_error
+from ..errors import type_error
 from ..executor.call_queue import CallQueue, Overloaded, Permit
 from ..executor.transaction_loop import memory_only
 from ..model.program_spec import HandlerInfo
@@ -114,8 +114,7 @@ class HandlerAuthentication:
                 return await self._run_dry(ready, args, by)
             return await self._app.invoke_ready(ready, args, by, SYSTEM)
         except Overloaded as error:
-            self._queue.rejected[error.reason] += 1
-            raise SomaError(str(error), UNAVAILABLE) from None
+            raise self._queue.count_rejection(error) from None
         finally:
             self._queue.release(permit)
 

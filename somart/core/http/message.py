@@ -98,7 +98,7 @@ class Request:
     * `incoming`: its `IncomingBody`, while that has yet to be read.
     * `upload`: the form that was read from such a body instead of `body`. `upload_bytes`
       of it are in memory.
-    * `local` and `permit`: the arguments of `Site.respond`, which sets them.
+    * `local` and `permit`: the arguments of `ProgramSite.respond`, which sets them.
     * `charges`: its `Charges`, which are only set if its handler has rate limits.
     """
 

@@ -440,7 +440,7 @@ def _responses(info: HandlerInfo, contracts: ContractRegistry, reading: bool) ->
         else _response(success, JSON_TYPE, _result(kind, wraps_strings(info, contracts.codecs)))
     )
     found: Json = {success: usual}
-    for made in info.answers:
+    for made in info.responses:
         status, _, media = made.partition(" ")
         if (
             covers_responses

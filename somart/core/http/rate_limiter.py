@@ -57,7 +57,9 @@ class RateLimiter:
         self._row_locks: WeakValueDictionary[str, trio.Lock] = WeakValueDictionary()
 
     @asynccontextmanager
-    async def counting(self, info: HandlerInfo, address: str) -> AsyncIterator[Charges]:
+    async def counting(
+        self, info: HandlerInfo, address: Callable[[], str]
+    ) -> AsyncIterator[Charges]:
         """Count a call by its address, and by its other keys as the block learns them.
 
         If the block rejects the call earlier, the other limits count it under its address too.
@@ -137,9 +139,14 @@ class RateLimiter:
 
 
 class Charges:
-    """The limits that have yet to count one call. The methods raise like `RateLimiter.charge`."""
+    """The limits that have yet to count one call. The methods raise like `RateLimiter.charge`.
 
-    def __init__(self, limiter: RateLimiter, pending: Sequence[RateLimit], address: str) -> None:
+    `address` is called only if a limit counts by it, because it may warn about a proxy.
+    """
+
+    def __init__(
+        self, limiter: RateLimiter, pending: Sequence[RateLimit], address: Callable[[], str]
+    ) -> None:
         self._limiter = limiter
         self._pending = list(pending)
         self._address = address
@@ -165,7 +172,7 @@ class Charges:
             self._pending.remove(limit)
             key = key_of(limit)
             await self._limiter.charge(
-                limit, f"address {_network_of(self._address)}" if key is None else f"key {key}"
+                limit, f"address {_network_of(self._address())}" if key is None else f"key {key}"
             )
 
 

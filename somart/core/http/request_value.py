@@ -45,11 +45,12 @@ def cookies_of(request: Request) -> dict[str, str]:
     """Return the cookies of a request (RFC 6265 §5.4); of two with one name the first counts."""
     found: dict[str, str] = {}
     header = request.headers.get(b"cookie")
-    for raw in header.split(b";") if header else ():
-        # Responses set cookies in UTF-8; other applications on the host may use anything.
-        name, equals, value = (body_text(raw) or raw.decode("latin-1")).partition("=")
-        if equals and name.strip():
-            found.setdefault(name.strip(), value.strip().strip('"'))
+    if header:
+        for raw in header.split(b";"):
+            # Responses set cookies in UTF-8; other applications on the host may use anything.
+            name, equals, value = (body_text(raw) or raw.decode("latin-1")).partition("=")
+            if equals and name.strip():
+                found.setdefault(name.strip(), value.strip().strip('"'))
     return found
 
 

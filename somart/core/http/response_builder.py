@@ -101,13 +101,17 @@ def stream_reply(value: dict[str, Value]) -> Response:
 
 def _explicit(value: dict[str, Value]) -> Response:
     """Return the response for a Map with `_status`, as from `response`, `html` or `redirect`."""
-    given = [
-        (name, http_date(text(item)) if lower in _DATE_HEADERS else text(item))
-        for name, values in value.items()
-        if (lower := name.lower())[:1] != "_"
-        for item in (values if type(values) is list and lower == SET_COOKIE else [values])
-        if item is not None
-    ]
+    given = []
+    for name, values in value.items():
+        if name.startswith("_"):
+            continue
+        lower = name.lower()
+        items = values if type(values) is list and lower == SET_COOKIE else [values]
+        for item in items:
+            if item is not None:
+                given.append(
+                    (name, http_date(text(item)) if lower in _DATE_HEADERS else text(item))
+                )
     body = value.get("_body")
     usual = HTML_TYPE if is_markup(body) else BINARY if type(body) is bytes else JSON_TYPE
     named = next((v for k, v in given if k.lower() == "content-type"), usual)

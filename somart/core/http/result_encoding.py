@@ -31,7 +31,11 @@ def wraps_strings(info: HandlerInfo, codecs: Codecs) -> bool:
 def encoding_result(method: Body, info: HandlerInfo, codecs: Codecs) -> Body:
     """Return a method whose result has only what its type declares, in its wire form."""
     steps = _restrictions(info, codecs)
-    wrapped = (Variant,) * codecs.to_wire.is_needed + (str,) * wraps_strings(info, codecs)
+    wrapped: tuple[type, ...] = ()
+    if codecs.to_wire.is_needed:
+        wrapped += (Variant,)
+    if wraps_strings(info, codecs):
+        wrapped += (str,)
     is_object = (
         codecs.types.has.enforced_types
         and steps
@@ -57,10 +61,10 @@ def _restrictions(info: HandlerInfo, codecs: Codecs) -> list[Convert]:
     if types.has.enforced_types:
         check = partial(checked_result, kind, info.name)
         return [partial(_unless_exact, check) if info.proved_result else check]
-    found = [codecs.normalizer.of(declared)] * types.has_older_forms(declared)
+    conversions = [codecs.normalizer.of(declared)] if types.has_older_forms(declared) else []
     if any(one.name in types.records for one in types.reachable(declared)):
-        found.append(partial(pruned_body, kind))
-    return [partial(with_body, convert=convert) for convert in found]
+        conversions.append(partial(pruned_body, kind))
+    return [partial(with_body, convert=convert) for convert in conversions]
 
 
 def _unless_exact(check: Convert, result: Value) -> Value:

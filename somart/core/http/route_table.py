@@ -7,12 +7,12 @@ from collections import Counter
 from collections.abc import Container, Iterable, Sequence
 from typing import NamedTuple
 
+from ..base.metrics import COUNTER, MetricFamily, MetricSample
 from ..model.parameter_sources import FIELD
 from ..model.path_template import VARIABLE, Segment, segments_of
 from ..model.program_spec import HttpRoute
 from .body_parsing import decode_percent
 from .message import Request, RequestRejected, Response
-from .prometheus import COUNTER, MetricFamily, MetricSample
 from .route_parameters import RouteParameters
 
 _LEAVES_FOLDER = re.compile(r"\A[/\\]|(?<![^/\\])\.\.(?![^/\\])")
@@ -84,6 +84,8 @@ class RouteTable:
             has_body = route.method != "GET" and parameters.body_source != FIELD
             takes_record = has_body and parameters.contract.takes_one_record(names)
             node.endpoints[route.method] = endpoint, names, takes_record
+            for status in (route.status, 500, 503):  # Prometheus sees no rise from a missing series
+                self._responses[route.method, route.path, status] = 0
 
     def find(self, method: str, path: str) -> RouteMatch | None:
         """Return the most specific route for a method and path. HEAD is routed like GET."""

@@ -9,9 +9,10 @@ from dataclasses import replace
 
 import trio
 
+from ..base.listeners import RetryingListener
 from ..base.url_credentials import without_secret_parameters
 from ..context.trace_context import ERROR_TYPE, TraceSpan, method_attributes
-from .application import Site
+from .application import ProgramSite
 from .batch_listener import BatchListener
 from .commit_waiter import CommitWaiter
 from .connection import HttpConnection
@@ -32,7 +33,7 @@ _LAST_SECONDS = 0.1
 class HttpServer:
     """Serves a site on a set of listeners until `stop` is called."""
 
-    def __init__(self, site: Site, limits: ServeLimits) -> None:
+    def __init__(self, site: ProgramSite, limits: ServeLimits) -> None:
         self.site = site
         self.limits = limits
         self.stopping = False
@@ -114,7 +115,8 @@ class HttpServer:
                 nursery.start_soon(poller.run)
             with self._accepting:
                 retained = [BatchListener(listener) for listener in listeners]
-                await trio.serve_listeners(self.handle, retained, handler_nursery=nursery)
+                retrying = [RetryingListener(listener, self.site.log.line) for listener in retained]
+                await trio.serve_listeners(self.handle, retrying, handler_nursery=nursery)
             for listener in listeners:
                 await self._drain_backlog(listener, nursery)
                 await listener.aclose()
@@ -136,10 +138,11 @@ class HttpServer:
         nobody_new = isinstance(listener, trio.SocketListener) and block_new_connections(
             listener.socket
         )
+        retrying = RetryingListener(listener, self.site.log.line)
         latest = trio.current_time() + _LAST_SECONDS
         while nobody_new or trio.current_time() < latest:
             with trio.move_on_after(_LAST_SECONDS) as timeout:
-                nursery.start_soon(self.handle, await listener.accept())
+                nursery.start_soon(self.handle, await retrying.accept())
             if timeout.cancelled_caught:
                 return
 

@@ -9,7 +9,7 @@ import trio
 
 from ..txn.event_hub import GAP, Event, Replay, Subscription
 from ..values.json_codec import json_or_text
-from .application import Site
+from .application import ProgramSite
 from .message import Response
 from .progress_follower import ProgressFollower
 from .socket_streams import Disconnected, Duplex
@@ -45,7 +45,7 @@ class EventStream:
 
     def __init__(
         self,
-        site: Site,
+        site: ProgramSite,
         pipe: Duplex,
         response: Response,
         chunked: bool,

@@ -15,13 +15,13 @@ from ..txn.transaction import Transaction
 from ..validation.handler_signature import ContractRegistry
 from ..validation.request_type import WEBSOCKET, with_request
 from ..values import Value
-from .access_log import ServerLog
 from .admission import Admission
 from .authenticator import NOBODY, Caller
 from .dry_run import with_rollback
 from .event_access import AccessCheck, EventAccess, EventFilter
 from .message import Request, RequestRejected, Response
 from .routing import GuardedRoute, HandlerCall, Router, path_of
+from .site_log import SiteLog
 from .stream_access import StreamAccess
 from .streamed_body import StreamedResponse
 
@@ -43,7 +43,7 @@ class StreamGuard:
         contracts: ContractRegistry,
         router: Router,
         admission: Admission,
-        log: ServerLog,
+        log: SiteLog,
     ) -> None:
         self._app = app
         self._cell = cell

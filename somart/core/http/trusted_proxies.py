@@ -1,28 +1,48 @@
-"""Determines the client's address, scheme and host behind a reverse proxy. No I/O.
+"""Determines the client's address, scheme and host behind a reverse proxy.
 
 Any client can forge `X-Forwarded-For`, so it is used only if the peer is in `[serve]
-trusted_proxies`. It is read from the right, because each proxy appends the address of its peer.
+trusted_proxies` or `SOMA_TRUSTED_PROXIES`. It is read from the right, because each proxy appends
+the address of its peer.
 """
 
 from __future__ import annotations
 
+import os
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 
+from ..base.log_escaping import printable
+from ..errors import SomaError
 from .message import Request
 
 Address = IPv4Address | IPv6Address
 
+VARIABLE = "SOMA_TRUSTED_PROXIES"
+
+_ADDRESS_HEADERS = ("X-Forwarded-For", "Forwarded", "X-Real-IP")
 _HOST = re.compile(rb"(?:[\w.-]+|\[[0-9A-Fa-f:.]+\])(?::[0-9]{1,5})?")
 
 
 class TrustedProxies:
     """The addresses and networks of trusted proxies. Raises ValueError for invalid entries."""
 
-    def __init__(self, trusted: Iterable[str] = ()) -> None:
+    def __init__(
+        self, trusted: Iterable[str] = (), log: Callable[[str], None] | None = None
+    ) -> None:
         self._networks = [ip_network(text, strict=False) for text in trusted]
+        self._log_once = log
+
+    @classmethod
+    def configured(cls, declared: Iterable[str], log: Callable[[str], None]) -> TrustedProxies:
+        """Return the proxies in the environment, or else the `declared` ones. Raises SomaError."""
+        given = os.environ.get(VARIABLE, "").replace(",", " ").split()
+        try:
+            return cls(given or declared, log)
+        except ValueError as error:
+            example = "list addresses and networks, such as 127.0.0.1,10.0.0.0/8"
+            raise SomaError(f"{VARIABLE}: {error}: {example}") from None
 
     def __bool__(self) -> bool:
         return bool(self._networks)
@@ -41,6 +61,31 @@ class TrustedProxies:
             if not self._trusts(client):
                 break
         return str(client)
+
+    def limited_caller(self, request: Request, sender: str) -> str:
+        """Return `caller` for a rate limit, and warn once if a proxy's clients would share it."""
+        if self._log_once is not None and (problem := self._ignored_header(request, sender)):
+            self._log_once(
+                f"warning: a rate limit counts all requests from {printable(_normalized(sender))} "
+                f"as one client, and ignores their {problem}"
+            )
+            self._log_once = None
+        return self.caller(request, sender)
+
+    def _ignored_header(self, request: Request, sender: str) -> str | None:
+        """Return the header with a client's address that `caller` ignores, and the remedy."""
+        sent = [name for name in _ADDRESS_HEADERS if name.lower().encode() in request.headers]
+        if not sent:
+            return None
+        forwarded = request.headers.get(b"x-forwarded-for", b"").decode("latin-1")
+        if self._is_proxy(sender):
+            return None if forwarded else f"{sent[0]} header: let the proxy set X-Forwarded-For"
+        if forwarded and _parse_address(sender) in map(_parse_address, forwarded.split(",")):
+            return None  # an ASGI server has already replaced the proxy's address with the client's
+        return (
+            f"{sent[0]} header: if that is your proxy, let it set X-Forwarded-For, and add it to "
+            f"{VARIABLE} or to `[serve] trusted_proxies`"
+        )
 
     def secure(self, request: Request, sender: str) -> bool:
         """Return whether the client uses HTTPS, according to a trusted proxy or a hosting server.

@@ -65,7 +65,11 @@ class Uploads:
             return None
         try:
             route = self._router.route(head())
-        except (RequestRejected, ValidationError, SomaError):  # `Site.respond` will report it
+        except (
+            RequestRejected,
+            ValidationError,
+            SomaError,
+        ):  # `ProgramSite.respond` will report it
             return None
         if not isinstance(route, GuardedRoute):
             return None

@@ -22,6 +22,8 @@ from wsproto.events import Request as Handshake
 from wsproto.frame_protocol import CloseReason
 from wsproto.utilities import ProtocolError, RemoteProtocolError
 
+from ..base.listeners import RetryingListener
+from ..base.log_escaping import printable
 from ..context import trace_context
 from ..errors import SomaError, as_soma_error
 from ..model.program_spec import HandlerInfo
@@ -30,8 +32,7 @@ from ..txn.sessions import CURRENT_SESSIONS
 from ..validation.handler_signature import ValidationError
 from ..values import Value
 from ..values.json_codec import json_or_text, to_json
-from .access_log import printable
-from .application import Site
+from .application import ProgramSite
 from .authenticator import Caller
 from .limits import ServeLimits
 from .message import Request, RequestRejected, encode
@@ -54,7 +55,7 @@ def broadcast(event: Event) -> str:
 class SocketAccess:
     """Authorizes a WebSocket client by its opening request, and dispatches its messages."""
 
-    def __init__(self, site: Site, request: Request, sender: str, local: bool) -> None:
+    def __init__(self, site: ProgramSite, request: Request, sender: str, local: bool) -> None:
         self._site = site
         self._request = request
         self._sender = sender
@@ -100,9 +101,8 @@ class SocketAccess:
     def _info(self) -> HandlerInfo:
         return self._site.app.ready(self._site.cell, HANDLER).info
 
-    @property
     def _address(self) -> str:
-        return self._site.proxies.caller(self._request, self._sender)
+        return self._site.proxies.limited_caller(self._request, self._sender)
 
     async def _counted_arguments(self, message: str, caller: Caller) -> list[Value]:
         """Return a message's arguments. Raises ValidationError, RateLimited or SomaError."""
@@ -162,10 +162,11 @@ class SocketAccess:
         except Exception as error:  # from the program or the runtime; sent to the client
             failure = as_soma_error(error)
             location = site.error_location(failure)
-            site.log.line(f"error: websocket: {printable(str(failure))}")
+            site.log.error(f"websocket: {printable(str(failure))}")
             if location is not None:
                 site.log.location(location)
             shown = site.disclosure.socket_error(failure, self._request, self._local)
+            site.report(failure, self._request, shown, "websocket")
             return to_json(shown) if shown else f'{{"error":{to_json(str(failure))}}}'
 
 
@@ -176,7 +177,7 @@ class _SocketClosed(Exception):
 class SocketSession:
     """One WebSocket connection. Its messages are handled one at a time."""
 
-    def __init__(self, site: Site, pipe: Pipe) -> None:
+    def __init__(self, site: ProgramSite, pipe: Pipe) -> None:
         self._site = site
         self._limits = site.limits
         self._pipe = pipe
@@ -359,7 +360,7 @@ class SocketSession:
 class SocketServer:
     """Accepts WebSocket clients until `stop` is called."""
 
-    def __init__(self, site: Site, limits: ServeLimits) -> None:
+    def __init__(self, site: ProgramSite, limits: ServeLimits) -> None:
         self._site = site
         self._limits = limits
         self._sessions = 0
@@ -370,7 +371,9 @@ class SocketServer:
         """Accept clients until `stop`, then wait until they close or the grace period ends."""
         async with trio.open_nursery() as nursery:
             with self._accepting:
-                await trio.serve_listeners(self.handle, list(listeners), handler_nursery=nursery)
+                log = self._site.log.line
+                retrying = [RetryingListener(listener, log) for listener in listeners]
+                await trio.serve_listeners(self.handle, retrying, handler_nursery=nursery)
             for listener in listeners:
                 await listener.aclose()
             with trio.move_on_after(self._limits.grace_seconds):

@@ -17,13 +17,12 @@ from operator import methodcaller
 from typing import TYPE_CHECKING, Any
 
 from ..base import limits
-from ..base.key_digest import key_digest
 from ..storage.hints import hinted, read_changed
 from ..storage.interface import KeyRange, TableHandle
 from ..storage.rows import Key, TableEntry
 from ..txn.cell import Cell
 from ..txn.job_outbox import ATTEMPT, RETRY, Job, decode_job, ledger_key
-from ..txn.ledger_records import AttemptRecord, RunnerRecord, attempt_of, runner_of
+from ..txn.ledger_records import RATE, AttemptRecord, RunnerRecord, attempt_of, limit_row, runner_of
 from ..txn.transaction import CURRENT
 from .outbox_feed import JobRef
 from .rate_window import RateWindow
@@ -31,12 +30,8 @@ from .rate_window import RateWindow
 if TYPE_CHECKING:
     from ..executor.app import App
 
-SLOT, RATE, RUNNER = "s", "l", "r"
+SLOT, RUNNER = "s", "r"
 ACCEPTING, PAUSED, STOPPED = "accepting", "paused", "stopped"
-
-
-def _digest(concurrency_key: str) -> str:
-    return key_digest(concurrency_key, 12)
 
 
 class AttemptLedger:
@@ -133,7 +128,7 @@ class AttemptLedger:
         used = self._by_key.get(concurrency_key, {}) | reserved
         if len(used) >= at_once:
             return None
-        taken, prefix = set(used.values()), f"{SLOT} {_digest(concurrency_key)}"
+        taken, prefix = set(used.values()), limit_row(SLOT, concurrency_key)
         slots = (f"{prefix} {number}" for number in range(at_once))
         slot = next(slot for slot in slots if slot not in taken)
         self._reserved[concurrency_key] = reserved | {ref: slot}
@@ -180,7 +175,7 @@ class AttemptLedger:
 
     def take_rate(self, concurrency_key: str, rate: int, per: int, now: int) -> int:
         """Count a start and return `now`, or return the later time at which the rate allows one."""
-        key = f"{RATE} {_digest(concurrency_key)}"
+        key = limit_row(RATE, concurrency_key)
         entry = CURRENT.get().get(self.table, key)
         window = RateWindow() if entry is None else RateWindow(*entry.value)
         is_ahead = bool(window.starts) and window.starts[-1][0] > now + limits.CLOCK_BACK_MS

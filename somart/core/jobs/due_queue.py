@@ -243,10 +243,11 @@ class JobQueue(Generic[Position]):
         A pool grows only while it has less than twice what is free, so it leaves a third of that.
         """
         best = None
-        for pool, heap in self._open.items() if free > 0 else ():
-            room = min(2 * free, self._capacities[pool] or 2 * free)
-            if heap and (pool is None or self._pools[pool] < room):
-                best = heap if best is None or heap[0] < best[0] else best
+        if free > 0:
+            for pool, heap in self._open.items():
+                room = min(2 * free, self._capacities[pool] or 2 * free)
+                if heap and (pool is None or self._pools[pool] < room):
+                    best = heap if best is None or heap[0] < best[0] else best
         return best
 
     def _start(self, position: Position, group: _Group[Position], now: int) -> None:

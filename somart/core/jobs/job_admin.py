@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import AsyncGenerator, Callable, Iterator
 from contextlib import aclosing
 from dataclasses import replace
@@ -11,12 +10,12 @@ from typing import TYPE_CHECKING, Any
 
 from ..base import limits
 from ..base.log_escaping import HIDDEN, SECRET_NAME, masked, printable
-from ..context.call_context import BY_HAND, OPERATOR, SYSTEM, call_scope
+from ..context.call_context import BY_HAND, OPERATOR, SYSTEM, Identity, call_scope
 from ..errors import REQUIRE_FAILED, SomaError
 from ..executor.concealment import shown_error
 from ..executor.job_binding import find_handler, missing_for
 from ..executor.operator_actions import AGAIN, DROPPED, QUEUE, RUN
-from ..executor.workflow_jobs import failing_jobs, is_retryable, run_of
+from ..executor.workflow_jobs import failing_jobs, is_retryable, run_of, typed_id
 from ..model.step_labels import handler_label
 from ..model.workflow_spec import WorkflowSpec, in_steps
 from ..storage.hints import hinted, pages, yield_to_requests
@@ -36,7 +35,6 @@ from ..txn.job_outbox import (
 from ..txn.job_runs import JobRun
 from ..txn.job_status import record_end
 from ..txn.transaction import CURRENT, fetched, repeatable
-from ..values import Value
 from ..values.file_references import described_text
 from .outbox_feed import JobRef
 from .transactions import transact
@@ -132,7 +130,7 @@ async def abort_run(app: App, cell: Cell, workflow: WorkflowSpec, run: str, by: 
     info = cell.soma_handlers[workflow.handlers["abort"]]
     with call_scope(cell.soma_path, BY_HAND, by, SYSTEM):
         method = getattr(cell, info.method)
-        await app.run(cell, info.is_async, method, [_typed_id(cell, workflow, run)])
+        await app.run(cell, info.is_async, method, [typed_id(cell, workflow, run)])
     action = partial(
         app.operator_actions.note, cell, RUN, workflow.name, f"{printable(run)} aborted", by
     )
@@ -153,7 +151,7 @@ async def end_run(
     async def end() -> None:
         transaction = CURRENT.get()
         transaction.unchecked = skips_rules
-        await fetched(repeatable, terminate, _typed_id(cell, workflow, run), state, by)
+        await fetched(repeatable, terminate, typed_id(cell, workflow, run), state, by)
         if app.rules is not None:  # no proof covers this transition
             if not skips_rules:
                 await app.rules.check_unenforced(transaction, 'add `"skip_rules": true`')
@@ -164,9 +162,19 @@ async def end_run(
         await transact(app, cell, end)
 
 
-def _typed_id(cell: Cell, workflow: WorkflowSpec, run: str) -> Value:
-    is_number = cell.soma_handlers[workflow.handlers["abort"]].given.types[0] == "Int"
-    return int(run) if is_number and re.fullmatch(r"-?[0-9]{1,30}", run) else run
+async def hand_over_run(
+    app: App, cell: Cell, workflow: WorkflowSpec, run: str, user: Identity, by: str
+) -> None:
+    """Let a run act as another user, and continue if it has lost access. Raises SomaError."""
+    flow = app.workflows.by_name.get((cell, workflow.name)) if app.workflows else None
+
+    def hand_over() -> None:
+        if flow is None or not flow.hand_over(typed_id(cell, workflow, run), user):
+            raise SomaError("the run has ended, or acts as the system", REQUIRE_FAILED)
+        app.operator_actions.note(cell, RUN, workflow.name, f"{printable(run)} handed over", by)
+
+    with call_scope(cell.soma_path, BY_HAND, by, SYSTEM):
+        await transact(app, cell, partial(fetched, repeatable, hand_over))
 
 
 def _dropped(app: App, is_named: bool, job: Job) -> Job | None:

@@ -113,10 +113,12 @@ class JobWindow:
     def to_refill(self, now: int, queued: int) -> Iterator[Lane]:
         """Yield the lanes whose next jobs should be read, given the length of the queue."""
         has_room = queued - len(self._lane_of) < 2 * limits.FAMILY_WINDOW
-        for lane in list(self._mixed.values()) if has_room else ():
-            if lane.jobs and due_of(max(lane.jobs.values())) <= now:
-                for key in list(lane.jobs):  # they may wait for their keys, and later jobs need not
-                    self.discard(key)
+        if has_room:
+            for lane in list(self._mixed.values()):
+                if lane.jobs and due_of(max(lane.jobs.values())) <= now:
+                    # They may wait for their keys, and later jobs need not.
+                    for key in list(lane.jobs):
+                        self.discard(key)
         for lane in list(self._low.values()):
             if lane.frontier is not None and len(lane.jobs) < lane.size // 2:
                 yield lane

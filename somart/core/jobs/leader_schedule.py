@@ -18,6 +18,9 @@ if TYPE_CHECKING:
 CATCH_UP_MS = 60_000
 """How far back a new leader catches up on missed ticks. The latest one is always run."""
 
+NOTICEABLE_SKEW_MS = 5_000
+"""How far the clock must be behind a served due time before the pause is reported."""
+
 
 def next_due(last: int, now: int, timer: TimerInfo) -> int:
     """Return the next due time to run after `last`, as a Unix time in ms."""
@@ -40,6 +43,8 @@ def decide_every(
         return TimerDecision(run=False, tick=tick_at(now), then=recheck_delay(timer))
     due = next_due(last, now, timer)
     if due > now:
-        return TimerDecision(run=False, then=min(due - now, limits.CLOCK_LOOK_MS))
+        wait = min(due - now, limits.CLOCK_LOOK_MS)
+        behind_ms = last - now if last - now > NOTICEABLE_SKEW_MS else 0
+        return TimerDecision(run=False, then=wait, clock_behind_ms=behind_ms)
     following = min(max(0, timer.due_after(due) - now), limits.CLOCK_LOOK_MS)
     return TimerDecision(run=True, tick=tick_at(due), then=following)

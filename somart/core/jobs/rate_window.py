@@ -28,10 +28,11 @@ class RateWindow:
         """Return when the next job may start if at most `rate` do so within `per` ms."""
         self.per = max(self.per, per)  # several handlers may share a concurrency key
         self.advance(now)
-        for at, count in reversed(self.starts) if rate else ():
-            rate -= count
-            if rate <= 0:
-                return max(now, at + per)
+        if rate:
+            for at, count in reversed(self.starts):
+                rate -= count
+                if rate <= 0:
+                    return max(now, at + per)
         return now
 
     def add(self, now: int) -> None:

@@ -18,20 +18,30 @@ from ..context import trace_context
 from ..context.call_context import LATER, JobAudience, call_scope
 from ..context.job_context import ERROR_OBSERVER, Attempt
 from ..errors import SomaError
-from ..executor.concealment import shown_error
+from ..executor.concealment import shown_error, without_values
 from ..executor.job_binding import arguments_for, cell_of, find_handler
-from ..executor.workflow_jobs import failure_of
+from ..executor.workflow_jobs import admission_of, failure_of, resume_run, run_of
 from ..model.error_location import trace_lines
 from ..model.retry_policy import DEFAULT, FAILED
 from ..model.step_labels import handler_label
 from ..model.workflow_spec import is_generated
 from ..txn.call_metrics import is_rejection
-from ..txn.job_failures import CANCELLED_ERROR, RequestFailed, check_result, error_of
-from ..txn.job_outbox import CALL, CANCELLED_LATE, WITHDRAWN, Job, job_id_of
+from ..txn.failure_reports import report_failure
+from ..txn.job_failures import (
+    CANCELLED_ERROR,
+    LOST_ACCESS,
+    AccessLost,
+    RequestFailed,
+    check_result,
+    declined_status,
+    error_of,
+)
+from ..txn.job_outbox import CALL, CANCELLED_LATE, WITHDRAWN, Job, job_id_of, public_error
 from ..txn.job_runs import JobRun
 from ..txn.job_status import record_end, status_row
-from ..txn.transaction import CURRENT, fetched, prefetch
+from ..txn.transaction import CURRENT, fetched, prefetch, repeatable
 from ..values import Value
+from ..values.string_format import excerpt
 from .job_batches import JobBatches
 from .transactions import commit, resolved
 
@@ -74,6 +84,8 @@ class RunningJob:
         self._batch_rows = JobRun(app.status_tables.get(self.ref[0]), self.ref.key)
         self._is_interrupted = False
         self._is_released = False
+        self._error: SomaError | None = None
+        """Why the attempt has failed, once that is counted."""
 
     def cancel(self) -> None:
         """Stop the work, because the program or an operator has cancelled the job."""
@@ -115,11 +127,18 @@ class RunningJob:
                 return await self._remove(job)
             job = self._after_failure(job, {"error": job.error} if job.error else CANCELLED_ERROR)
         elif self.record.outside and found is not None:
+            try:
+                if admit := admission_of(self._app, job):
+                    job = await commit(self._app, self.outbox.owner, partial(fetched, admit))
+            except AccessLost:
+                return await self._park(job)
             job = await self._call_outside(job, found)
             if job.stage == CALL:
                 return await (self._remove if job.cancelled and job.stopped else self._store)(job)
         try:
             await self._run_stage_handler(job)
+        except AccessLost:
+            return await self._park(job)
         except RequestFailed as error:
             why, retry_after = error.why, self._transaction.retry_after
         except SomaError as error:
@@ -129,6 +148,31 @@ class RunningJob:
         is_atomic = not (found and found[0].steps)
         job = job.attempted(is_atomic and self._transaction.effects.is_rejected(why))
         await self._store(self._after_failure(job, why, retry_after))
+
+    async def _park(self, job: Job) -> None:
+        """Park the job of a run whose user has lost access, unless that has changed meanwhile."""
+        admit, parked = admission_of(self._app, job), job.parked(LOST_ACCESS)
+        assert admit is not None
+
+        def park() -> bool:
+            try:
+                admit()
+            except AccessLost:
+                return self._settle(parked)
+            self._settle(job)  # a hand-over has found no parked job to retry
+            return False
+
+        try:
+            if not await commit(self._app, self.outbox.owner, partial(fetched, repeatable, park)):
+                return
+        except SomaError:
+            return await self._store(parked)  # which reports an outcome that cannot be stored
+        owner = run_of(self._app, job)
+        assert owner is not None
+        # It is no fault of the program, so it is a warning, after which a test can go on.
+        name = f"run {excerpt(owner.run)} of '{owner.workflow.name}'"
+        self.outbox.log_warning(printable(f"[later] warning: {name} is parked: {LOST_ACCESS}"))
+        self._tell_trackers(job, parked, AccessLost())
 
     async def _call_outside(self, job: Job, found: Handler) -> Job:
         """Run an `[outside]` handler, and return the job's state after it."""
@@ -148,6 +192,9 @@ class RunningJob:
             why = error_of(outcome, self._app.spec.strict_job_status, attempt.is_error)
             if why is None:
                 return job.with_result(outcome)
+            if self._error is None:
+                self._error = self._error_for(why)
+                self._app.call_metrics.recount(cause, self._error)
         if self._is_interrupted:
             await self._pacer.wait()  # all jobs of a node are interrupted at the same moment
             return job.interrupted()
@@ -157,6 +204,9 @@ class RunningJob:
         if why is None:
             late = {"error": f"no answer within {job.policy.timeout / 1000:g} s"}
             why = CANCELLED_ERROR if attempt.stop_requested else late
+            if not attempt.stop_requested:
+                self._error = self._error_for(late)
+                self._app.call_metrics.count(cause, self._error)
         return self._after_failure(job, why, attempt.retry_after)
 
     async def _arguments(self, job: Job, handler: Handler) -> list[Value]:
@@ -180,14 +230,52 @@ class RunningJob:
             message = _logged(self.outbox, job, message)
             for line in (f"[later] warning: {job.cell}.{job.runs} failed: {message}", *trace):
                 self.outbox.log(printable(line))
+        self._error = error
         why = failure_of(self._app, job, error)
         return {**why, "concealed": True} if error.is_concealed else why
+
+    def _error_for(self, why: Mapping[str, Value]) -> SomaError:
+        """Return the error for a failure that the handler has returned, such as a response."""
+        rules, message = self.outbox.table.rules, public_error(why)
+        may_quote_secrets = rules.encrypted or rules.has_run_secrets
+        error = SomaError(without_values(message) if may_quote_secrets else message)
+        error.status = declined_status(why)
+        return error
 
     def _after_failure(self, job: Job, why: Mapping[str, Value], retry_after: int = 0) -> Job:
         now, draw = self._app.engine.clock(), self._rng.random()
         after = job.failed(why, now, draw, _has_failure_handler(self._app, job), retry_after)
         _report(self._app, self.outbox, job, after)
+        error, self._error = self._error or self._error_for(why), None
+        is_last = after.is_dead or after.stage != job.stage
+        is_expected = after.cancelled or is_rejection(error)
+        if after.is_dead or (not is_expected and (is_last or not job.error)):
+            self._tell_trackers(job, after, error)
+        # A run logs the failure of its step itself.
+        if is_last and not (after.is_dead or is_expected or is_generated(job.runs)):
+            reason = _logged(self.outbox, job, error.public_message)
+            line = f"[later] warning: {job.cell}.{job.runs} has given up: {reason}"
+            self.outbox.log_warning(printable(line))
         return after
+
+    def _tell_trackers(self, before: Job, after: Job, error: SomaError) -> None:
+        """Report a job's first failure or its last."""
+        if self.outbox.table.rules.has_run_secrets and error.__traceback__ is not None:
+            error.is_concealed = True
+        is_last = after.stage != before.stage
+        name, owner = f"{before.cell}.{handler_label(before.runs)}", run_of(self._app, before)
+        audience = before.owner
+        report_failure(
+            error,
+            self._app.spec.source_map,
+            f"job {name}",
+            job=name,
+            job_id=job_id_of(self.ref.key),
+            attempt=before.tried + 1,
+            outcome="dead letter" if after.is_dead else "given up" if is_last else "retried",
+            run=None if owner is None or owner.workflow.secret else owner.run,
+            user=audience.user if audience and audience.user else None,
+        )
 
     async def _run_stage_handler(self, job: Job) -> None:
         """Remove the job and run the handler of its stage, in one transaction.
@@ -213,6 +301,7 @@ class RunningJob:
             args = await fetched(arguments_for, self._app, job, info)
             if not await fetched(remove):
                 return None
+            await fetched(resume_run, self._app, job)
             result = await resolved(method(*args))
             warnings.extend(self._app.workflows.warnings() if self._app.workflows else ())
             return await self._accept(job, result)
@@ -243,6 +332,7 @@ class RunningJob:
         def may_continue() -> bool:
             self._prefetch()
             self._is_released = False
+            resume_run(self._app, job)
             is_own = self.outbox.rows.ledger.attempt(self.ref) == self.record
             exists = CURRENT.get().get(*self.ref) is not None
             return is_own and exists and not (self._is_interrupted or self._is_withdrawn(job))

@@ -121,7 +121,9 @@ class StateTimeout:
         except SomaError as error:  # storage is unavailable
             notify(error)
             return limits.TIMER_RETRY_MS
-        times = [*[latest] * self.polls, *self._due_times(), *self._retries.values()]
+        times = [*self._due_times(), *self._retries.values()]
+        if self.polls:
+            times.append(latest)
         return max(1, min(times) - clock()) if times else None
 
     def _due_times(self) -> list[int]:

@@ -17,11 +17,12 @@ from ..context.call_context import timer_scope
 from ..errors import DEPOSED, SomaError
 from ..executor.operator_actions import TIMER as PAUSABLE
 from ..executor.timer_tables import runs_table, timer_tables
-from ..model.error_location import trace_lines
+from ..model.error_location import Location, locate, trace_lines
 from ..model.program_spec import TimerInfo
 from ..storage.hints import hinted
 from ..storage.interface import TRANSIENT
 from ..txn.caught_failures import result_of
+from ..txn.failure_reports import report_failure
 from ..txn.transaction import fetched
 from ..values import Value
 from ..values.each_steps import Steps
@@ -49,11 +50,13 @@ class TimerDecision(NamedTuple):
 
     `then` is a delay in ms; None means the timer's own interval, and -1 means never. A `tick` is
     committed even without a run, because the due times of a new schedule count from it.
+    `clock_behind_ms` is set while a timer pauses because it has served a due time in the future.
     """
 
     run: bool
     tick: Tick | None = None
     then: int | None = None
+    clock_behind_ms: int = 0
 
 
 RUN = TimerDecision(run=True)
@@ -95,6 +98,10 @@ class Timer:
     due: float | None = None
     stay: StateTimeout | None = None
     served: ServedTicks | None = None
+    waits_for_clock: bool = False
+    reported_place: Location | None = None
+    quiet_until: int = 0
+    """Until then, trackers are not told again of a failure at `reported_place`."""
     due_times: TimerDueTimes = field(init=False)
     runs: ResumableRuns = field(init=False)
 
@@ -234,7 +241,7 @@ async def run_timers(
 ) -> None:
     """Run the program's timers and sweep expired entries until cancelled.
 
-    The startup lines that list the timers go to `plan`, if given, and all others to `log`.
+    Failures go to `log`. The list of timers and warnings go to `plan`, if given.
     """
     import trio
 
@@ -251,6 +258,7 @@ async def run_timers(
             await gate.wait_for_turn(timer.cell)
         try:
             verdict = await hinted(app.engine, partial(decide_timer, app, gate, timer))
+            _report_clock(timer, verdict.clock_behind_ms, plan or log)
             then = await apply_decision(app, timer, verdict, log)
             if verdict.run and gate is not None:
                 await hinted(app.engine, partial(gate.finished, timer))
@@ -305,8 +313,8 @@ async def apply_decision(app: App, timer: Timer, verdict: TimerDecision, log: Lo
             log(f"[scheduler] error: cannot store the due times: {error}")
             return timer.due_times.again(timer)
     if not verdict.run:
-        if verdict.tick is not None:
-            await _skip_tick(app, timer, verdict.tick, notify)
+        if verdict.tick is not None and not await _skip_tick(app, timer, verdict.tick, notify):
+            return limits.TIMER_RETRY_MS
         return verdict.then
     if timer.info is RECOVERY:
         await timer.runs.resume(notify)
@@ -318,6 +326,16 @@ async def apply_decision(app: App, timer: Timer, verdict: TimerDecision, log: Lo
     if not await _run_tick(app, timer, verdict.tick, log):
         return limits.TIMER_RETRY_MS
     return timer.due_times.again(timer) if verdict.then is None else verdict.then
+
+
+def _report_clock(timer: Timer, behind_ms: int, log: Log) -> None:
+    """Warn once when a timer begins to wait for the clock."""
+    if behind_ms and not timer.waits_for_clock:
+        log(
+            f"warning: [scheduler] {timer.info.title} [{timer.cell.soma_name}] pauses for "
+            f"{behind_ms // 1000} s: the clock was set back, or the last leader's clock is ahead"
+        )
+    timer.waits_for_clock = behind_ms > 0
 
 
 async def _run_tick(app: App, timer: Timer, tick: Tick | None, log: Log) -> bool:
@@ -345,8 +363,7 @@ async def _run_tick(app: App, timer: Timer, tick: Tick | None, log: Log) -> bool
         if tick is not None and timer.served is not None and timer.served.remote:
             if failure.kind in TRANSIENT or failure.kind == DEPOSED:
                 return False  # the stored due time shows whether to run again
-            await _skip_tick(app, timer, tick, partial(_log_error, app, timer, log))
-            return True
+            return await _skip_tick(app, timer, tick, partial(_log_error, app, timer, log))
         try:
             return await timer.due_times.failed(timer, failure)
         except SomaError as error:
@@ -356,13 +373,15 @@ async def _run_tick(app: App, timer: Timer, tick: Tick | None, log: Log) -> bool
 
 async def _skip_tick(
     app: App, timer: Timer, tick: Tick, notify: Callable[[SomaError], None]
-) -> None:
-    """Serve a due time without running the block."""
+) -> bool:
+    """Serve a due time without running the block. Return False if that cannot be stored."""
     try:
         with ticking(tick):
             await transact(app, timer.cell, partial(_claim, timer, tick))
     except SomaError as error:
         notify(error)
+        return error.kind == DEPOSED  # another node has served it
+    return True
 
 
 def _claim(timer: Timer, tick: Tick | None) -> None:
@@ -383,3 +402,9 @@ def _log_error(app: App, timer: Timer, log: Log, error: SomaError) -> None:
         log(f"[after:{name}] error: {error}")
     for line in trace_lines(error, app.spec.source_map):
         log(line)
+    title = f"{timer.cell.soma_path}.{timer.info.title}"
+    at, now = locate(error, app.spec.source_map), app.engine.clock()
+    is_repeated = at == timer.reported_place and now < timer.quiet_until
+    if not is_repeated:
+        timer.reported_place, timer.quiet_until = at, now + limits.TIMER_REPORT_MS
+    report_failure(error, app.spec.source_map, f"timer {title}", None, is_repeated, timer=title)

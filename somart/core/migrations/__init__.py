@@ -1,4 +1,9 @@
-"""Numbered migrations: conversion of rows, the background runner and the fence.
+"""Online schema migration: numbered migrations convert stored rows while the program serves.
 
-See design/schemas.md.
+Handlers never see an old row, because `reader.py` converts rows on read. Meanwhile `runner.py`
+backfills the tables in small transactions (`steps.py`). One row per cell, the fence (`history.py`),
+records how far that has come and keeps outdated versions of the program from committing.
+
+A migration that rewrites keys, Lists, states or jobs is *offline*: it must finish before the cell
+serves (`rewrites.py`). See design/schemas.md.
 """

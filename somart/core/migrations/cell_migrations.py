@@ -1,10 +1,14 @@
-"""The migrations of one cell: its tables, and the fence that says how far they have come."""
+"""The migrations of one cell: its tables, and the fence that says how far they have come.
+
+The fence is one row with three migration numbers (see `history.Fence`). Transactions read it before
+they use the cell's tables, so a version that lacks a started migration cannot commit.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable
 from dataclasses import replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from ..base import limits
 from ..errors import UNAVAILABLE, too_many_bytes
@@ -20,32 +24,42 @@ from ..txn.slot import Slot
 from ..txn.transaction import Transaction
 from ..values import Value
 from .converter import Converter, Rows
-from .history import Fence, conflict, last_lacking
+from .history import Fence, conflict, last_pruned
 from .row_types import RowTypes
 
 Entries = dict[str, TableEntry]
 """The stored rows of one key, by slot name."""
 Write = tuple[TableHandle, Key, TableEntry | None]
-Pass = tuple[TableHandle, Callable[[list[Item]], None]]
-"""A table that a phase of a migration goes through, and what it does with each page."""
+
+
+class TablePass(NamedTuple):
+    """A table that a phase of a migration scans, and the function that processes each page."""
+
+    table: TableHandle
+    process: Callable[[list[Item]], None]
+
 
 _HISTORY = "history"
 """The key of the row with the `applied` digests, and the last migration that was `adopted`."""
 
 
 class CellMigrations:
-    """One cell's migrations. It serves no request until migration `offline` is done.
+    """The migrations of one cell, with the tables that they change.
 
-    `unreadable` tests the rows of the slots to which another version may write other types.
-    `hidden` names the tables that this version must not read, because its policies are outdated.
-    `on_announcement` updates both when a fence is ahead of `announced`.
+    `version` is the number of the last migration. `offline` is that of the last offline one, or 0;
+    the cell serves no request until it is done.
+
+    Three attributes protect this version from others that run during a deploy. `unreadable` tests
+    the rows of the slots to which another version may write other types. `hidden` names the tables
+    that this version must not read, because its policies are outdated. `on_announcement` updates
+    both when a fence is ahead of `announced`.
     """
 
     def __init__(self, cell: Cell, types: RowTypes) -> None:
         self.cell = cell
-        self.migrations = {one.number: one for one in cell.soma_migrations or ()}
+        self.migrations = {migration.number: migration for migration in cell.soma_migrations or ()}
         self.version = max(self.migrations, default=0)
-        self._lacking = last_lacking(self.migrations.values())
+        self._last_pruned = last_pruned(self.migrations.values())
         self.slots: dict[str, Slot] = {}
         is_replicated = cell.soma_scale is not None or any(
             getattr(cell, decl.attribute).table.remote for decl in cell.soma_slots.values()
@@ -60,80 +74,114 @@ class CellMigrations:
             for number, migration in self.migrations.items()
         }
         tables = [table for slot in self.slots.values() for table in (slot.table, slot.log)]
-        self.tables = [*tables, *(table for some in self.dropped.values() for table in some)]
-        sealed = any(table.rules.encrypted for table in self.tables)  # an error may quote a row
-        rules = SlotRules(persistent=True, encrypted=sealed and bool(self.migrations))
+        self.tables = [*tables, *(table for group in self.dropped.values() for table in group)]
+        # The progress row stores errors, which may quote a row of an encrypted slot.
+        is_encrypted = any(table.rules.encrypted for table in self.tables)
+        rules = SlotRules(persistent=True, encrypted=is_encrypted and bool(self.migrations))
         self.table = cell.app.engine.table(f"{cell.soma_path}.{MIGRATIONS}", rules)
         self.is_shared = self.table.strong or self.table.remote
+        """Whether the fence is replicated or in an external store, where other nodes use it too."""
         self.converter = Converter(cell, self.slots, types)
-        self.offline = max((n for n, one in self.migrations.items() if one.rewrites), default=0)
+        self.offline = max(
+            (number for number, migration in self.migrations.items() if migration.rewrites),
+            default=0,
+        )
         if self.offline:
-            sealed = sealed or any(one.rules.encrypted for one in cell.app.outboxes.values())
-            rules = replace(rules, encrypted=sealed)
+            is_encrypted = is_encrypted or any(
+                outbox.rules.encrypted for outbox in cell.app.outboxes.values()
+            )
+            rules = replace(rules, encrypted=is_encrypted)
             self.staging = cell.app.engine.table(f"{cell.soma_path}.{STAGING}", rules)
-            self.tables += [*(one.table for one in cell.soma_bound), *cell.app.outboxes.values()]
+            self.tables += [
+                *(machine.table for machine in cell.soma_bound),
+                *cell.app.outboxes.values(),
+            ]
         self.new_keys: dict[bytes, Key] = {}
-        """The row that gets each new key, while a migration is checked."""
+        """For the offline migration being checked: the old key of each new key, by its digest."""
         self.job_arguments: set[int] = set()
-        """The hashes of the values in pending jobs, likewise."""
-        self.announced = self._verified = 0
+        """For the offline migration being checked: the hashes of the values in pending jobs."""
+        self.announced = 0
+        self._verified = 0
+        """The `Fence.started` for which the stored history is known to match this program."""
         self.unreadable: dict[str, Callable[[Key, Any], str]] = {}
         self.hidden: Container[str] = ()
         self.on_announcement: Callable[[Reader], None] = lambda _reader: None
 
     def _bind_dropped_slots(self) -> None:
-        """Older data needs the conversions of a slot that is dropped later."""
-        steps = [step for m in self.migrations.values() for step in m.conversions + m.rewrites]
-        for drop in (drop for one in self.migrations.values() for drop in one.drops):
+        """Add the dropped slots that a conversion uses, because older data still has their rows."""
+        steps = [
+            step
+            for migration in self.migrations.values()
+            for step in migration.conversions + migration.rewrites
+        ]
+        for drop in (drop for migration in self.migrations.values() for drop in migration.drops):
             if any(drop.name in (step.source, step.target) for step in steps):
                 table = self._tables_of(drop)[0].name
                 self.slots[drop.name] = Slot(SlotSpec(drop.name, "Map", table=table), self.cell)
 
     def _tables_of(self, drop: DropSpec) -> list[TableHandle]:
-        rules, names = replace(rules_of(drop.props), persistent=True), drop.tables(
-            self.cell.soma_path
-        )
+        """Return the tables of a dropped slot, that of its rows first."""
+        rules = replace(rules_of(drop.props), persistent=True)
+        names = drop.tables(self.cell.soma_path)
+        # All but the first table of a slot are logs.
         return [self.cell.app.engine.table(name, rules, name != names[0]) for name in names]
 
     def fence(self, reader: Reader) -> tuple[Fence, bool]:
-        """Return the fence, and whether it is stored with its history. Raises WrongVersion."""
+        """Return the fence, and whether it is stored together with the digests of its migrations.
+
+        Raises WrongVersion if this program's migrations do not match those that have run.
+        """
         entry = reader.get(self.table, FENCE)
         if entry is None:
             fence = self._first_fence(reader)
         else:
             fence = Fence(**entry.value, announced=entry.written)
-        if fence.started == self._verified and fence.done >= self._lacking:
+        # The usual case: the history has been compared with the program for this fence already.
+        if fence.started == self._verified and fence.done >= self._last_pruned:
             return fence, entry is not None
         applied = self.history(reader)["applied"]
         if problem := conflict(self.cell.soma_name, self.migrations.values(), fence, applied):
             raise WrongVersion(problem, UNAVAILABLE)
         is_stored = entry is not None and len(applied) >= fence.started
-        if is_stored and not isinstance(reader, Transaction):  # whose writes may be rolled back
+        # A transaction may show its own writes, which can still be rolled back.
+        if is_stored and not isinstance(reader, Transaction):
             self._verified = fence.started
         return fence, is_stored
 
     def history(self, reader: Reader) -> dict[str, Any]:
-        """Return the value of the row `_HISTORY`."""
+        """Return the stored history: the `applied` digests by number, and the number `adopted`."""
         entry = reader.get(self.table, _HISTORY)
         return {"applied": {}, "adopted": 0} if entry is None else entry.value
 
     def fence_writes(self, reader: Reader, fence: Fence) -> list[Write]:
-        """Return the writes of a fence, and of the digests of the migrations that it starts.
+        """Return the writes that store a fence and the digests of the migrations that it starts.
 
-        Those that version 0.2.0 has started adopt the digests of this program.
+        Soma 0.2.0 stored no digests. The migrations that it has started adopt those of this
+        program, and `adopted` records the last of them.
         """
         writes: list[Write] = [(self.table, FENCE, fence.entry())]
         if fence.started and len((history := self.history(reader))["applied"]) < fence.started:
-            own = {number: list(one.digests) for number, one in self.migrations.items()}
-            applied = {str(number): own.get(number, []) for number in range(1, fence.started + 1)}
-            before = self.fence(reader)[0].started
-            adopted = before if before > len(history["applied"]) else history["adopted"]
+            digests = {
+                number: list(migration.digests) for number, migration in self.migrations.items()
+            }
+            applied = {
+                str(number): digests.get(number, []) for number in range(1, fence.started + 1)
+            }
+            stored_fence, _ = self.fence(reader)
+            started_before = stored_fence.started
+            adopted = (
+                started_before if started_before > len(history["applied"]) else history["adopted"]
+            )
             row = {"applied": applied | history["applied"], "adopted": adopted}
             writes.append((self.table, _HISTORY, TableEntry(row)))
         return writes
 
     def first_fence_writes(self, reader: Reader, written: Container[TableHandle]) -> list[Write]:
-        """Return the fence of new data, if writes to some tables would make it look old."""
+        """Return the writes that store the first fence of a new database, or [] if none is needed.
+
+        Rows without a fence count as older than all migrations, so the first transaction that
+        writes to the cell's tables (`written`) must store the fence too.
+        """
         if self._verified or not any(table in written for table in self.tables):
             return []
         fence, is_stored = self.fence(reader)
@@ -141,36 +189,44 @@ class CellMigrations:
         return self.fence_writes(reader, fence) if is_new else []
 
     def store(self, transaction: Transaction, fence: Fence) -> None:
-        """Write a fence."""
+        """Write a fence, and its history, in a transaction."""
         for write in self.fence_writes(transaction, fence):
             transaction.write(*write)
 
     def _first_fence(self, reader: Reader) -> Fence:
-        """New data skips all migrations. Other data without a fence is older than all of them."""
-        if self.version and not any(reader.keys(one, KeyRange(limit=1)) for one in self.tables):
+        """Return the fence for data that has none stored.
+
+        Empty tables skip all migrations. Any other data is older than all of them.
+        """
+        if self.version and not any(reader.keys(table, KeyRange(limit=1)) for table in self.tables):
             return Fence(self.version, self.version, self.version)
         return Fence()
 
     def entries(self, reader: Reader, slots: Iterable[str], key: Key) -> Entries:
         """Return the stored rows of a key in some slots."""
-        found = ((slot, reader.get(self.slots[slot].table, key)) for slot in slots)
-        return {slot: entry for slot, entry in found if entry is not None}
+        entries = ((slot, reader.get(self.slots[slot].table, key)) for slot in slots)
+        return {slot: entry for slot, entry in entries if entry is not None}
 
     def entry(self, slot: str, value: object, stored: Entries) -> TableEntry:
-        """Return an entry with the times of the row that it replaces or comes from."""
-        rules, like = self.slots[slot].rules, stored.get(slot)
-        if like is not None:
-            return TableEntry(value, like.written, like.expires, like.revision)
+        """Return the entry that stores `value` in a slot, with the timestamps that it inherits.
+
+        They come from the row that it replaces. A row that is new in a slot with timestamps takes
+        the latest write time of the `stored` rows from which it was derived.
+        """
+        rules = self.slots[slot].rules
+        replaced = stored.get(slot)
+        if replaced is not None:
+            return TableEntry(value, replaced.written, replaced.expires, replaced.revision)
         if not rules.timed:
             return TableEntry(value)
-        written = max((one.written for one in stored.values()), default=0)
+        written = max((source.written for source in stored.values()), default=0)
         written = written or self.cell.app.engine.clock()
         ttl = None if rules.ttl is None else max(rules.ttl, rules.retain or 0)
         return TableEntry(value, written, 0 if ttl is None else written + ttl)
 
 
 def storage_problem(table: TableHandle, row: Value) -> str:
-    """Return why no commit could write a converted row to a table, or ""."""
+    """Return why no commit could write a converted row to a table, or "" if one could."""
     is_limited = table.strong and not table.remote
     if is_limited and (size := len(encode(row)[1])) > limits.STRONG_BYTES:
         return too_many_bytes(size, limits.STRONG_BYTES).message.partition(";")[0]
@@ -178,5 +234,5 @@ def storage_problem(table: TableHandle, row: Value) -> str:
 
 
 def values_of(entries: Entries) -> Rows:
-    """Return the values of some entries."""
+    """Return the values of the rows of one key, without their timestamps."""
     return {slot: entry.value for slot, entry in entries.items()}

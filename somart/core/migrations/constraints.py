@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from hashlib import blake2b
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from ..errors import REQUIRE_FAILED, SomaError
 from ..model.query import Columns
@@ -27,9 +27,16 @@ from .coordinator import Migrations
 if TYPE_CHECKING:
     from ..rules.condition import Condition
 
-Problem = tuple[str, *tuple[Key, ...]]
-"""What a converted row violates, and the keys of the other rows that are involved."""
+
+class Problem(NamedTuple):
+    """What a converted row violates, and the keys of the other rows that are involved."""
+
+    reason: str
+    other_keys: tuple[Key, ...] = ()
+
+
 Test = Callable[[Key], Problem | None]
+"""Returns the problem of the row with a key, or None if it is valid."""
 
 
 class Constraints:
@@ -38,15 +45,15 @@ class Constraints:
     def __init__(self, migrations: Migrations, cell: CellMigrations) -> None:
         self._migrations = migrations
         self._cell = cell
-        self._holders: dict[bytes, Key] = {}
+        self._key_by_unique_value: dict[bytes, Key] = {}
         """The key that has each unique value. No index has the converted values yet."""
 
     def forget(self) -> None:
-        """Free the unique values, once no check is under way."""
-        self._holders.clear()
+        """Discard the unique values seen so far, which only a running check needs."""
+        self._key_by_unique_value.clear()
 
-    def remembers(self, number: int) -> bool:
-        """Return whether the check of a migration needs values that only this process has seen."""
+    def keeps_state_in_memory(self, number: int) -> bool:
+        """Return whether checking a migration collects unique values in this process's memory."""
         steps = self._cell.migrations[number].conversions
         return any(
             self._changed_uniques(number, step.target)
@@ -55,7 +62,11 @@ class Constraints:
         )
 
     def check(self, number: int, source: str, keys: Sequence[Key], is_first: bool) -> None:
-        """Check what a migration makes of some rows. Raises RowFailure or NotFetched."""
+        """Check the rows that migration `number` derives from `keys` of the slot `source`.
+
+        Invariants that cover a whole slot are checked only with the first page (`is_first`). Raises
+        RowFailure, or NotFetched if remote rows must be fetched first.
+        """
         for step in self._cell.migrations[number].conversions:
             if step.source != source:
                 continue
@@ -65,26 +76,32 @@ class Constraints:
             ]
             tests += self._invariants(self._cell.slots[step.target], keys, is_first)
             with self._converted_rows():
-                for test, among in tests:
-                    self._apply(number, source, test, among)
+                for test, tested_keys in tests:
+                    self._apply(number, source, test, tested_keys)
 
     @contextmanager
     def _converted_rows(self) -> Iterator[None]:
+        """Make the current transaction read converted rows inside the block, without waiting."""
         transaction = CURRENT.get()
-        before = transaction.base, transaction.no_wait
-        transaction.base, transaction.no_wait = self._migrations.reader(transaction.base), True
+        saved = transaction.base, transaction.no_wait
+        transaction.base = self._migrations.reader(transaction.base)
+        transaction.no_wait = True
         try:
             yield
         finally:
-            transaction.base, transaction.no_wait = before
+            transaction.base, transaction.no_wait = saved
 
     def _apply(self, number: int, source: str, test: Test, keys: Sequence[Key]) -> None:
+        """Raise RowFailure for the first key that fails `test`, or NotFetched for missing rows."""
         missing = []
         for key in keys:
             try:
                 if problem := test(key):
-                    raise self._cell.converter.failure(number, source, key, *problem)
+                    raise self._cell.converter.failure(
+                        number, source, key, problem.reason, *problem.other_keys
+                    )
             except NotFetched as absent:
+                # Go on, so that the rows for all keys are fetched together.
                 missing.append(absent.with_traceback(None))
         if missing:
             raise NotFetched(partial(fetch_all, missing))
@@ -92,52 +109,67 @@ class Constraints:
     def _invariants(
         self, slot: Slot, keys: Sequence[Key], is_first: bool
     ) -> Iterator[tuple[Test, Sequence[Key]]]:
+        """Yield the test of each invariant of a slot, with the keys for which it must run."""
+        # An invariant of the whole slot needs only one evaluation, with any key.
+        any_key = keys[:1] if is_first else ()
         rules = cast("Any", self._cell.cell.app).rules
-        for _, part in rules.invariants.get(slot.table, ()) if rules else ():
-            yield partial(self._violation, slot.table, part), (
-                keys if part.is_per_row else keys[:is_first]
-            )
+        if rules:
+            for _, part in rules.invariants.get(slot.table, ()):
+                test = partial(self._violation, slot.table, part)
+                yield test, keys if part.is_per_row else any_key
         for info in self._cell.cell.soma_invariants.values():
-            # One that has effects, or that Soma 0.2 has compiled, can only be run as for a write.
+            # An invariant that has effects, or that Soma 0.2 has compiled, is not among `rules`.
+            # It can only be run as it is for a write.
             if slot.name in info.slots and info.source not in slot.excuses:
-                yield partial(_rejection, slot), keys if "_key" in info.source else keys[:is_first]
+                yield partial(_rejection, slot), keys if "_key" in info.source else any_key
 
     def _violation(self, table: TableHandle, part: Condition, key: Key) -> Problem | None:
+        """Return the problem if the row with `key` exists and violates an invariant."""
         if CURRENT.get().get(table, key) is None or not drive(part.evaluate(unescaped(key))):
             return None
-        return (f"the result violates the {part.rule.title}",)
+        return Problem(f"the result violates the {part.rule.title}")
 
     def _changed_uniques(self, number: int, slot: str) -> list[Columns]:
-        steps = [one for one in self._cell.migrations[number].conversions if one.target == slot]
+        """Return the `unique` groups of a slot with a field that the migration does not copy."""
+        steps = [step for step in self._cell.migrations[number].conversions if step.target == slot]
         declared = self._cell.cell.soma_slots[slot].unique
-        return [one for one in declared if any(field_path(f)[0] not in steps[0].keeps for f in one)]
+        return [
+            fields
+            for fields in declared
+            if any(field_path(path)[0] not in steps[0].keeps for path in fields)
+        ]
 
     def _duplicate(self, name: str, fields: Columns, key: Key) -> Problem | None:
+        """Return the problem if an earlier row has the same values in the unique `fields`."""
         values = self._values(name, fields, key)
         if any(value is None for value in values):
             return None
         digest = blake2b(
             to_json([name, list(fields), described(values)]).encode(), digest_size=12
         ).digest()
-        other: Key = self._holders.get(digest, key)
+        other: Key = self._key_by_unique_value.get(digest, key)
+        # The other row may have been changed since it was checked, so read its values again.
         if other != key and equal(self._values(name, fields, other), values):
             shown = excerpt(self._cell.slots[name].visible_key(other))
-            return f"the result violates unique({', '.join(fields)}), as does row {shown}", other
-        self._holders[digest] = key
+            reason = f"the result violates unique({', '.join(fields)}), as does row {shown}"
+            return Problem(reason, (other,))
+        self._key_by_unique_value[digest] = key
         return None
 
     def _values(self, name: str, fields: Columns, key: Key) -> list[Value]:
+        """Return the values of the unique `fields` in one row of the slot `name`."""
         slot = self._cell.slots[name]
         entry = slot.view().get(slot.table, key)
         return unique_values(fields, None if entry is None else entry.value)
 
 
 def _rejection(slot: Slot, key: Key) -> Problem | None:
+    """Return the problem if a slot's invariants would reject a write of the row with `key`."""
     try:
         if CURRENT.get().get(slot.table, key) is not None:
             slot.check_invariants("set", key)
     except SomaError as error:
         if error.kind != REQUIRE_FAILED:
             raise
-        return ("the result violates an invariant",)
+        return Problem("the result violates an invariant")
     return None

@@ -1,4 +1,9 @@
-"""The rows of a slot with pending migrations, in the form that the running program declares."""
+"""The rows of a slot with pending migrations, in the form that the running program declares.
+
+Rows are converted on read. After `convert users into emails`, for example, a row of `emails` may
+exist only as part of a stored row of `users`. Such a slot is *derived*: reading a key reads it in
+all the slots of the family.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +38,7 @@ class _BrokenEntry(TableEntry):
 
 
 class ConvertedSlot:
-    """Reads one slot through `reader`."""
+    """A view of one slot that converts the rows which the store's `reader` returns."""
 
     def __init__(
         self, reader: Reader, cell: CellMigrations, slot: str, fence: Fence, pending: Pending
@@ -49,66 +54,92 @@ class ConvertedSlot:
         """Whether it has rows that are not yet stored in its table."""
 
     def get(self, key: Key) -> TableEntry | None:
-        """See `Reader.get`."""
+        """Return the converted row with a key, or None if there is none."""
         return self._converted(key, self._cell.entries(self._reader, self._inputs, key))
 
     def _converted(self, key: Key, stored: Entries) -> TableEntry | None:
-        cell, slot = self._cell, self._slot
+        """Return the slot's row, given the `stored` rows of a key, or None if they yield none.
+
+        A row that cannot be converted fails only when its value is read.
+        """
+        cell = self._cell
+        slot = self._slot
         try:
             rows = cell.converter.upgrade(key, values_of(stored), self._floor, cell.version)
         except RowFailure as failure:
             return _BrokenEntry(failure)
-        test = cell.unreadable.get(slot)
-        if test and slot in rows and (problem := test(key, rows[slot])):
+        find_problem = cell.unreadable.get(slot)
+        if find_problem and slot in rows and (problem := find_problem(key, rows[slot])):
             return _BrokenEntry(RowFailure(problem, UNAVAILABLE))
         return cell.entry(slot, rows[slot], stored) if slot in rows else None
 
-    def _own(self, key: Key, entry: TableEntry) -> TableEntry:
-        found = self._converted(key, {self._slot: entry})
-        assert found is not None  # a conversion deletes no row of its own slot
-        return found
+    def _converted_in_place(self, key: Key, entry: TableEntry) -> TableEntry:
+        """Return the converted form of an entry of the slot's own table."""
+        converted = self._converted(key, {self._slot: entry})
+        assert converted is not None  # a conversion deletes no row of its own slot
+        return converted
 
     def scan(self, wanted: KeyRange) -> list[Item]:
-        """See `Reader.scan`."""
+        """Return the converted rows in a range of keys, like `Reader.scan`."""
         if not self.derived:
-            rows = self._reader.scan(self._table, wanted)
-            return [(key, self._own(key, entry)) for key, entry in rows]
+            # A row may get a substring only by its conversion.
+            rows = self._reader.scan(self._table, wanted._replace(substrings=()))
+            return [(key, self._converted_in_place(key, entry)) for key, entry in rows]
         if wanted.last and wanted.limit is not None:
-            found = list(self._merged(wanted._replace(limit=None)))
-            return found[max(0, len(found) - wanted.limit) :]
+            # The tables are merged in ascending order, so the last rows need the whole range.
+            merged = list(self._merged(wanted._replace(limit=None)))
+            return merged[max(0, len(merged) - wanted.limit) :]
         return list(islice(self._merged(wanted), wanted.limit))
 
     def stream(self) -> Iterator[Item]:
-        """See `Reader.stream`. What it needs from elsewhere is fetched before it returns."""
+        """Return all converted rows, like `Reader.stream`. Remote rows are fetched beforehand."""
         if self.derived:
             return iter(self.scan(ALL))
-        return ((key, self._own(key, entry)) for key, entry in self._reader.stream(self._table))
+        return (
+            (key, self._converted_in_place(key, entry))
+            for key, entry in self._reader.stream(self._table)
+        )
 
     def _merged(self, wanted: KeyRange) -> Iterator[Item]:
-        """Yield the rows in a range, from a page of each table of the family at a time."""
-        after, size = wanted.after, wanted.limit and max(wanted.limit, limits.ROWS_PER_PAGE)
+        """Yield the converted rows in a range, by merging pages of all tables of the family."""
+        after = wanted.after
+        size = wanted.limit
+        if size:
+            size = max(size, limits.ROWS_PER_PAGE)
         while True:
             stored: dict[Key, Entries] = {}
-            ends = []
+            page_ends = []
             for slot in self._inputs:
                 table = self._cell.slots[slot].table
                 page = self._reader.scan(table, KeyRange(after, wanted.before, size))
-                ends += [page[-1][0]] if page and len(page) == size else []
+                if page and len(page) == size:
+                    last_key, _ = page[-1]
+                    page_ends.append(last_key)
                 for key, entry in page:
                     stored.setdefault(key, {})[slot] = entry
-            after = min(ends, default=None)
+            # Beyond the end of a full page, a key may have a row that has not been read yet.
+            after = min(page_ends, default=None)
             for key in sorted(key for key in stored if after is None or key <= after):
-                if (found := self._converted(key, stored[key])) is not None:
-                    yield key, found
+                if (converted := self._converted(key, stored[key])) is not None:
+                    yield key, converted
             if after is None:
                 return
 
     def read_index(self, wanted: IndexRange) -> IndexPage:
-        """See `Reader.read_index`. The conversions must keep all fields of the index."""
-        fields, kept = wanted.index.fields, self._indexed
-        if self.derived or (kept is not None and (fields is None or not {*fields} <= {*kept})):
+        """Return a page of an index, like `Reader.read_index`.
+
+        Raises IndexUnusable unless the conversions leave all its fields unchanged, because it has
+        entries for old and new rows.
+        """
+        fields = wanted.index.fields
+        unchanged = self._indexed
+        if self.derived or (
+            unchanged is not None and (fields is None or not {*fields} <= {*unchanged})
+        ):
             raise IndexUnusable
-        matches, flags = self._reader.read_index(self._table, wanted)
+        matches, flags = self._reader.read_index(self._table, wanted._replace(substrings=()))
         if wanted.form == "rows":
-            matches = [(entry, self._own(key_of(entry), row)) for entry, row in matches]
+            matches = [
+                (entry, self._converted_in_place(key_of(entry), row)) for entry, row in matches
+            ]
         return IndexPage(matches, flags)

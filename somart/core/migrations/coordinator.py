@@ -1,4 +1,10 @@
-"""What the transaction loop needs for migrations: a converting reader, and the form of writes."""
+"""What the transaction loop needs for migrations: a converting reader, and the form of writes.
+
+Invariant: a transaction reads and writes rows in the form that its program declares, but its commit
+stores them in the form of migration `Fence.started`, which all running versions can read. A write
+that has no such form starts the pending migrations in the same commit, or is rejected if they may
+not start.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +30,8 @@ from .stamps import VERSION
 
 Changes = dict[str, TableEntry | None]
 """A transaction's writes to one key, by slot name."""
+FamilyChanges = dict[tuple[Key, tuple[str, ...]], Changes]
+"""A transaction's writes to one cell, by key and family of slots (see `converter.py`)."""
 
 
 class Migrations(LoopExtension):
@@ -41,18 +49,19 @@ class Migrations(LoopExtension):
         self._app = app
         self.cells = [CellMigrations(cell, types) for cell in cells]
         self.guarded: dict[TableHandle, tuple[CellMigrations, str]] = {}
-        """The tables whose transactions read a fence. Other fences cannot change."""
+        """The cell and slot name ("" for other tables) of each table that a fence guards."""
+        # The fence of a local cell without migrations cannot change, so nothing reads it.
         for cell in (cell for cell in self.cells if cell.version or cell.is_shared):
             for name, slot in cell.slots.items():
                 self.guarded |= {slot.table: (cell, name), slot.log: (cell, "")}
             for table in (
-                *(one.table for one in cell.cell.soma_bound),
+                *(machine.table for machine in cell.cell.soma_bound),
                 app.outboxes.get(cell.cell),
             ):
                 if table is not None and (table.strong or table.remote):
                     self.guarded[table] = cell, ""
         self.rewriting = [cell for cell in self.cells if cell.offline]
-        """The cells whose data also stops being new with a write to states or jobs."""
+        """The cells with offline migrations, whose states and jobs also need a first fence."""
         self.transactions = 0
         self.status: dict[str, dict[str, Any]] = {}
 
@@ -61,7 +70,7 @@ class Migrations(LoopExtension):
         return cell.is_shared and self._is_deploying()
 
     def check_version(self) -> None:
-        """Raise WrongVersion if data that only this node stores excludes the program."""
+        """Raise WrongVersion if the fence of a cell with only local data excludes this program."""
         for cell in self.cells:
             if not cell.is_shared:
                 cell.fence(self._app.engine.hints())
@@ -71,29 +80,40 @@ class Migrations(LoopExtension):
         """Whether a migration may have to finish, or be checked, before the program serves."""
         hints = self._app.engine.hints
         try:
-            gated = (cell for cell in self.cells if cell.offline or affected_rules(cell, 0))
-            fences = ((cell, cell.fence(hints())[0].done) for cell in gated)
-            return any(done < cell.offline or affected_rules(cell, done) for cell, done in fences)
+            for cell in self.cells:
+                if not (cell.offline or affected_rules(cell, 0)):
+                    continue
+                fence, _ = cell.fence(hints())
+                if fence.done < cell.offline or affected_rules(cell, fence.done):
+                    return True
+            return False
         except (NotFetched, SomaError):
+            # Without the fences, a delay cannot be ruled out.
             return True
 
     def read_fences(self) -> dict[CellMigrations, tuple[Fence, bool]]:
         """Return each cell's fence, and whether version 0.2.0 has stored it without digests."""
-        transaction, found = CURRENT.get(), {}
+        transaction = CURRENT.get()
+        fences = {}
         self.unwrap(transaction)
         for cell in self.cells:
             fence, is_complete = cell.fence(transaction)
-            found[cell] = fence, not is_complete and transaction.get(cell.table, FENCE) is not None
-        return found
+            fences[cell] = fence, not is_complete and transaction.get(cell.table, FENCE) is not None
+        return fences
 
     def reader(self, raw: TransactionReader, validated: bool = False) -> TransactionReader:
-        """Return a reader that shows the rows of `raw` in the form that the program declares."""
-        self.transactions += validated
+        """Return a reader that shows the rows of `raw` in the form that the program declares.
+
+        `validated` says that it serves a transaction, whose reads are validated at commit.
+        """
+        if validated:
+            self.transactions += 1
         return MigratingReader(raw, self.guarded, validated)
 
     def fences_of(self, rows: Iterable[RowKey]) -> list[RowKey]:
-        """Return the remote fences that a transaction reads before some rows."""
-        cells = {self.guarded[table][0]: None for table, _ in rows if table in self.guarded}
+        """Return the remote fence rows that a transaction must read before it reads `rows`."""
+        owners = (self.guarded[table] for table, _ in rows if table in self.guarded)
+        cells = dict.fromkeys(cell for cell, _ in owners)
         return [(cell.table, FENCE) for cell in cells if cell.table.remote]
 
     def begin(self, transaction: Transaction) -> None:
@@ -107,7 +127,10 @@ class Migrations(LoopExtension):
 
     @staticmethod
     def unwrap(transaction: Transaction) -> SomaError | None:
-        """Let a transaction use rows as they are stored. Return the error if it was fenced."""
+        """Remove a transaction's converting reader, so that it uses rows as they are stored.
+
+        Return the error if a fence has excluded this version during the transaction, or else None.
+        """
         reader = transaction.base
         if not isinstance(reader, MigratingReader):
             return None
@@ -115,57 +138,63 @@ class Migrations(LoopExtension):
         return WrongVersion(reader.rejection, UNAVAILABLE) if reader.rejection else None
 
     def seal(self, transaction: Transaction) -> None:
-        """Put the writes of a finished body into their stored form, and `unwrap` it.
+        """Put the writes of a finished handler into their stored form, and `unwrap` the reader.
 
         Raises SomaError or NotFetched, and then has no effect.
         """
         reader = transaction.base
         if not isinstance(reader, MigratingReader):
             return
-        if reader.rejection:  # the program may have caught it
+        if reader.rejection:  # The handler may have caught the error.
             raise WrongVersion(reader.rejection, UNAVAILABLE)
         writes: list[Write] = []
         for cell in self.rewriting:
             writes += cell.first_fence_writes(reader.raw, transaction.writes)
         for cell, changes in self._changes(transaction, reader).items():
             writes += _stored_writes(cell, reader, changes, self.awaits_deploy(cell))
-            writes += _previous_versions(cell, reader.fences[cell][0], transaction)
+            fence, _ = reader.fences[cell]
+            writes += _previous_versions(cell, fence, transaction)
         for write in writes:
             transaction.write(*write)
         transaction.base = reader.raw
 
     def _changes(
         self, transaction: Transaction, reader: MigratingReader
-    ) -> dict[CellMigrations, dict[tuple[Key, tuple[str, ...]], Changes]]:
+    ) -> dict[CellMigrations, FamilyChanges]:
         """Return the writes to slots with pending migrations, by cell, key and family."""
-        found: dict[CellMigrations, dict[tuple[Key, tuple[str, ...]], Changes]] = {}
+        changes_by_cell: dict[CellMigrations, FamilyChanges] = {}
         for table, writes in transaction.writes.items():
             if table not in self.guarded or not writes.data:
                 continue
             cell, slot = self.guarded[table]
+            # Even without migrations, a write reads the fence, which may exclude this version.
             fence = reader.fence(cell, table, next(iter(writes.data)))
             if not cell.version:
                 continue
-            changes = found.setdefault(cell, {})
+            changes = changes_by_cell.setdefault(cell, {})
             for key, entry in writes.data.items():
                 if pending := cell.converter.pending(fence.for_key(key).floor).get(slot):
                     changes.setdefault((key, pending.family), {})[slot] = entry
-        return found
+        return changes_by_cell
 
 
 def _stored_writes(
     cell: CellMigrations,
     reader: MigratingReader,
-    changes: dict[tuple[Key, tuple[str, ...]], Changes],
+    changes: FamilyChanges,
     awaits_deploy: bool = False,
 ) -> list[Write]:
-    """Return the writes in the oldest form that is in use, or start the pending migrations."""
+    """Return the writes that store `changes` in the oldest form that is still in use.
+
+    If a value has no such form, they also start the pending migrations up to the next `[hold]`.
+    Raises SomaError if a `[hold]` or an unfinished deploy prevents that.
+    """
     fence, is_stored = reader.fences[cell]
     writes: list[Write] = [] if is_stored else cell.fence_writes(reader.raw, fence)
     for (key, family), changed in changes.items():
-        found = _family_writes(cell, reader.raw, fence.for_key(key), key, family, changed)
-        if found is not None:
-            writes += found
+        family_writes = _family_writes(cell, reader.raw, fence.for_key(key), key, family, changed)
+        if family_writes is not None:
+            writes += family_writes
             continue
         held = held_back(cell.migrations.values(), fence.started)
         startable = held[0].number - 1 if held else cell.version
@@ -183,6 +212,8 @@ def _stored_writes(
                 " (`soma cluster complete`): the value has no exact old form",
                 UNAVAILABLE,
             )
+        # Compute all writes again as if the migrations had started. The fence counts as not stored,
+        # so that those writes include it.
         reader.fences[cell] = fence._replace(started=startable), False
         try:
             return _stored_writes(cell, reader, changes)
@@ -192,7 +223,7 @@ def _stored_writes(
 
 
 def _previous_versions(cell: CellMigrations, fence: Fence, transaction: Transaction) -> list[Write]:
-    """Return the new records of `versioned` slots, marked as being in the new form already."""
+    """Return the history records written to `versioned` slots, marked as already converted."""
     tables = (cell.slots[name].versions for name in cell.converter.pending(fence.done))
     return [
         (table, key, TableEntry({**entry.value, VERSION: cell.version}))
@@ -211,16 +242,19 @@ def _family_writes(
     family: tuple[str, ...],
     changed: Changes,
 ) -> list[Write] | None:
-    """Return the writes of a key in version `fence.started`, or None if that cannot hold them."""
-    converter, version = cell.converter, fence.started
-    is_ahead = any(converter.last_change(slot, cell.version) > version for slot in family)
-    stored = cell.entries(raw, family, key) if is_ahead or len(changed) < len(family) else {}
+    """Return the writes that store a key's `changed` rows in version `fence.started`.
+
+    They cover the whole family. Return None if that version cannot represent the rows.
+    """
+    converter = cell.converter
+    version = fence.started
+    needs_old_form = any(converter.last_change(slot, cell.version) > version for slot in family)
+    is_partial = len(changed) < len(family)
+    stored = cell.entries(raw, family, key) if needs_old_form or is_partial else {}
     written = {slot: entry for slot, entry in changed.items() if entry is not None}
-    unchanged = (
-        _unchanged_rows(cell, key, stored, changed, fence) if len(changed) < len(family) else {}
-    )
+    unchanged = _unchanged_rows(cell, key, stored, changed, fence) if is_partial else {}
     rows: Rows | None = {**unchanged, **values_of(written)}
-    if is_ahead and rows:
+    if needs_old_form and rows:
         rows = old_form(cell, fence, key, rows, values_of(stored))
     if rows is None:
         return None
@@ -237,10 +271,11 @@ def _family_writes(
 def _unchanged_rows(
     cell: CellMigrations, key: Key, stored: Entries, changed: Changes, fence: Fence
 ) -> Rows:
+    """Return, in the program's form, the rows of a key that the transaction has not written."""
     rows = values_of(stored)
     try:
-        found = cell.converter.upgrade(key, rows, fence.floor, cell.version)
-    except RowFailure:  # replacing or deleting the row that fails is how it gets fixed
+        converted = cell.converter.upgrade(key, rows, fence.floor, cell.version)
+    except RowFailure:  # Replacing or deleting the row that fails must remain possible.
         others = {slot: row for slot, row in rows.items() if slot not in changed}
-        found = cell.converter.upgrade(key, others, fence.floor, cell.version)
-    return {slot: row for slot, row in found.items() if slot not in changed}
+        converted = cell.converter.upgrade(key, others, fence.floor, cell.version)
+    return {slot: row for slot, row in converted.items() if slot not in changed}

@@ -1,4 +1,12 @@
-"""Compares a cell's migrations with those that have run on its data. No I/O."""
+"""Compares a cell's migrations with those that have run on its data. No I/O.
+
+The fence `(done, floor, started)` advances as follows during migration 2:
+
+    (1, 1, 1)  rows are checked; the previous version may still run
+    (1, 1, 2)  rows are converted and stamped; the previous version is excluded
+    (1, 2, 2)  all rows are converted; stamps are removed, and offline rewrites run
+    (2, 2, 2)  the migration is done
+"""
 
 from __future__ import annotations
 
@@ -11,6 +19,11 @@ from ..storage.rows import Key, TableEntry, is_reserved_key
 
 Applied = Mapping[str, Sequence[str]]
 """The digests of the migrations that have started, by their numbers. They may be unknown."""
+
+_OTHER_BRANCH = (
+    "If another branch has run it, merge that branch or, in development, archive the data with"
+    " --fresh"
+)
 
 
 class Fence(NamedTuple):
@@ -32,62 +45,92 @@ class Fence(NamedTuple):
         return TableEntry(numbers, written=self.announced)
 
     def for_key(self, key: Key) -> Fence:
-        """Return the fence as it applies to a key. No scan finds a reserved key to convert it."""
+        """Return the fence as it applies to a key.
+
+        Scans skip reserved keys, so the backfill never converts their rows: for them, no migration
+        is ever done.
+        """
         return Fence(started=self.started) if is_reserved_key(key) else self
 
 
 def held_back(migrations: Collection[MigrationSpec], started: int) -> list[MigrationSpec]:
     """Return the migrations that may not start: the next one with `[hold]`, and those after it."""
-    return list(dropwhile(lambda one: not one.hold or one.number <= started, migrations))
+    return list(
+        dropwhile(lambda migration: not migration.hold or migration.number <= started, migrations)
+    )
 
 
 def readiness_obstacle(cell: str, held: Sequence[MigrationSpec]) -> str:
     """Return why a node cannot accept ordinary writes while these migrations are held, or ""."""
-    for number, slot in ((one.number, slot) for one in held for slot in one.unwritable):
-        return (
-            f"slot '{slot}' of {cell} cannot be written: add `revert {slot}` to migration {number},"
-            f" or remove [hold] from migration {held[0].number}"
-        )
+    for migration in held:
+        if migration.unwritable:
+            slot = migration.unwritable[0]
+            return (
+                f"slot '{slot}' of {cell} cannot be written: add `revert {slot}` to migration"
+                f" {migration.number}, or remove [hold] from migration {held[0].number}"
+            )
     return ""
 
 
-def last_lacking(migrations: Collection[MigrationSpec]) -> int:
-    """Return the last migration that a cell has deleted or emptied, or 0. It must have run."""
+def last_pruned(migrations: Collection[MigrationSpec]) -> int:
+    """Return the last migration whose steps were deleted from the program, or 0 if none was.
+
+    The program can only use data on which that migration has finished.
+    """
     emptied = [
-        m.number for m in migrations if not (m.conversions or m.rewrites or m.drops or m.digests)
+        migration.number
+        for migration in migrations
+        if not (migration.conversions or migration.rewrites or migration.drops or migration.digests)
     ]
-    return max([min((one.number for one in migrations), default=1) - 1, *emptied])
+    return max([min((migration.number for migration in migrations), default=1) - 1, *emptied])
 
 
 def conflict(
     cell: str, migrations: Collection[MigrationSpec], fence: Fence, applied: Applied
 ) -> str:
-    """Return why a cell cannot use some data and, after a full stop, the way out. Else ""."""
-    if fence.started > max((one.number for one in migrations), default=0):
+    """Return why a cell's migrations do not fit the stored data, or "" if they do.
+
+    The message's first sentence is the problem, and the others are the ways out.
+    """
+    if fence.started > max((migration.number for migration in migrations), default=0):
         return (
             f"this version of the program is too old: migration {fence.started} of {cell} has"
-            " changed the stored data. Deploy a version that has it, or restore a backup"
+            " changed the stored data. Deploy a version that has it, or restore a backup. After"
+            " `git revert`, restore the migration's file and `use migrations`, and let `soma"
+            f" migrate --write` write the way back. {_OTHER_BRANCH}"
         )
-    if fence.done < last_lacking(migrations):
+    if fence.done < last_pruned(migrations):
         return (
-            f"the stored data still needs migration {last_lacking(migrations)} of {cell}, which is"
+            f"the stored data still needs migration {last_pruned(migrations)} of {cell}, which is"
             " missing or empty in this version of the program. Restore its steps"
         )
-    own = {str(one.number): one.digests for one in migrations if one.digests}
-    intact = {number for number in own if {*own[number]} & {*applied.get(number, ())}}
-    missing = {number: ran for number, ran in applied.items() if ran and number not in intact}
-    for number, digests in own.items():
-        for former, ran in missing.items() if number not in intact else ():
-            if {*digests} & {*ran}:
+    declared = {
+        str(migration.number): migration.digests for migration in migrations if migration.digests
+    }
+    # A migration is intact if one of its digests is among those stored under its number.
+    intact = {number for number in declared if {*declared[number]} & {*applied.get(number, ())}}
+    unmatched = {
+        number: applied_digests
+        for number, applied_digests in applied.items()
+        if applied_digests and number not in intact
+    }
+    for number, digests in declared.items():
+        if number in intact:
+            continue
+        for former, applied_digests in unmatched.items():
+            if {*digests} & {*applied_digests}:  # It has been renumbered.
                 return (
                     f"migration {number} of {cell} has already run, as migration {former}. Keep it"
                     f" as migration {former}, and number new migrations from {fence.started + 1}"
                 )
-    for number in (number for number in missing if number in own):
+    edited = [number for number in unmatched if number in declared]
+    if edited:
+        number = edited[0]
         return (
             f"migration {number} of {cell} differs from the one that has run: its steps, or a"
             " constant or handler that they use, have changed. Restore it, and make the change in"
             f" migration {fence.started + 1}; or, to leave the converted rows as they are, write"
-            f' `migrate {number} [same("{own[number][0]}", "{missing[number][0]}")]`'
+            f' `migrate {number} [same("{declared[number][0]}", '
+            f'"{unmatched[number][0]}")]`. {_OTHER_BRANCH}'
         )
     return ""

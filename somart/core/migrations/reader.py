@@ -1,4 +1,8 @@
-"""The `Reader` of a program that reads the fence and converts old rows."""
+"""The `Reader` of a program that reads the fence and converts old rows.
+
+Each read of a guarded table first reads its cell's fence. That puts the fence into the
+transaction's read set, so the transaction cannot commit once a migration has changed it.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ from .converter import Pending
 from .history import Fence
 
 Guarded = Mapping[TableHandle, tuple[CellMigrations, str]]
-"""The cell of each table that has a fence, and the slot's name if it has a slot's rows."""
+"""The cell of each table that a fence guards, and its slot's name, or "" for other tables."""
 
 OUTDATED_POLICIES = (
     "another version of the program has been deployed, and has other policies for these rows"
@@ -27,12 +31,14 @@ OUTDATED_POLICIES = (
 
 
 class MigratingReader:
-    """Wraps the store's reader `raw`. Only a reader that is `validated` may remember a fence.
+    """A wrapper of the store's reader `raw` that converts rows on read.
 
-    `rejection` is set once a fence has been found to exclude this version.
+    It caches fences only if it is `validated`: the reader of a transaction, whose reads are
+    validated at commit. `rejection` is the error message once a fence has excluded this version,
+    and "" until then.
     """
 
-    __slots__ = ("_guarded", "_plain", "_validated", "fences", "raw", "rejection")
+    __slots__ = ("_guarded", "_up_to_date", "_validated", "fences", "raw", "rejection")
 
     def __init__(self, raw: TransactionReader, guarded: Guarded, validated: bool) -> None:
         self.raw = raw
@@ -40,14 +46,14 @@ class MigratingReader:
         self._validated = validated
         self.fences: dict[CellMigrations, tuple[Fence, bool]] = {}
         self.rejection = ""
-        self._plain: set[TableHandle] = set()
+        self._up_to_date: set[TableHandle] = set()
         """The tables in which only reserved keys may need a conversion, according to `fences`."""
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self.raw, name)
 
     def preview(self) -> MigratingReader | None:
-        """See `PostgresReader.preview`."""
+        """Return a converting wrapper of `PostgresReader.preview`, or None if `raw` has none."""
         raw = self.raw.preview() if hasattr(self.raw, "preview") else None
         if raw is None:
             return None
@@ -57,29 +63,37 @@ class MigratingReader:
 
     def fence(self, cell: CellMigrations, table: TableHandle, where: Key | KeyRange) -> Fence:
         """Return a cell's fence, before a use of one of its tables. Raises WrongVersion."""
-        found = self.fences.get(cell)
-        if found is None:
-            if expect := getattr(self.raw, "expect", None):  # each shard has a copy of the fence
-                expect(table, where)
-            try:
-                found = cell.fence(self.raw)
-            except WrongVersion as error:
-                self.rejection = error.message
-                raise
-            if found[0].done < cell.offline:
-                self._reject_before_migration(cell)
-            if found[0].announced > cell.announced:
-                cell.on_announcement(self.raw)
-            if self._validated:
-                self.fences[cell] = found
-        return found[0]
+        if (cached := self.fences.get(cell)) is not None:
+            fence, _ = cached
+            return fence
+        # Each shard has a copy of the fence, so say which rows are about to be used.
+        if expect := getattr(self.raw, "expect", None):
+            expect(table, where)
+        try:
+            fence, is_stored = cell.fence(self.raw)
+        except WrongVersion as error:
+            self.rejection = error.message
+            raise
+        if fence.done < cell.offline:
+            self._reject_before_migration(cell)
+        if fence.announced > cell.announced:
+            cell.on_announcement(self.raw)
+        if self._validated:
+            self.fences[cell] = fence, is_stored
+        return fence
 
     def _reject_before_migration(self, cell: CellMigrations) -> None:
+        """Raise SomaError for an unfinished offline migration, unless the runtime itself reads."""
         if not getattr(CURRENT.get(None), "unchecked", False):
             title = f"migration {cell.offline} of {cell.cell.soma_name}"
             raise SomaError(f"{title} has not finished: start the program first", UNAVAILABLE)
 
     def _converted(self, table: TableHandle, where: Key | KeyRange = ALL) -> ConvertedSlot | None:
+        """Return a converting view of a table, or None if its rows can be read as stored.
+
+        `where` is the key or range that will be read. Raises SomaError if this version may not read
+        the table.
+        """
         owner = self._guarded.get(table)
         if owner is None:
             return None
@@ -88,17 +102,20 @@ class MigratingReader:
         if cell.hidden and table.name.removesuffix("#log") in cell.hidden:
             raise SomaError(OUTDATED_POLICIES, UNAVAILABLE)
         if self._validated and fence.done >= cell.version and not cell.unreadable:
-            self._plain.add(table)
+            self._up_to_date.add(table)
         if not (cell.version or cell.unreadable):
             return None
         fence = fence if isinstance(where, KeyRange) else fence.for_key(where)
         pending = cell.converter.pending(fence.done).get(slot)
-        if pending is not None and fence.floor > fence.done:  # no row is derived from a stamp
+        # The migrations up to `floor` have stored their derived rows. Only their stamps remain.
+        if pending is not None and fence.floor > fence.done:
             later = cell.converter.pending(fence.floor).get(slot)
             pending = pending._replace(derived=later is not None and later.derived)
-        if pending is None and slot in cell.unreadable:
-            pending = Pending((slot,), False, None)
-        return pending and ConvertedSlot(self.raw, cell, slot, fence, pending)
+        if pending is None and slot in cell.unreadable:  # The view also tests each row's type.
+            pending = Pending(family=(slot,), derived=False, indexed=None)
+        if pending is None:
+            return None
+        return ConvertedSlot(self.raw, cell, slot, fence, pending)
 
     def fetched_table(self, table: TableHandle) -> Any:
         """See `StatementReader.fetched_table`. Rows that need a conversion are read one by one."""
@@ -107,14 +124,14 @@ class MigratingReader:
         return self.raw.fetched_table(table)  # type: ignore[attr-defined]
 
     def get(self, table: TableHandle, key: Key) -> TableEntry | None:
-        is_plain = table in self._plain and not is_reserved_key(key)
-        slot = None if is_plain else self._converted(table, key)
+        is_current = table in self._up_to_date and not is_reserved_key(key)
+        slot = None if is_current else self._converted(table, key)
         return self.raw.get(table, key) if slot is None else slot.get(key)
 
     def header(self, table: TableHandle, key: Key) -> TableEntry | None:
         """See `header_of`. A row that awaits its conversion is read whole."""
-        is_plain = table in self._plain and not is_reserved_key(key)
-        slot = None if is_plain else self._converted(table, key)
+        is_current = table in self._up_to_date and not is_reserved_key(key)
+        slot = None if is_current else self._converted(table, key)
         return header_of(self.raw, table, key) if slot is None else slot.get(key)
 
     def keys(self, table: TableHandle, wanted: KeyRange = ALL) -> list[Key]:
@@ -132,7 +149,7 @@ class MigratingReader:
         return self.raw.stream(table) if slot is None else slot.stream()
 
     def read_index(self, table: TableHandle, wanted: IndexRange) -> IndexPage:
-        slot = None if table in self._plain else self._converted(table)
+        slot = None if table in self._up_to_date else self._converted(table)
         return self.raw.read_index(table, wanted) if slot is None else slot.read_index(wanted)
 
     def count(self, table: TableHandle, local: bool = False) -> int:
@@ -149,9 +166,13 @@ class MigratingReader:
 
     def key_version(self, table: TableHandle, local: bool = False) -> Hashable:
         slot = self._converted(table)
-        return self.raw.key_version(table, local) if slot is None or not slot.derived else object()
+        if slot is None or not slot.derived:
+            return self.raw.key_version(table, local)
+        # The keys depend on other tables too, so return a version that equals no earlier one.
+        return object()
 
     def tolerate(self, writes: Mapping[TableHandle, TableWrites]) -> Callable[[], None]:
+        """Pass a nested call's writes to `raw.tolerate`, and drop the cached fences."""
         self.fences.clear()  # the nested call may have started a migration
-        self._plain.clear()
+        self._up_to_date.clear()
         return self.raw.tolerate(writes)

@@ -1,7 +1,8 @@
-"""Converts the records of Lists, keys, states and jobs, while the cell serves no request.
+"""Offline migration steps: the conversion of List records, keys, states and jobs.
 
-A row that gets another key waits in the staging table until all have left, because a new key may
-be another row's old one. Stores number records at their commit, so those move in the same way.
+They run while the cell serves no request. A row that gets another key waits in the staging table
+until all rows have left, because a new key may be another row's old one, as when 1 becomes 2 and 2
+becomes 3. Stores number the records of a List at their commit, so those move in the same way.
 """
 
 from __future__ import annotations
@@ -32,40 +33,50 @@ from ..values.file_references import described_text
 from ..values.slot_keys import unescaped
 from ..values.string_format import excerpt
 from ..values.tuple_keys import decode_key
-from .cell_migrations import CellMigrations, Pass, storage_problem
+from .cell_migrations import CellMigrations, TablePass, storage_problem
 from .converter import RowFailure
-from .workflow_runs import RunMoves
+from .later_fields import with_later_fields, without_later_fields
+from .workflow_runs import WorkflowRewrite
 
 
-def rewrite_passes(cell: CellMigrations, number: int, checks: bool) -> Iterator[Pass]:
-    """Yield the passes that perform a migration's rewrites, or that only check them."""
+def rewrite_passes(cell: CellMigrations, number: int, checks: bool) -> Iterator[TablePass]:
+    """Yield the passes that perform a migration's rewrites or, with `checks`, only check them."""
     app = cell.cell.app
     for step in cell.migrations[number].rewrites:
-        moves: list[_Move] = []
+        rewrites: list[_StagedRewrite] = []
         if step.kind == "records":
-            moves = [_Records(cell, number, step, cell.slots[step.source].log)]
+            rewrites = [_Records(cell, number, step, cell.slots[step.source].log)]
         elif step.kind == "keys":
-            moves = [_Keys(cell, number, step, cell.slots[step.source].table)]
+            rewrites = [_Keys(cell, number, step, cell.slots[step.source].table)]
         elif step.kind == "jobs":
-            tables = {one.name: one for one in app.outboxes.values()}
+            tables = {outbox.name: outbox for outbox in app.outboxes.values()}
             names = outboxes_beside(cell.converter.types.spec, type(cell.cell))
-            moves = [_Jobs(cell, number, step, tables[name]) for name in names]
+            rewrites = [_Jobs(cell, number, step, tables[name]) for name in names]
         elif step.kind == "runs":
-            yield from RunMoves(cell, number, step, partial(_set_state, number)).passes(checks)
+            yield from WorkflowRewrite(cell, number, step, partial(_set_state, number)).passes(
+                checks
+            )
         else:
-            machine = next(one for one in cell.cell.soma_bound if one.decl.name == step.source)
+            machine = next(
+                machine for machine in cell.cell.soma_bound if machine.decl.name == step.source
+            )
             if not checks:
-                yield machine.table, partial(_convert_states, machine, number, step)
+                yield TablePass(machine.table, partial(_convert_states, machine, number, step))
             elif step.awaited:
-                yield from ((outbox, partial(_note_jobs, cell)) for outbox in app.outboxes.values())
-                yield machine.table, partial(_check_states, cell, machine, number, step)
-        for move in moves:
-            yield move.table, move.check if checks else move.take_out
-            if not checks:
-                yield cell.staging, move.put_back
+                # The jobs come first, because the check of the states looks them up.
+                for outbox in app.outboxes.values():
+                    yield TablePass(outbox, partial(_note_jobs, cell))
+                yield TablePass(machine.table, partial(_check_states, cell, machine, number, step))
+        for rewrite in rewrites:
+            if checks:
+                yield TablePass(rewrite.table, rewrite.check)
+            else:
+                yield TablePass(rewrite.table, rewrite.move_to_staging)
+                yield TablePass(cell.staging, rewrite.move_from_staging)
 
 
 def _note_jobs(cell: CellMigrations, page: list[Item]) -> None:
+    """Add the scalars in the arguments of a page of jobs to `cell.job_arguments`."""
     pending: list[Value] = [[*decode_job(entry.value).args] for _, entry in page]
     for value in pending:  # grows during iteration
         if type(value) in (list, dict):
@@ -75,6 +86,7 @@ def _note_jobs(cell: CellMigrations, page: list[Item]) -> None:
 
 
 def _targets(machine: Machine, step: ConversionSpec) -> dict[str, str]:
+    """Return the new state for the stored name of each state that a step converts."""
     return {unmarked(machine.decl.stored(old)): new for old, new in step.moves}
 
 
@@ -82,9 +94,11 @@ def _check_states(
     cell: CellMigrations, machine: Machine, number: int, step: ConversionSpec, page: list[Item]
 ) -> None:
     """Raise RowFailure for an entity that would wait for a job, although no job names it."""
-    targets, jobs = _targets(machine, step), dict(step.awaited)
+    targets = _targets(machine, step)
+    jobs = dict(step.awaited)
     for key, entry in page:
-        state, entity = targets.get(entry.value, ""), unescaped(key)
+        state = targets.get(entry.value, "")
+        entity = unescaped(key)
         if state in jobs and hash(entity) not in cell.job_arguments:
             title = f"migration {number} of {cell.cell.soma_name}"
             raise RowFailure(
@@ -93,25 +107,31 @@ def _check_states(
 
 
 def _convert_states(machine: Machine, number: int, step: ConversionSpec, page: list[Item]) -> None:
+    """Move the entities of a page that are in a converted state to their new state."""
     targets = _targets(machine, step)
-    moves = ((key, targets[entry.value]) for key, entry in page if entry.value in targets)
-    gather(partial(_set_state, number, machine, *move) for move in moves)
+    transitions = ((key, targets[entry.value]) for key, entry in page if entry.value in targets)
+    gather(partial(_set_state, number, machine, *transition) for transition in transitions)
 
 
 def _set_state(number: int, machine: Machine, key: Key, state: str) -> None:
     """Add a transition to the history and restart the timeouts, but run no guard or effect."""
-    transaction, app, decl = CURRENT.get(), machine.cell.app, machine.decl
+    transaction = CURRENT.get()
+    app = machine.cell.app
+    decl = machine.decl
     cause = CallContext(machine.cell.soma_path, f"migrate {number}")
-    move = key, unmarked(decl.stored(state)), app.engine.clock(), cause, app.node
-    transaction.write(machine.table, key, machine.entities.entry(transaction, move))
+    transition = key, unmarked(decl.stored(state)), app.engine.clock(), cause, app.node
+    transaction.write(machine.table, key, machine.entities.entry(transaction, transition))
     if state in timed_states(type(machine.cell), decl):
         machine.arrived(unescaped(key), state)
     elif machine.since is not None:
         transaction.write(machine.since, arrival_key(unescaped(key)), None)
 
 
-class _Move(ABC):
-    """The passes of one rewrite over one table. They raise RowFailure."""
+class _StagedRewrite(ABC):
+    """A rewrite of one table through the staging table. Its passes raise RowFailure.
+
+    A staged row has its new key, and the value `[old key, new value, written, expires]`.
+    """
 
     def __init__(
         self, cell: CellMigrations, number: int, step: ConversionSpec, table: TableHandle
@@ -127,6 +147,7 @@ class _Move(ABC):
         """Return the new key and value of a row, or None if it stays."""
 
     def _name(self, key: Key) -> str:
+        """Return how error messages refer to the row with `key`."""
         return f"row {excerpt(decode_key(key) or unescaped(key))} of slot '{self._step.source}'"
 
     def _failure(self, key: Key, reason: str) -> RowFailure:
@@ -134,92 +155,144 @@ class _Move(ABC):
         return RowFailure(f"{title} cannot convert {self._name(key)}: {reason}")
 
     def _converted(self, page: list[Item]) -> list[tuple[Key, TableEntry, str, Value]]:
-        found = []
+        """Return the old key, old entry, new key and new value of each row of a page that moves."""
+        converted = []
         for key, entry in page:
             try:
                 if (new := self._convert(key, entry.value)) is not None:
-                    found.append((key, entry, *new))
+                    converted.append((key, entry, *new))
             except FAILURES as error:
                 raise self._failure(key, as_soma_error(error).message) from error
-        return found
+        return converted
 
     def check(self, page: list[Item]) -> None:
+        """Convert a page without writing it, and raise RowFailure if a row could not be stored."""
         for key, _, _, value in self._converted(page):
             if problem := storage_problem(self.table, value):
                 raise self._failure(key, problem)
 
-    def take_out(self, page: list[Item]) -> None:
-        transaction, staging, rows = CURRENT.get(), self._cell.staging, self._converted(page)
-        prefetch((staging, new) for _, _, new, _ in rows)
-        for key, entry, new, value in rows:
-            if (other := transaction.get(staging, new)) is not None:
-                raise self._failure(key, f"{self._name(other.value[0])} gets the same key")
-            transaction.write(staging, new, TableEntry([key, value, entry.written, entry.expires]))
+    def move_to_staging(self, page: list[Item]) -> None:
+        """Convert the rows of a page, and move them to the staging table under their new keys."""
+        transaction = CURRENT.get()
+        staging = self._cell.staging
+        rows = self._converted(page)
+        prefetch((staging, new_key) for _, _, new_key, _ in rows)
+        for key, entry, new_key, value in rows:
+            if (other := transaction.get(staging, new_key)) is not None:
+                other_key, *_ = other.value
+                raise self._failure(key, f"{self._name(other_key)} gets the same key")
+            transaction.write(
+                staging, new_key, TableEntry([key, value, entry.written, entry.expires])
+            )
             transaction.write(self.table, key, None)
 
-    def put_back(self, page: list[Item]) -> None:
-        transaction, table, store = CURRENT.get(), self.table, self._cell.cell.app.engine
+    def move_from_staging(self, page: list[Item]) -> None:
+        """Move a page of the staging table back into the rewritten table."""
+        transaction = CURRENT.get()
+        table = self.table
+        store = self._cell.cell.app.engine
         for key, entry in page:
             final = store.record_key(table) if table.log else key
             transaction.write(table, final, TableEntry(*entry.value[1:]))
             transaction.write(self._cell.staging, key, None)
 
 
-class _Records(_Move):
+class _Records(_StagedRewrite):
+    """The conversion of a List's records."""
+
     def _name(self, key: Key) -> str:
         return f"record {key} of slot '{self._step.source}'"
 
     def _convert(self, key: Key, value: Value) -> tuple[str, Value]:
-        step, types = self._step, self._converter.types
-        args = [types.read_row(value, step.source, step.old, step.new)]
-        new = self._converter.call(step, args)
-        return f"{key:0>20}", types.write(new, step.source, step.new, args)
+        step = self._step
+        types = self._converter.types
+        sides = types.spec.types, parse_type(step.old), parse_type(step.new)
+        known = without_later_fields(*sides, value) if step.later else value
+        args = [types.read_row(known, step.source, step.old, step.new)]
+        new = types.write(self._converter.call(step, args), step.source, step.new, args)
+        if step.later:
+            new = with_later_fields(*sides, value, new)
+        # Zero padding makes the staged keys sort in the order of the records.
+        return f"{key:0>20}", new
 
 
-class _Keys(_Move):
+class _Keys(_StagedRewrite):
+    """The conversion of a slot's keys."""
+
     def _convert(self, key: Key, value: Value) -> tuple[str, Value]:
         return self._converter.new_key(self._step, key, value), value
 
     def check(self, page: list[Item]) -> None:
-        slot, number, upgrade = self._step.source, self._number, self._converter.upgrade
+        """Raise RowFailure if a key cannot be converted, or two rows would get the same key."""
+        slot = self._step.source
+        number = self._number
+        upgrade = self._converter.upgrade
+        # A key is computed from the converted row, and the check runs before any row is converted.
         rows = [
-            (k, TableEntry(upgrade(k, {slot: e.value}, number - 1, number)[slot])) for k, e in page
+            (key, TableEntry(upgrade(key, {slot: entry.value}, number - 1, number)[slot]))
+            for key, entry in page
         ]
-        for key, _, new, _ in self._converted(rows):
-            digest = blake2b(ascii((number, slot, new)).encode(), digest_size=12).digest()
+        for key, _, new_key, _ in self._converted(rows):
+            digest = blake2b(ascii((number, slot, new_key)).encode(), digest_size=12).digest()
             if (other := self._cell.new_keys.setdefault(digest, key)) != key:
                 raise self._failure(key, f"{self._name(other)} gets the same key")
 
 
-class _Jobs(_Move):
+class _Jobs(_StagedRewrite):
+    """The conversion of the arguments of one handler's pending jobs."""
+
     def _name(self, key: Key) -> str:
         return f"job {job_id_of(key)} of '{self._step.source}'"
 
     def _convert(self, key: Key, value: Value) -> tuple[str, Value] | None:
-        cell, step, job = self._cell.cell, self._step, decode_job(value)
-        own, old, new = (cell.soma_handlers[name] for name in (step.source, step.old, step.new))
-        if job.queue != (own.was or f"{cell.soma_path}.{own.name}"):
+        cell = self._cell.cell
+        step = self._step
+        job = decode_job(value)
+        handler, old_signature, new_signature = (
+            cell.soma_handlers[name] for name in (step.source, step.old, step.new)
+        )
+        if job.queue != (handler.was or f"{cell.soma_path}.{handler.name}"):
+            # The outbox also has the jobs of other handlers.
             return None
         types = self._converter.types
-        given = zip(bind_arguments(old, job.params, job.args), old.params, old.types, strict=False)
-        sources = [types.read(*argument) for argument in given]
-        named = self._converter.call(step, sources)
-        if type(named) is not dict or not named.keys() <= {*new.params}:
-            raise SomaError(f"the result must be a record of {', '.join(new.params)}")
-        bound = bind_arguments(new, list(named), list(named.values()))
-        args = [  # a job that violates the constraint of a parameter itself could never run
-            types.write(value, name, kind, () if parse_type(kind).constraints else sources)
-            for value, name, kind in zip(bound, new.params, new.types, strict=False)
+        old_types, new_types = (
+            dict(zip(signature.params, map(parse_type, signature.types), strict=False))
+            for signature in (old_signature, new_signature)
+        )
+        bound = bind_arguments(old_signature, job.params, job.args)
+        given = dict(zip(old_types, bound, strict=False))
+        sides = {
+            name: (types.spec.types, declared, new_types.get(name, declared))
+            for name, declared in old_types.items()
+        }
+        sources = [
+            types.read(without_later_fields(*sides[name], given[name]), name, old_types[name].text)
+            for name in given
         ]
-        job = replace(job, args=args, params=new.params[: len(args)])
-        moved = job_key(job, key.partition(".")[2])
-        return moved, job_entry(moved, job, position_of(value.get(RANK, ""))).value
+        named = self._converter.call(step, sources)
+        if type(named) is not dict or not named.keys() <= {*new_signature.params}:
+            raise SomaError(f"the result must be a record of {', '.join(new_signature.params)}")
+        bound = bind_arguments(new_signature, list(named), list(named.values()))
+        args = [  # a job that violates the constraint of a parameter itself could never run
+            types.write(value, name, declared, () if parse_type(declared).constraints else sources)
+            for value, name, declared in zip(
+                bound, new_signature.params, new_signature.types, strict=False
+            )
+        ]
+        args = [
+            with_later_fields(*sides[name], given[name], value) if name in given else value
+            for name, value in zip(new_signature.params, args, strict=False)
+        ]
+        job = replace(job, args=args, params=new_signature.params[: len(args)])
+        new_key = job_key(job, key.partition(".")[2])
+        return new_key, job_entry(new_key, job, position_of(value.get(RANK, ""))).value
 
-    def put_back(self, page: list[Item]) -> None:
+    def move_from_staging(self, page: list[Item]) -> None:
         gather(partial(self._move_status, key, *entry.value[:2]) for key, entry in page)
-        super().put_back(page)
+        super().move_from_staging(page)
 
-    def _move_status(self, key: Key, former: Key, value: Value) -> None:
+    def _move_status(self, key: Key, old_key: Key, value: Value) -> None:
+        """Point a job's status row, if it has one, to the job's new key."""
         app = self._cell.cell.app
-        if (row := status_row(app, (self.table, former), decode_job(value))) is not None:
+        if (row := status_row(app, (self.table, old_key), decode_job(value))) is not None:
             CURRENT.get().write(app.status_tables[self.table], row, TableEntry({"job": key}))

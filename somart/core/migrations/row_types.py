@@ -19,7 +19,7 @@ from ..values.tuple_keys import decode_key, encode_key
 
 
 class RowTypes:
-    """The types of one program, named by their text. Rows are in their stored form."""
+    """Reads and writes stored rows and keys as values of a type, given by its source text."""
 
     def __init__(self, spec: ProgramSpec) -> None:
         self.spec = spec
@@ -34,10 +34,12 @@ class RowTypes:
 
     def read(self, stored: Value, slot: str, declared: str) -> Value:
         """Return a stored row as a program sees it. Raises SomaError if it has another type."""
-        return unconstrained(self._types.checked, self._seen(stored, declared), slot, declared)
+        return unconstrained(
+            self._types.checked, self._translated(stored, declared), slot, declared
+        )
 
     def read_row(self, stored: Value, slot: str, declared: str, target: str = "Any") -> Value:
-        """Do what `read` does for a whole row, which `get` may have to parse first."""
+        """Return a whole stored row like `read`, but first parse a JSON String as `get` would."""
         row = type_as_read(self.spec.types, declared, target)
         return self.read(as_read(self.spec.types, stored, row), slot, declared)
 
@@ -52,56 +54,65 @@ class RowTypes:
             value = self._types.tolerated(value, slot, declared, copied_from(sources))
         return self._writers.of(parse_type(declared))(value)
 
-    def _seen(self, stored: Value, declared: str) -> Value:
+    def _translated(self, stored: Value, declared: str) -> Value:
+        """Return a stored value with the names that the program uses, without checking its type."""
         return self._readers.of(parse_type(declared))(stored)
 
     def unchanged_fields(self, step: ConversionSpec) -> frozenset[str]:
         """Return the stored names of the fields that a conversion leaves as they are stored."""
-        old, new = (self._records.get(one.removesuffix("?")) for one in (step.old, step.new))
+        old, new = (self._records.get(name.removesuffix("?")) for name in (step.old, step.new))
         if old is None or new is None:
             return frozenset()
-        before = {(one.name, one.stored, one.default) for one in old.fields}
+        before = {(field.name, field.stored, field.default) for field in old.fields}
         return frozenset(
-            one.stored
-            for one in new.fields
-            if one.name in step.keeps and (one.name, one.stored, one.default) in before
+            field.stored
+            for field in new.fields
+            if field.name in step.keeps and (field.name, field.stored, field.default) in before
         )
 
-    def same(self, one: Value, other: Value, declared: str) -> bool:
+    def same(self, left: Value, right: Value, declared: str) -> bool:
         """Return whether two rows are equal. In a record, a missing field equals `()`."""
-        kind = parse_type(declared)
-        return self._same(self._seen(one, declared), self._seen(other, declared), kind)
+        type_name = parse_type(declared)
+        return self._same(
+            self._translated(left, declared), self._translated(right, declared), type_name
+        )
 
-    def _same(self, one: Value, other: Value, kind: TypeName) -> bool:
-        if kind.name in self._records and type(one) is type(other) is dict:
-            fields = {field.name: field.declared for field in self._records[kind.name].fields}
-            names = {*one, *other} - {RECORD_MARK}
-            return all(self._same(one.get(x), other.get(x), fields.get(x, ANY)) for x in names)
-        return equal(one, other)
+    def _same(self, left: Value, right: Value, type_name: TypeName) -> bool:
+        """Do what `same` does for values that have been translated already."""
+        if type_name.name in self._records and type(left) is type(right) is dict:
+            fields = {field.name: field.declared for field in self._records[type_name.name].fields}
+            names = {*left, *right} - {RECORD_MARK}
+            return all(
+                self._same(left.get(name), right.get(name), fields.get(name, ANY)) for name in names
+            )
+        return equal(left, right)
 
     def read_key(self, stored: str, slot: str, declared: str) -> Value:
-        """Return a stored key as a value of a type. Raises SomaError if it is none."""
+        """Return a stored key as a value of type `declared`. Raises SomaError if it is not one."""
         key: Value = unescaped(stored)
         if (name := parse_type(declared).name) == "List":
             key = decode_key(key)
         elif name == "Int" and key.removeprefix("-").isdecimal():
             key = int(key)
-        return self._types.key(self._seen(key, declared), slot, declared)
+        return self._types.key(self._translated(key, declared), slot, declared)
 
     def write_key(self, key: Value, slot: str, declared: str) -> str:
         """Return a key as it is stored. Raises SomaError if it has another type."""
-        kind = parse_type(declared)
+        key_type = parse_type(declared)
         parts = key if type(key) is list else [key]
-        kinds = (ANY,) * len(parts) if kind.name in ("List", "Any") else kind.args or (kind,)
-        if len(parts) != len(kinds):
-            raise SomaError(f"a key of slot '{slot}' is {kind}")
-        found = []
-        for part, one in zip(parts, kinds, strict=True):
-            stored = self._writers.of(one)(self._types.key(part, slot, one.text))
-            found.append(stored.name if type(stored) is Variant else stored)
-        if any(type(part) not in (int, str) for part in found):
+        if key_type.name in ("List", "Any"):
+            part_types = (ANY,) * len(parts)
+        else:
+            part_types = key_type.args or (key_type,)
+        if len(parts) != len(part_types):
+            raise SomaError(f"a key of slot '{slot}' is {key_type}")
+        stored_parts = []
+        for part, part_type in zip(parts, part_types, strict=True):
+            stored = self._writers.of(part_type)(self._types.key(part, slot, part_type.text))
+            stored_parts.append(stored.name if type(stored) is Variant else stored)
+        if any(type(part) not in (int, str) for part in stored_parts):
             raise SomaError(f"a key of slot '{slot}' consists of Strings and Ints")
-        return escaped(encode_key(found) if type(key) is list else text(found[0]))
+        return escaped(encode_key(stored_parts) if type(key) is list else text(stored_parts[0]))
 
 
 def type_as_read(types: StoredTypes, declared: str, target: str) -> TypeName:

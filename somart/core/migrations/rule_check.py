@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from ..base import limits
 from ..model.rule_spec import INVARIANT, RuleRead
@@ -24,24 +24,31 @@ def affected_rules(cell: CellMigrations, done: int) -> list[Constraint]:
     """Return the rules and foreign keys that read what the migrations after `done` change."""
     rules: Rules | None = cast("Any", cell.cell.app).rules
     changes = list(_changes(cell, done))
+    if not rules:
+        return []
 
     def is_changed(read: RuleRead) -> bool:
+        # None stands for all fields, in `used` as in `read.uses`.
         used = None if read.uses is None else {*read.uses, read.field} - {""}
         return any(
-            read.table == table and (kept is None or used is None or not used <= kept)
-            for table, kept in changes
+            read.table == table and (unchanged is None or used is None or not used <= unchanged)
+            for table, unchanged in changes
         )
 
+    # `Constraints` checks the invariants of slots, row by row.
     return [
         constraint
-        for constraint, rule in (rules.declared.items() if rules else ())
+        for constraint, rule in rules.declared.items()
         if rule.kind != INVARIANT
         and any(is_changed(read) for part in rule.parts for read in part.reads)
     ]
 
 
 def _changes(cell: CellMigrations, done: int) -> Iterator[tuple[str, set[str] | None]]:
-    """Yield each changed table with the fields that it keeps, or None if its keys may change."""
+    """Yield each table that the migrations after `done` change, with its unchanged fields.
+
+    The fields are None if rows may appear, move or change as a whole.
+    """
     slots = {decl.name: decl.table for decl in cell.cell.soma_slots.values()}
     machines = {machine.decl.name: machine.decl.table for machine in cell.cell.soma_bound}
     for migration in cell.migrations.values():
@@ -54,16 +61,34 @@ def _changes(cell: CellMigrations, done: int) -> Iterator[tuple[str, set[str] | 
                 yield table, set(step.keeps) if is_in_place else None
 
 
+class RuleVerdict(NamedTuple):
+    """Whether the rules have been validated for a step, and if so their `violation`, if any."""
+
+    is_validated: bool
+    violation: str = ""
+
+
+NOT_VALIDATED = RuleVerdict(is_validated=False)
+VALID = RuleVerdict(is_validated=True)
+
+
 class RuleCheck:
-    """The validation of the rules for one of the `cells`. A repeat starts at the violators."""
+    """Validates the rules for `cell`, which is one of the app's `cells`.
+
+    A repeated validation starts with the rules that were violated last time.
+    """
 
     def __init__(self, app: Host, cell: CellMigrations, cells: Sequence[CellMigrations]) -> None:
-        self._cell, self._app = cell, app
+        self._cell = cell
+        self._app = app
         self._others = [other for other in cells if other is not cell and other.offline]
         self._violated: dict[Constraint, Status] = {}
 
-    async def objection(self, number: int, done: int) -> str:
-        """Return why migration `number` must stop, given those after `done`, or ""."""
+    async def violation(self, number: int, done: int) -> str:
+        """Return the error that stops migration `number`, or "" if no rule is violated.
+
+        It validates the rules that the migrations after `done` affect.
+        """
         rules = affected_rules(self._cell, done)
         postponed = await hinted(self._app.engine, self._postponed) if rules else []
         for rule in sorted(rules, key=lambda rule: rule not in self._violated):
@@ -76,14 +101,15 @@ class RuleCheck:
 
     def _postponed(self, hints: Reader) -> list[Constraint]:
         """Return the rules that another cell validates, once it has rewritten its own rows."""
-        return [
-            rule
-            for cell in self._others
-            if (done := cell.fence(hints)[0].done) < cell.offline
-            for rule in affected_rules(cell, done)
-        ]
+        postponed = []
+        for cell in self._others:
+            fence, _ = cell.fence(hints)
+            if fence.done < cell.offline:
+                postponed += affected_rules(cell, fence.done)
+        return postponed
 
     async def _violators(self, rule: Constraint) -> str:
+        """Validate a rule in batches. Describe the violating rows, or return "" if none exist."""
         from ..rules.status import Status, advance, violations_text
 
         async def step(status: Status) -> Status:
@@ -92,9 +118,10 @@ class RuleCheck:
             return await advance(rule, status, limits.VALIDATION_ROWS)
 
         status = self._violated.pop(rule, Status())
-        while not (
-            status := await self._app.run(self._cell.cell, True, partial(step, status))
-        ).done:
+        while True:
+            status = await self._app.run(self._cell.cell, True, partial(step, status))
+            if status.done:
+                break
             await yield_to_requests()
         if status.is_valid:
             return ""

@@ -1,4 +1,12 @@
-"""Runs a node's migrations in the background, and watches the fence (design/schemas.md)."""
+"""Runs a node's migrations in the background, and watches the fence (design/schemas.md).
+
+The progress is a stored row that each step reads and writes in its transaction, so any node can
+continue after any other. A node leaves the work to the one that made the last step, until the
+progress has stalled for a while.
+
+A step's size adapts so that its computing time follows the latency of its commit. While there are
+requests, the runner pauses as long as it has worked.
+"""
 
 from __future__ import annotations
 
@@ -22,13 +30,22 @@ from .cell_migrations import CellMigrations
 from .constraints import Constraints
 from .coordinator import Migrations
 from .history import Fence, held_back, readiness_obstacle
-from .rule_check import RuleCheck, affected_rules
-from .steps import CHECKING, PROGRESS, WAITING, MigrationStep, Progress, awaits_rules, tables_of
+from .rule_check import NOT_VALIDATED, VALID, RuleCheck, RuleVerdict, affected_rules
+from .steps import (
+    CHECKING,
+    PROGRESS,
+    WAITING,
+    MigrationProgress,
+    MigrationStep,
+    awaits_rules,
+    tables_of,
+)
 
 Log = Callable[[str], None]
 Gate = Callable[[], Awaitable[None]]
 """Returns once a migration may start, which excludes the previous version."""
-State = tuple[Fence, Progress | None]
+State = tuple[Fence, MigrationProgress | None]
+"""A cell's fence, and the progress of its running migration, or None if there is none."""
 
 
 class MigrationHost(Host, Protocol):
@@ -52,7 +69,11 @@ async def run_pending(app: MigrationHost, log: Log) -> None:
 async def run_offline(
     app: MigrationHost, log: Log, is_rehearsal: bool = False, gate: Gate | None = None
 ) -> None:
-    """Run the migrations that must finish before the program serves. Raises WrongVersion."""
+    """Run the migrations that must finish before the program serves. Raises WrongVersion.
+
+    `gate` is awaited between the check of the rows and the first write. `is_rehearsal` says that
+    the data is a copy, so the original can still be repaired with the previous version.
+    """
     runners = _runners(app, log)
     for runner in runners:
         await runner.finish_offline(is_rehearsal, gate)
@@ -97,12 +118,15 @@ async def run_migrations(
 
 
 def _runners(app: MigrationHost, log: Log) -> list[CellRunner]:
+    """Return a runner for each cell, or none if the app has no `Migrations`."""
     migrations = app.migrations
-    return [CellRunner(app, migrations, one, log) for one in migrations.cells] if migrations else []
+    return (
+        [CellRunner(app, migrations, cell, log) for cell in migrations.cells] if migrations else []
+    )
 
 
 class CellRunner:
-    """Runs the migrations of one cell. Any node may make a step, but they avoid competing."""
+    """Runs the migrations of one cell. Any node may make a step, but nodes avoid competing."""
 
     def __init__(
         self, app: MigrationHost, migrations: Migrations, cell: CellMigrations, log: Log
@@ -117,13 +141,19 @@ class CellRunner:
         self._log = log
         self._name = app.new_key()
         self._fence: Fence | None = None
-        self.progress: Progress | None = None
-        self._changed = self._logged = -math.inf
-        self._logged_as: object = None
+        """The latest fence that this node has seen, or None before the first read."""
+        self.progress: MigrationProgress | None = None
+        self._progress_changed_at = -math.inf
+        self._logged_at = -math.inf
+        self._logged_state: object = None
         self._recheck = False
-        self._seconds, self._size, self._has_run = 0.0, 0, False
-        """The computing time and the rows of the current step, and whether it has run once."""
-        self._most = limits.MIGRATION_ROWS
+        """Whether the next step must restart the check of the rows."""
+        self._step_seconds = 0.0
+        """The computing time of the latest step, including an estimate for its writes."""
+        self._step_rows = 0
+        self._has_run = False
+        """Whether the current step has run already, so that another run is a retry."""
+        self._max_step_rows = limits.MIGRATION_ROWS
         """The largest step to try. Large rows may not fit into one commit."""
 
     @property
@@ -138,8 +168,10 @@ class CellRunner:
         return self.progress.phase == WAITING and self._fence.started < self.progress.number
 
     async def _transact(self, body: Callable[[Transaction], Any]) -> Any:
+        """Return the result of `body`, in a transaction that sees rows in their stored form."""
+
         def unwrapped() -> Any:
-            self._migrations.transactions -= 1
+            self._migrations.transactions -= 1  # The migration's own transactions are no traffic.
             self._migrations.unwrap(CURRENT.get())
             CURRENT.get().unchecked = True  # it sees rows in their stored form
             return [body(CURRENT.get())]
@@ -159,15 +191,16 @@ class CellRunner:
                 await self.poll()
 
     async def poll(self) -> None:
-        """Read the fence and the progress."""
+        """Read the fence and the progress, and report them. Store the fence if it is missing."""
         cell = self._cell
         try:
             (fence, is_stored), rows = await hinted(self._app.engine, self._read)
             if not is_stored:
                 fence = await self._transact(self._store_fence)
             self._report_readiness(fence)
-            progress = Progress(**rows[PROGRESS]) if PROGRESS in rows else None
-            if self._fence is None or (cell.is_shared and not self._is_own(progress, fence)):
+            progress = MigrationProgress(**rows[PROGRESS]) if PROGRESS in rows else None
+            # Only this node advances the migrations of a local cell, so one read is enough.
+            if self._fence is None or (cell.is_shared and not self._is_stale_poll(progress, fence)):
                 self._observe(fence, progress)
         except WrongVersion:
             raise
@@ -178,18 +211,21 @@ class CellRunner:
             self._report()
 
     def _read(self, hints: Reader) -> tuple[tuple[Fence, bool], dict[str, Any]]:
+        """Return the fence with whether it is stored, and all rows of the migrations' table."""
         rows = {key: entry.value for key, entry in hints.scan(self._cell.table)}
-        found = self._cell.fence(hints)
-        if found[0].announced > self._cell.announced:  # it decides whether the node is ready
+        fence, is_stored = self._cell.fence(hints)
+        # Readiness depends on the announcement, so do not wait for a request to notice it.
+        if fence.announced > self._cell.announced:
             self._cell.on_announcement(hints)
-        return found, rows
+        return (fence, is_stored), rows
 
-    def _is_own(self, progress: Progress | None, fence: Fence) -> bool:
+    def _is_stale_poll(self, progress: MigrationProgress | None, fence: Fence) -> bool:
         """Return whether a poll shows only what this node's steps know at least as well."""
         is_older = self._fence is not None and fence.done < self._fence.done
         return is_older or (progress is not None and progress.runner == self._name)
 
     def _store_fence(self, transaction: Transaction) -> Fence:
+        """Return the fence, after storing it if it or its history is missing."""
         fence, is_stored = self._cell.fence(transaction)
         if not is_stored:
             self._cell.store(transaction, fence)
@@ -200,51 +236,63 @@ class CellRunner:
     async def work(self) -> None:
         """Make steps until all migrations are done. Raises WrongVersion."""
         is_shared = self._cell.is_shared
-        fewest = limits.MIGRATION_FEWEST_SHARED_ROWS if is_shared else limits.MIGRATION_FEWEST_ROWS
-        size, busy_until = fewest, -math.inf
-        seen = self._migrations.transactions
+        min_rows = (
+            limits.MIGRATION_FEWEST_SHARED_ROWS if is_shared else limits.MIGRATION_FEWEST_ROWS
+        )
+        size = min_rows
+        busy_until = -math.inf
+        seen_transactions = self._migrations.transactions
         # An earlier check may have tested another conversion, or have been followed by a rollback.
-        self._recheck, was_waiting = True, False
+        self._recheck = True
+        was_waiting = False
         while not self._is_finished:
             is_waiting = self._migrations.awaits_deploy(self._cell)
-            # The previous version may have written rows since the check.
-            self._recheck, was_waiting = self._recheck or was_waiting > is_waiting, is_waiting
-            if self._is_anothers_turn():
+            if was_waiting and not is_waiting:
+                self._recheck = True  # The previous version may have written rows since the check.
+            was_waiting = is_waiting
+            if self._must_wait():
                 await trio.sleep(limits.MIGRATION_POLL_SECONDS)
                 continue
-            before, began = self.progress, trio.current_time()
+            progress_before = self.progress
+            began = trio.current_time()
             try:
-                await self.step(size, may_start=not self._obstacle())
+                await self.step(size, may_start=not self._start_blocker())
             except SomaError as error:
                 if isinstance(error, WrongVersion):
                     raise
                 self._log(f"warning: a step of a migration failed, and is retried: {error}")
                 size = max(1, size // 2)
-            if self.progress == before:
+            if self.progress == progress_before:
+                # The migration is held or stuck at a row, or the step has failed.
                 await trio.sleep(limits.MIGRATION_POLL_SECONDS)
                 continue
-            now, has_traffic = trio.current_time(), self._migrations.transactions > seen
-            seen = self._migrations.transactions
+            now = trio.current_time()
+            has_traffic = self._migrations.transactions > seen_transactions
+            seen_transactions = self._migrations.transactions
             if has_traffic:
                 busy_until = now + limits.MIGRATION_POLL_SECONDS
-            budget = _budget(now - began - self._seconds, now < busy_until)
-            size = max(fewest, _next_size(self._size, self._seconds, budget))
-            if _task_of(self.progress) != _task_of(before):
-                size = fewest  # the rows that come next may cost far more
+            budget = _step_budget(now - began - self._step_seconds, now < busy_until)
+            size = max(min_rows, _next_size(self._step_rows, self._step_seconds, budget))
+            if _position_of(self.progress) != _position_of(progress_before):
+                size = min_rows  # the rows that come next may cost far more
             if has_traffic:  # requests get at least half of the processor
-                await trio.sleep(self._seconds)
+                await trio.sleep(self._step_seconds)
             else:
                 await yield_to_requests()
 
     async def finish_offline(self, is_rehearsal: bool = False, gate: Gate | None = None) -> None:
-        """Make steps until the cell may serve. Raises WrongVersion if a row fails, or SomaError."""
+        """Make steps until the offline migrations are done, so that the cell may serve.
+
+        `gate` and `is_rehearsal` are as in `run_offline`. Raises WrongVersion if a row fails, or
+        SomaError.
+        """
         self._recheck = True
         while (0 if self._fence is None else self._fence.done) < self._cell.offline:
-            if self._is_anothers_turn():
+            if self._must_wait():
                 await trio.sleep(0 if self._fence is None else limits.MIGRATION_POLL_SECONDS)
                 self._observe(*await self._transact(self._state))
                 continue
-            size = _next_size(self._size, self._seconds, limits.MIGRATION_IDLE_SECONDS)
+            size = _next_size(self._step_rows, self._step_seconds, limits.MIGRATION_IDLE_SECONDS)
             await self.step(max(size, limits.MIGRATION_FEWEST_SHARED_ROWS), may_start=gate is None)
             if self._fence is not None and self.progress is not None and self.progress.error:
                 advice = "Correct the conversion"
@@ -262,115 +310,161 @@ class CellRunner:
             return
         (fence, _), rows = await hinted(self._app.engine, self._read)
         # Once the migration is under way, a node must be able to restart and take repairs.
-        if PROGRESS not in rows and (
-            why := await self._rules.objection(fence.done + 1, fence.done)
-        ):
+        if PROGRESS in rows:
+            return
+        if violation := await self._rules.violation(fence.done + 1, fence.done):
             advice = "Correct the conversion, or the rows with the version before this migration"
-            raise WrongVersion(f"{why}. {advice}", UNAVAILABLE)
+            raise WrongVersion(f"{violation}. {advice}", UNAVAILABLE)
 
-    async def _objection(self, may_start: bool) -> str | None:
-        """Return the rules' objection to the next step, or None if it is not their turn."""
-        cell, progress = self._cell, self.progress
+    async def _validate_rules(self, may_start: bool) -> RuleVerdict:
+        """Validate the rules if the next step needs them, which takes several transactions."""
+        cell = self._cell
+        progress = self.progress
         if not affected_rules(cell, 0 if progress is None else self._unvalidated):
-            return ""
+            return VALID
         if progress is None or not awaits_rules(cell, progress, may_start):
-            return None
+            return NOT_VALIDATED
+        # An online migration is validated before it starts, and offline ones together at their end.
         done = progress.number - 1 if progress.number > cell.offline else self._unvalidated
-        return await self._rules.objection(progress.number, done)
+        violation = await self._rules.violation(progress.number, done)
+        return RuleVerdict(is_validated=True, violation=violation)
 
     def _state(self, transaction: Transaction) -> State:
-        """Return the fence and the progress. A node that has stored an error has stopped."""
+        """Return the stored fence and progress.
+
+        Progress with an error counts as None, because the node that stored it has stopped.
+        """
         entry = transaction.get(self._cell.table, PROGRESS)
-        progress = None if entry is None or entry.value["error"] else Progress(**entry.value)
+        progress = (
+            None if entry is None or entry.value["error"] else MigrationProgress(**entry.value)
+        )
         return self._store_fence(transaction), progress
 
-    def _is_anothers_turn(self) -> bool:
+    def _must_wait(self) -> bool:
+        """Return whether the fence is still unread, or another node has made progress recently.
+
+        A migration that cannot advance anyway is taken over after twice the usual time.
+        """
         if self._fence is None:
             return True
         if self.progress is None or self.progress.runner == self._name or not self._cell.is_shared:
             return False
-        is_stuck = self.progress.error or (self.progress.phase == WAITING and self._obstacle())
+        is_stuck = self.progress.error or (self.progress.phase == WAITING and self._start_blocker())
         timeout = limits.MIGRATION_TAKEOVER_SECONDS * (2 if is_stuck else 1)
-        return trio.current_time() - self._changed < timeout
+        return trio.current_time() - self._progress_changed_at < timeout
 
-    def _obstacle(self) -> str:
+    def _start_blocker(self) -> str:
         """Return why the first unfinished migration may not start, or an empty string."""
         if self._fence is None or self._is_finished or self._fence.started > self._fence.done:
             return ""
-        pending = [one for n, one in self._cell.migrations.items() if n > self._fence.done]
+        pending = [
+            migration
+            for number, migration in self._cell.migrations.items()
+            if number > self._fence.done
+        ]
         if pending[0].hold:
             return "it is marked [hold]"
-        return "the deploy is not complete" * self._migrations.awaits_deploy(self._cell)
+        if self._migrations.awaits_deploy(self._cell):
+            return "the deploy is not complete"
+        return ""
 
     async def step(self, size: int, may_start: bool) -> bool:
-        """Make one step, and return whether another remains. Raises SomaError."""
-        known = None if self._fence is None else self._fence.done
-        objection = await self._objection(may_start)
-        self._observe(*await self._commit(size, partial(self._step, may_start, known, objection)))
+        """Make one step of up to `size` rows, and return whether another remains.
+
+        Unless it `may_start`, a migration only checks its rows. Raises SomaError.
+        """
+        known_done = None if self._fence is None else self._fence.done
+        verdict = await self._validate_rules(may_start)
+        self._observe(
+            *await self._commit(size, partial(self._step, may_start, known_done, verdict))
+        )
         self._recheck = False
         self._report()
         return not self._is_finished
 
     async def _commit(self, size: int, step: Callable[[Transaction], State]) -> State:
-        """Halve a step until the store accepts it. A rejection of a single row is its failure."""
+        """Commit a step, halving its size until the store accepts it.
+
+        If the store rejects even a single row, record that as the migration's error.
+        """
         while True:
-            self._size, self._has_run = min(size, self._most), False
+            self._step_rows = min(size, self._max_step_rows)
+            self._has_run = False
             try:
                 state: State = await self._transact(step)
             except SomaError as error:
                 if isinstance(error, WrongVersion) or error.kind in TRANSIENT:
                     raise
-                self._most = max(1, self._size // 2)
-                if self._size > 1:
+                self._max_step_rows = max(1, self._step_rows // 2)
+                if self._step_rows > 1:
                     continue
                 state = await self._transact(partial(self._fail, error))
             else:
-                self._most += 1
+                self._max_step_rows += 1
             return state
 
     def _fail(self, error: SomaError, transaction: Transaction) -> State:
+        """Store `error` in the progress row, and return the fence and the progress."""
         fence = self._store_fence(transaction)
         if fence.done >= self._cell.version:  # another node has finished
             return fence, None
-        step = MigrationStep(self._cell, self._constraints, transaction, fence, None)
+        step = MigrationStep(self._cell, self._constraints, transaction, fence, NOT_VALIDATED)
         return fence, step.fail(self._name, error.message)
 
     def _step(
-        self, may_start: bool, known: int | None, objection: str | None, transaction: Transaction
+        self,
+        may_start: bool,
+        known_done: int | None,
+        verdict: RuleVerdict,
+        transaction: Transaction,
     ) -> State:
-        if self._has_run:  # A request has written one of the rows. With fewer, that is less likely.
-            self._size, self._has_run = max(1, self._size // 2), False
-        cell, began = self._cell, thread_time()
-        fence, progress = self._store_fence(transaction), None
+        """Run the body of a step's transaction, and measure its cost.
+
+        `known_done` is the `Fence.done` for which `may_start` was decided, or None if unknown.
+        """
+        # A retry means that a request has written one of the rows. With fewer, that is less likely.
+        if self._has_run:
+            self._step_rows = max(1, self._step_rows // 2)
+            self._has_run = False
+        cell = self._cell
+        began = thread_time()
+        fence = self._store_fence(transaction)
+        progress = None
         if fence.done < cell.version:
-            step = MigrationStep(cell, self._constraints, transaction, fence, objection)
-            may_start = may_start and known in (None, fence.done)
-            progress = step.run(self._name, self._size, may_start, self._recheck)
-            fence = cell.fence(transaction)[0]
+            step = MigrationStep(cell, self._constraints, transaction, fence, verdict)
+            # If another node has finished a migration meanwhile, the next one may be held.
+            may_start = may_start and known_done in (None, fence.done)
+            progress = step.run(self._name, self._step_rows, may_start, self._recheck)
+            fence, _ = cell.fence(transaction)
         written = sum(len(pending.data) for pending in transaction.writes.values())
-        self._seconds = thread_time() - began + written * limits.MIGRATION_WRITE_SECONDS
+        self._step_seconds = thread_time() - began + written * limits.MIGRATION_WRITE_SECONDS
         self._has_run = True
         return fence, progress
 
     # --- reporting --------------------------------------------------------------------------------
 
-    def _observe(self, fence: Fence, progress: Progress | None) -> None:
+    def _observe(self, fence: Fence, progress: MigrationProgress | None) -> None:
+        """Adopt a fence and progress as the latest known, and log the migrations that are done."""
         if progress is not None and progress.number not in self._cell.migrations:
             progress = None  # a newer version is checking its rows
         if self._fence is not None:
             for number in range(self._fence.done + 1, fence.done + 1):
                 self._log(f"migration {number} of {self._cell.cell.soma_name}: done")
         if progress != self.progress:
-            self._changed = trio.current_time()
+            self._progress_changed_at = trio.current_time()
+        # Free the memory that only the check of the rows needs.
         if progress is None or progress.phase != CHECKING:
             self._constraints.forget()
             self._cell.new_keys.clear()
             self._cell.job_arguments.clear()
-        self._fence, self.progress = fence, progress
+        self._fence = fence
+        self.progress = progress
         self._unvalidated = min(self._unvalidated, fence.done)
 
     def _report_readiness(self, fence: Fence) -> None:
-        cell, obstacles = self._cell, self._app.loops.obstacles
+        """Mark the node as not ready while a held migration keeps a slot from being written."""
+        cell = self._cell
+        obstacles = self._app.loops.obstacles
         held = held_back(cell.migrations.values(), fence.started)
         obstacle = readiness_obstacle(cell.cell.soma_name, held)
         if obstacle and obstacle != obstacles.get(cell):
@@ -379,7 +473,9 @@ class CellRunner:
 
     def _report(self) -> None:
         """Publish the state to the dashboard, and now and then to the log."""
-        cell, progress, fence = self._cell, self.progress, self._fence
+        cell = self._cell
+        progress = self.progress
+        fence = self._fence
         if fence is None or progress is None:
             self._migrations.status.pop(cell.cell.soma_path, None)
             return
@@ -387,7 +483,8 @@ class CellRunner:
         total = sum(hints.estimate(table) for table in tables_of(cell, progress))
         text = f"{progress.phase}, {progress.rows:,} of about {max(total, progress.rows):,} rows"
         if progress.phase == WAITING:
-            text = f"checked; waiting because {self._obstacle()}" if self._obstacle() else "checked"
+            blocker = self._start_blocker()
+            text = f"checked; waiting because {blocker}" if blocker else "checked"
         if progress.error:  # it may quote the row
             is_secret = any(table.rules.encrypted for table in cell.tables)
             text = "a row cannot be converted; see the log" if is_secret else progress.error
@@ -404,13 +501,15 @@ class CellRunner:
             progress.number,
             progress.phase,
             progress.error,
-            progress.phase != CHECKING and self._obstacle(),
+            progress.phase != CHECKING and self._start_blocker(),
         )
         is_moving = not progress.error and progress.phase != WAITING
-        is_due = is_moving and trio.current_time() - self._logged >= limits.MIGRATION_LOG_SECONDS
+        is_due = is_moving and trio.current_time() - self._logged_at >= limits.MIGRATION_LOG_SECONDS
+        # `finish_offline` raises the error of an offline migration, so it is not logged here.
         is_raised = progress.error and progress.number <= cell.offline
-        if (state != self._logged_as or is_due) and not is_raised:
-            self._logged, self._logged_as = trio.current_time(), state
+        if (state != self._logged_state or is_due) and not is_raised:
+            self._logged_at = trio.current_time()
+            self._logged_state = state
             title = f"migration {progress.number} of {cell.cell.soma_name}"
             advice = "Fix or delete the row, or deploy another conversion"
             self._log(
@@ -418,16 +517,23 @@ class CellRunner:
             )
 
 
-def _task_of(progress: Progress | None) -> tuple[int, str, int] | None:
+def _position_of(progress: MigrationProgress | None) -> tuple[int, str, int] | None:
+    """Return the migration, phase and table that `progress` is at, without the key."""
     return None if progress is None else (progress.number, progress.phase, progress.part)
 
 
-def _budget(waited: float, is_busy: bool) -> float:
-    """Return the computing time of the next step, given how long the last one waited to commit."""
+def _step_budget(waited: float, is_busy: bool) -> float:
+    """Return the computing time of the next step, given how long the last one waited to commit.
+
+    `is_busy` says that the node has served requests recently.
+    """
     busy = max(limits.MIGRATION_BUSY_SECONDS, waited * limits.MIGRATION_WAIT_SHARE)
     return min(busy if is_busy else math.inf, limits.MIGRATION_IDLE_SECONDS)
 
 
 def _next_size(size: int, seconds: float, budget: float) -> int:
-    """Return the number of rows that fits into a step's time, given the time of the last one."""
+    """Return the number of rows that fits into a step's time, given the time of the last one.
+
+    The result is at most twice `size`.
+    """
     return min(int(size * budget / max(seconds, budget / 2)), limits.MIGRATION_ROWS)

@@ -2,6 +2,11 @@
 
 It is a variant that no program can construct. A Map carries it as one more field, so that the
 indexes of the other fields stay valid. Any other value is wrapped in it.
+
+For migration 2, with `S` for `Variant(STAMP, "2")`:
+
+    {"name": "a"}  is stored as  {"name": "a", STAMP: S}
+    17             is stored as  S with the payload 17
 """
 
 from __future__ import annotations
@@ -10,7 +15,7 @@ from ..model.migration_spec import STAMP
 from ..values import Value, Variant
 
 VERSION = "migration"
-"""The field of a previous value's record that has the last migration which it reflects."""
+"""The field of a `versioned` slot's history record that has the last migration applied to it."""
 
 
 def stamped(value: Value, number: int) -> Value:
@@ -18,6 +23,12 @@ def stamped(value: Value, number: int) -> Value:
     if type(value) is dict and STAMP not in value:
         return {**value, STAMP: Variant(STAMP, str(number))}
     return Variant(STAMP, str(number), (value,))
+
+
+def stamp_of(stored: Value) -> int:
+    """Return the number in a row's stamp, or 0 if it has none."""
+    number, _ = unstamped(stored)
+    return number
 
 
 def unstamped(stored: Value) -> tuple[int, Value]:

@@ -1,4 +1,9 @@
-"""Interrupts a start hook that cannot finish without a migration, before that has started."""
+"""Interrupts a start hook that cannot finish without a migration, before that has started.
+
+A started migration excludes the previous version, which is the only one known to start. So `init`
+first runs on the stored data under this guard, and only if that interrupts it is it tried on a
+migrated copy.
+"""
 
 from __future__ import annotations
 
@@ -20,10 +25,11 @@ class MigrationNeeded(BaseException):
 
 
 class StartGuard(LoopExtension):
-    """Lets the calls of a `hook`, which is a cell's path and a handler, start no migration.
+    """Raises MigrationNeeded in a call of `hook` (a cell's path and a handler) that needs one.
 
-    They may use all tables but those that await an offline migration, according to `fences`.
-    Like a migration, a write that `excludes_previous` versions interrupts them.
+    The call may use all tables but those that await an offline migration, according to `fences`. It
+    is also interrupted if its commit would start a migration, or if `excludes_previous` says that
+    its writes would exclude the previous version.
     """
 
     stage = Stage.ENCODE  # attached after `Migrations`, whose reader and writes it examines
@@ -36,33 +42,39 @@ class StartGuard(LoopExtension):
         excludes_previous: Callable[[Transaction], bool],
     ) -> None:
         self._excludes_previous = excludes_previous
-        self._migrations, self._hook = migrations, hook
+        self._migrations = migrations
+        self._hook = hook
         self._blocked = {
             table for cell, fence in fences.items() for table in _unmigrated(cell, fence.done)
         }
 
     def _applies(self, transaction: Transaction) -> bool:
+        """Return whether a transaction is a call of the start hook."""
         cause = transaction.cause
         return cause is not None and (cause.cell, cause.handler) == self._hook
 
     def begin(self, transaction: Transaction) -> None:
+        """Replace the converting reader of the hook's transaction by a guarded one."""
         if self._applies(transaction):
             Migrations.unwrap(transaction)
             transaction.base = _GuardedReader(transaction.base, self._migrations, self._blocked)
 
     async def before_commit(self, transaction: Transaction) -> None:
+        """Raise MigrationNeeded if the hook's writes cannot commit before a migration."""
         if not self._applies(transaction):
             return
         Migrations.unwrap(transaction)
         if self._excludes_previous(transaction):
             raise MigrationNeeded
         written = {table for table, pending in transaction.writes.items() if pending.data}
-        if not written.isdisjoint(self._blocked) or any(
-            cell.fence(transaction)[0].started > cell.fence(transaction.base)[0].started
-            for cell in self._migrations.cells
-            if cell.table in written
-        ):
+        if not written.isdisjoint(self._blocked):
             raise MigrationNeeded
+        for cell in self._migrations.cells:
+            if cell.table in written:
+                new_fence, _ = cell.fence(transaction)
+                old_fence, _ = cell.fence(transaction.base)
+                if new_fence.started > old_fence.started:  # The commit would start a migration.
+                    raise MigrationNeeded
 
     def without_commit(self, transaction: Transaction) -> None:
         Migrations.unwrap(transaction)
@@ -73,7 +85,10 @@ def _unmigrated(cell: CellMigrations, done: int) -> Iterator[TableHandle]:
     if done >= cell.offline:
         return
     steps = [
-        step for n, pending in cell.migrations.items() if n > done for step in pending.rewrites
+        step
+        for number, migration in cell.migrations.items()
+        if number > done
+        for step in migration.rewrites
     ]
     if any(step.kind not in ("keys", "records") for step in steps):
         yield from cell.tables  # the index of any slot may contain states
@@ -83,6 +98,8 @@ def _unmigrated(cell: CellMigrations, done: int) -> Iterator[TableHandle]:
 
 
 class _GuardedReader(MigratingReader):
+    """A converting reader that raises MigrationNeeded for the `blocked` tables."""
+
     __slots__ = ("_blocked",)
 
     def __init__(

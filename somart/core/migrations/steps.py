@@ -1,4 +1,15 @@
-"""The steps of a migration. Each is one transaction, which also stores the progress."""
+"""The steps of a migration. Each is one transaction, which also stores the progress.
+
+A migration goes through these phases. A step processes one page of one table, or changes the phase.
+
+    checking     convert every row without writing it, to find failures while a rollback is possible
+    waiting      wait for [hold] and the deploy, and validate the rules; then set `Fence.started`
+    converting   store the converted rows with a stamp (the backfill); then set `Fence.floor`
+    cleaning up  remove the stamps, and empty the dropped slots
+    rewriting    only offline: convert List records, keys, states and jobs
+
+`Fence.done` is set after the last phase.
+"""
 
 from __future__ import annotations
 
@@ -11,24 +22,31 @@ from ..storage.rows import Item, Key, TableEntry
 from ..txn.transaction import Transaction, prefetch
 from ..values.slot_keys import escaped, unescaped
 from ..values.string_format import excerpt
-from .cell_migrations import CellMigrations, Pass, storage_problem, values_of
+from .cell_migrations import CellMigrations, TablePass, storage_problem, values_of
 from .constraints import Constraints
 from .converter import RowFailure
 from .history import Fence
 from .rewrites import rewrite_passes
-from .stamps import VERSION, unstamped
+from .rule_check import RuleVerdict
+from .stamps import VERSION, stamp_of, unstamped
 
 PROGRESS = "progress"
 """The key of the progress row."""
-CHECKING, WAITING, CONVERTING, CLEANING = "checking", "waiting", "converting", "cleaning up"
+CHECKING = "checking"
+WAITING = "waiting"
+CONVERTING = "converting"
+CLEANING = "cleaning up"
 REWRITING = "rewriting"
 
 
 @dataclass(frozen=True)
-class Progress:
-    """How far a migration has come: to the key `after` in the phase's table at index `part`.
+class MigrationProgress:
+    """How far migration `number` has come. The fields are stored under these names.
 
-    `runner` is the process that made the last step, and `error` why the rows `failed` stopped it.
+    `part` is an index into `tables_of` the phase, and `after` the last key processed in that table,
+    or None at its start. `rows` counts the rows of the phase so far. `runner` names the process
+    that made the last step. `error` says why that step failed, and `failed` has the keys of the
+    rows involved.
     """
 
     number: int
@@ -42,9 +60,10 @@ class Progress:
 
 
 class MigrationStep:
-    """The next step of a cell's first unfinished migration, in an unwrapped transaction.
+    """The next step of a cell's first unfinished migration.
 
-    `objection` is that of the rules, or None if they have not been validated for this step.
+    `transaction` must show rows in their stored form. `verdict` is the result of validating the
+    rules before this step.
     """
 
     def __init__(
@@ -53,9 +72,9 @@ class MigrationStep:
         constraints: Constraints,
         transaction: Transaction,
         fence: Fence,
-        objection: str | None,
+        verdict: RuleVerdict,
     ) -> None:
-        self._objection = objection
+        self._verdict = verdict
         self._cell = cell
         self._constraints = constraints
         self._transaction = transaction
@@ -64,56 +83,72 @@ class MigrationStep:
         self._migration = cell.migrations[self._number]
         self._sources = self._migration.sources
         entry = transaction.get(cell.table, PROGRESS)
-        self._stored = Progress(self._number) if entry is None else Progress(**entry.value)
+        self._stored = (
+            MigrationProgress(self._number) if entry is None else MigrationProgress(**entry.value)
+        )
 
-    def run(self, runner: str, size: int, may_start: bool, recheck: bool) -> Progress | None:
+    def run(
+        self, runner: str, size: int, may_start: bool, recheck: bool
+    ) -> MigrationProgress | None:
         """Process up to `size` rows. Return the progress, or None once the migration is done.
 
         With `recheck`, a migration that has not begun to convert its rows checks them again.
         """
-        progress: Progress | None
+        progress: MigrationProgress | None
         before = replace(self._stored, runner=runner, error="", failed=[])
         if recheck and before.phase in (CHECKING, WAITING):
-            before = Progress(self._number, runner=runner)
+            before = MigrationProgress(self._number, runner=runner)
         mark = self._transaction.savepoint()
         try:
             progress = self._advance(before, size, may_start)
-            if before.phase == CHECKING and not recheck and self._checks_anew(runner):
-                progress = Progress(self._number, runner=runner)
+            if before.phase == CHECKING and not recheck and self._must_restart_check(runner):
+                progress = MigrationProgress(self._number, runner=runner)
         except RowFailure as failure:
             self._transaction.rollback(mark)
             progress = replace(before, error=failure.message, failed=list(failure.keys))
         self._store(progress)
         return progress
 
-    def fail(self, runner: str, reason: str) -> Progress:
-        """Record that the store has rejected a step with only the next row."""
-        stored, problem = self._stored, "cannot continue"
-        for table in tables_of(self._cell, stored)[stored.part :][:1]:
+    def fail(self, runner: str, reason: str) -> MigrationProgress:
+        """Record in the progress that the store rejects even a step with only the next row."""
+        stored = self._stored
+        problem = "cannot continue"
+        tables = tables_of(self._cell, stored)
+        if stored.part < len(tables):
+            table = tables[stored.part]
             for key in self._transaction.keys(table, KeyRange(stored.after, limit=1)):
                 problem = f"cannot store row {excerpt(unescaped(str(key)))} of '{table.name}'"
         error = f"migration {self._number} of {self._cell.cell.soma_name} {problem}: {reason}"
         self._store(progress := replace(stored, runner=runner, error=error, failed=[]))
         return progress
 
-    def _store(self, progress: Progress | None) -> None:
+    def _store(self, progress: MigrationProgress | None) -> None:
+        """Write the progress row if it has changed. None deletes it."""
         if progress != self._stored:
             entry = None if progress is None else TableEntry(dict(vars(progress)))
             self._transaction.write(self._cell.table, PROGRESS, entry)
 
-    def _checks_anew(self, runner: str) -> bool:
-        """Return whether a process cannot rely on what another has checked so far."""
+    def _must_restart_check(self, runner: str) -> bool:
+        """Return whether `runner` takes over a check that it cannot continue.
+
+        Three checks collect data in the memory of the process that runs them: that new keys do not
+        collide, that values stay unique, and that each entity which is converted to a state that
+        waits for a job (`awaited`) has such a job pending.
+        """
         if self._stored.runner in ("", runner):
             return False
-        is_corrected = bool(self._stored.error)  # it may have another conversion
+        is_corrected = bool(self._stored.error)  # This process may have a corrected conversion.
         return (
             is_corrected
             or bool(self._migration.rekeyed)
             or any(step.awaited for step in self._migration.rewrites)
-            or self._constraints.remembers(self._number)
+            or self._constraints.keeps_state_in_memory(self._number)
         )
 
-    def _advance(self, progress: Progress, size: int, may_start: bool) -> Progress | None:
+    def _advance(
+        self, progress: MigrationProgress, size: int, may_start: bool
+    ) -> MigrationProgress | None:
+        """Process the next page, or change the phase if none is left. None means done."""
         tables = tables_of(self._cell, progress)
         if progress.part >= len(tables):
             return self._next_phase(progress, may_start)
@@ -123,49 +158,68 @@ class MigrationStep:
         rows = progress.rows + len(page)
         if len(page) < size:
             return replace(progress, part=progress.part + 1, after=None, rows=rows)
-        return replace(progress, after=page[-1][0], rows=rows)
+        last_key, _ = page[-1]
+        return replace(progress, after=last_key, rows=rows)
 
-    def _process(self, progress: Progress, table: TableHandle, page: list[Item]) -> None:
-        part = progress.part - len(self._sources) * (progress.phase != REWRITING)
-        if part >= 0 and progress.phase == CLEANING:
+    def _process(self, progress: MigrationProgress, table: TableHandle, page: list[Item]) -> None:
+        """Do the work of the current phase on one page of `table`."""
+        phase = progress.phase
+        # In `tables_of`, the converted slots come first, except in the phase that has none.
+        source_count = 0 if phase == REWRITING else len(self._sources)
+        if progress.part < source_count:
+            slot = self._sources[progress.part]
+            if phase == CLEANING:
+                self._remove_stamps(table, page)
+            elif phase == CONVERTING:
+                self._convert(slot, page)
+            else:
+                self._check(slot, page, is_first=progress.after is None)
+        elif phase == CLEANING:  # The table belongs to a dropped slot.
             for key, _ in page:
                 self._transaction.write(table, key, None)
-        elif part >= 0 and progress.phase == CONVERTING:
+        elif phase == CONVERTING:  # The table has the history of a `versioned` slot.
             self._convert_versions(table, page)
-        elif part >= 0:
-            _rewrites(self._cell, progress)[part][1](page)
-        elif progress.phase == CLEANING:
-            self._remove_stamps(table, page)
-        elif progress.phase == CONVERTING:
-            self._convert(self._sources[progress.part], page)
         else:
-            self._check(self._sources[progress.part], page, progress.after is None)
+            passes = _rewrite_passes(self._cell, progress)
+            passes[progress.part - source_count].process(page)
 
-    def _next_phase(self, progress: Progress, may_start: bool) -> Progress | None:
-        fence, number = self._fence, self._number
-        if awaits_rules(self._cell, progress, may_start) and self._objection != "":
-            if self._objection is None:
-                return progress
-            raise RowFailure(self._objection)
+    def _next_phase(self, progress: MigrationProgress, may_start: bool) -> MigrationProgress | None:
+        """End a phase, and update the fence. Return None if the migration is then done.
+
+        Return `progress` unchanged if the next phase may not begin yet.
+        """
+        fence = self._fence
+        number = self._number
+        if awaits_rules(self._cell, progress, may_start):
+            if not self._verdict.is_validated:
+                return progress  # The runner validates the rules before its next step.
+            if self._verdict.violation:
+                raise RowFailure(self._verdict.violation)
         if progress.phase == CHECKING:
             self._reject_logs()
-            return Progress(number, WAITING, runner=progress.runner)
+            return MigrationProgress(number, WAITING, runner=progress.runner)
         if progress.phase == WAITING:
             if fence.started < number and not may_start:
                 return progress
-            fence, phase = fence._replace(started=max(fence.started, number)), CONVERTING
+            fence = fence._replace(started=max(fence.started, number))
+            phase = CONVERTING
         elif progress.phase == CONVERTING:
-            fence, phase = fence._replace(floor=number), CLEANING
+            fence = fence._replace(floor=number)
+            phase = CLEANING
         elif progress.phase == CLEANING and self._migration.rewrites:
             phase = REWRITING
         else:
-            fence, phase = fence._replace(done=number), ""
+            self._cell.store(self._transaction, fence._replace(done=number))
+            return None
         self._cell.store(self._transaction, fence)
-        return Progress(number, phase, runner=progress.runner) if phase else None
+        return MigrationProgress(number, phase, runner=progress.runner)
 
     def _reject_logs(self) -> None:
+        """Raise RowFailure if a converted slot other than a List has records from `append`."""
         slots = self._cell.cell.soma_slots
-        for slot in (s for s in self._sources if s in slots and slots[s].declared.name != "List"):
+        for slot in self._sources:
+            if slot not in slots or slots[slot].declared.name == "List":
+                continue
             if self._transaction.keys(self._cell.slots[slot].log, KeyRange(limit=1)):
                 raise RowFailure(
                     f"migration {self._number} of {self._cell.cell.soma_name} cannot convert slot"
@@ -173,40 +227,60 @@ class MigrationStep:
                 )
 
     def _check(self, slot: str, page: list[Item], is_first: bool) -> None:
+        """Convert a page of a slot without writing it. Raise RowFailure for an invalid result."""
         converter = self._cell.converter
         for key, entry in page:
             rows = converter.upgrade(key, {slot: entry.value}, self._fence.floor, self._number)
             for name, row in rows.items():
                 if problem := storage_problem(self._cell.slots[name].table, row):
                     raise converter.failure(self._number, slot, key, problem)
+        # A row of the last failure may be on an earlier page, and have been repaired since.
         keys = [*self._stored.failed, *(key for key, _ in page)]
         targets = (step.target for step in self._migration.conversions if step.source == slot)
+        # Constraints read rows by their declared keys, which a pending rewrite has yet to produce.
         if all(converter.has_declared_keys(name, self._number) for name in targets):
             self._constraints.check(self._number, slot, keys, is_first)
 
     def _convert(self, slot: str, page: list[Item]) -> None:
-        cell, floor, number = self._cell, self._fence.floor, self._number
-        others = [name for name in cell.converter.pending(floor)[slot].family if name != slot]
-        old = [(key, entry) for key, entry in page if unstamped(entry.value)[0] < number]
-        prefetch((cell.slots[name].table, key) for key, _ in old for name in others)
-        for key, entry in old:
-            stored = {slot: entry, **cell.entries(self._transaction, others, key)}
+        """Backfill a page: store its unconverted rows, and those of their family, converted."""
+        cell = self._cell
+        floor = self._fence.floor
+        number = self._number
+        related_slots = [
+            name for name in cell.converter.pending(floor)[slot].family if name != slot
+        ]
+        unconverted = [(key, entry) for key, entry in page if stamp_of(entry.value) < number]
+        prefetch((cell.slots[name].table, key) for key, _ in unconverted for name in related_slots)
+        for key, entry in unconverted:
+            stored = {slot: entry, **cell.entries(self._transaction, related_slots, key)}
             for name, row in cell.converter.upgrade(key, values_of(stored), floor, number).items():
-                if name not in stored or unstamped(stored[name].value)[0] < number:
+                # A row with this stamp was written in the new form, and must not be replaced.
+                if name not in stored or stamp_of(stored[name].value) < number:
                     value = cell.converter.to_stored(name, row, number, floor)
                     self._transaction.write(
                         cell.slots[name].table, key, cell.entry(name, value, stored)
                     )
 
     def _convert_versions(self, table: TableHandle, page: list[Item]) -> None:
-        """Append the previous values of a slot again, converted. One that fails is unchanged."""
-        cell, number, transaction = self._cell, self._number, self._transaction
-        if number <= cell.history(transaction)["adopted"]:  # nothing tells old from new ones
+        """Convert a page of a `versioned` slot's history, by appending each record again.
+
+        A record that cannot be converted keeps its value.
+        """
+        cell = self._cell
+        number = self._number
+        transaction = self._transaction
+        # Soma 0.2.0 has started this migration, so nothing tells old records from new ones.
+        if number <= cell.history(transaction)["adopted"]:
             return
         slot = _versioned(cell, number)[table]
-        rekeys = [s for s in self._migration.rewrites if (s.kind, s.source) == ("keys", slot)]
-        for position, entry in (one for one in page if one[1].value.get(VERSION, 0) < number):
-            record, key = {**entry.value, VERSION: number}, escaped(entry.value["key"])
+        rekeys = [
+            step for step in self._migration.rewrites if (step.kind, step.source) == ("keys", slot)
+        ]
+        for position, entry in page:
+            if entry.value.get(VERSION, 0) >= number:
+                continue
+            record = {**entry.value, VERSION: number}
+            key = escaped(entry.value["key"])
             with suppress(*FAILURES):  # it may be the value that an operator had to replace
                 rows = cell.converter.upgrade(key, {slot: record["value"]}, number - 1, number)
                 record["value"] = rows[slot]
@@ -216,16 +290,18 @@ class MigrationStep:
             transaction.write(table, cell.cell.app.engine.record_key(table), TableEntry(record))
 
     def _remove_stamps(self, table: TableHandle, page: list[Item]) -> None:
+        """Remove the stamps up to this migration from a page. Those of later migrations stay."""
         for key, entry in page:
             number, value = unstamped(entry.value)
             if 0 < number <= self._number:
                 self._transaction.write(table, key, TableEntry(value, entry.written, entry.expires))
 
 
-def awaits_rules(cell: CellMigrations, progress: Progress, may_start: bool) -> bool:
-    """Return whether the rules must hold before a migration takes its next step.
+def awaits_rules(cell: CellMigrations, progress: MigrationProgress, may_start: bool) -> bool:
+    """Return whether the rules must be validated before a migration takes its next step.
 
-    That is before it converts any row. Rewritten rows cannot be read earlier than at the end.
+    For an online migration, that is before it converts any row. The result of offline migrations
+    cannot be read until the last of them has rewritten all its tables.
     """
     if progress.number > cell.offline:
         return progress.phase == WAITING and may_start
@@ -233,10 +309,10 @@ def awaits_rules(cell: CellMigrations, progress: Progress, may_start: bool) -> b
     return is_last and progress.part >= len(tables_of(cell, progress))
 
 
-def tables_of(cell: CellMigrations, progress: Progress) -> list[TableHandle]:
+def tables_of(cell: CellMigrations, progress: MigrationProgress) -> list[TableHandle]:
     """Return the tables that a phase goes through. Stored progress depends on their order."""
     sources = [cell.slots[slot].table for slot in cell.migrations[progress.number].sources]
-    rewritten = [table for table, _ in _rewrites(cell, progress)]
+    rewritten = [table for table, _ in _rewrite_passes(cell, progress)]
     return {
         CHECKING: sources + rewritten,
         WAITING: [],
@@ -246,7 +322,8 @@ def tables_of(cell: CellMigrations, progress: Progress) -> list[TableHandle]:
     }[progress.phase]
 
 
-def _rewrites(cell: CellMigrations, progress: Progress) -> list[Pass]:
+def _rewrite_passes(cell: CellMigrations, progress: MigrationProgress) -> list[TablePass]:
+    """Return the passes of a migration's rewrites, which write nothing while it is checking."""
     if not cell.migrations[progress.number].rewrites:
         return []
     return list(rewrite_passes(cell, progress.number, progress.phase == CHECKING))
@@ -255,6 +332,6 @@ def _rewrites(cell: CellMigrations, progress: Progress) -> list[Pass]:
 def _versioned(cell: CellMigrations, number: int) -> dict[TableHandle, str]:
     """Return the tables of the previous values that a migration converts, with their slots."""
     migration = cell.migrations[number]
-    names = [one.source for one in migration.conversions if one.source == one.target]
+    names = [step.source for step in migration.conversions if step.source == step.target]
     tables = ((cell.slots[name].versions, name) for name in names + migration.rekeyed)
     return {table: name for table, name in tables if table is not None}

@@ -36,8 +36,8 @@ def locate(error: BaseException, source_map: SourceMap) -> Location | None:
     return None
 
 
-def callers(error: BaseException, source_map: SourceMap) -> list[str]:
-    """Describe the calls that led to an error's location, innermost first.
+def call_stack(error: BaseException, source_map: SourceMap) -> list[tuple[Location, str]]:
+    """Return an error's location and those of its callers, each with its handler's name or "".
 
     Consecutive frames at one location, as of a lambda or a recursion, count as one.
     """
@@ -53,11 +53,17 @@ def callers(error: BaseException, source_map: SourceMap) -> list[str]:
         if chain and chain[-1][0] == at:
             chain.pop()
         chain.append((at, entry.tb_frame.f_code))
-    lines = []
-    for at, code in chain[1:]:
+    stack = []
+    for at, code in chain:
         start = source_map.find(code.co_filename, code.co_firstlineno)
-        name = _handler_at(_location(start, source_map))
-        lines.append(f"called from {name}{' at ' if name else ''}{at}")
+        stack.append((at, _handler_at(_location(start, source_map))))
+    return stack
+
+
+def callers(error: BaseException, source_map: SourceMap) -> list[str]:
+    """Describe the calls that led to an error's location, innermost first."""
+    stack = call_stack(error, source_map)
+    lines = [f"called from {name}{' at ' if name else ''}{at}" for at, name in stack[1:]]
     if len(lines) > SHOWN_CALLERS:
         lines[SHOWN_CALLERS // 2 : -SHOWN_CALLERS // 2] = ["… more calls"]
     return lines

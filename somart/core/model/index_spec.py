@@ -56,7 +56,8 @@ class Column(NamedTuple):
     descending: bool = False
 
     def __str__(self) -> str:
-        return f"{''.join(map(_step_text, self.steps))}:{self.type}{' desc' * self.descending}"
+        direction = " desc" if self.descending else ""
+        return f"{''.join(map(_step_text, self.steps))}:{self.type}{direction}"
 
     def has(self, step: str) -> bool:
         return any(one[0] == step for one in self.steps)

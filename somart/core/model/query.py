@@ -15,12 +15,20 @@ Columns = tuple[str, ...]
 KEY, INT_KEY, TUPLE_KEY = "|key:String", "|key|int:Int", "|key:List"
 """The columns of a whole key. No index has `TUPLE_KEY`."""
 DESCENDING = " desc"
+SEARCH_WORDS = "search_words"
+"""The function in the expression of a column that has the words of some fields."""
 
 EQUAL, IN, UNEQUAL, PREFIX, PRESENT = "==", "in", "!=", "starts_with", "present"
 RESIDUAL = ""
 """The operator of a test that selects no range."""
 ABSENT = "absent"
 """`== ()` as a bound, so that it uses the same index as the other bounds of its column."""
+ALL_EQUAL, ALL_PREFIXES = "all ==", "all starts_with"
+"""Each value in a List is, or begins, an item. The store intersects their ranges with another."""
+SEARCH_OPERATORS = PREFIX, ALL_EQUAL, ALL_PREFIXES
+"""The comparisons that a `text_search` makes with the column of its words."""
+SUBSTRING = "has substring"
+"""Part of a String. It selects no range, but a database can skip the rows that lack it."""
 UNIT_TESTS = {PRESENT: UNEQUAL, ABSENT: EQUAL}
 BOUNDS = ("<", "<=", ">", ">=", PREFIX, PRESENT, ABSENT)
 
@@ -87,7 +95,7 @@ def equalities(clauses: Sequence[tuple[Comparison, ...]]) -> dict[str, Any]:
 def within(clauses: Clauses, readable: Clauses) -> Clauses:
     """Return a query's clauses, narrowed by those of its read policies.
 
-    The policies test each row anyway, so whatever selects no range is left out.
+    The policies test each row that is read, so whatever selects no range is left out.
     """
     if readable is ALWAYS or not can_narrow(clauses, readable):
         return clauses
@@ -100,6 +108,30 @@ def can_narrow(clauses: Clauses, readable: Clauses) -> bool:
     return len(clauses) * len(readable) <= _MOST_CLAUSES
 
 
+def covers(clauses: Clauses, readable: Clauses) -> bool:
+    """Return whether `within` combines the clauses, and all parts of `readable` select ranges."""
+    return can_narrow(clauses, readable) and not any(OPAQUE in clause for clause in readable)
+
+
+def leaves_nothing_out(clauses: Clauses, readable: Clauses) -> bool:
+    """Return whether `covers` holds, and the operands too let `within` keep all of `readable`."""
+    if not covers(clauses, readable):
+        return False
+    # Of two equalities on one column, the second is dropped even if they cannot be compared.
+    for clause in (own + other for own in clauses for other in readable):
+        equal = [(column, value) for column, op, value in clause if op in (EQUAL, IN)]
+        columns = [column for column, _ in equal]
+        if not all(_is_comparable(value) for column, value in equal if columns.count(column) > 1):
+            return False
+    return True
+
+
+def _is_comparable(operand: Any) -> bool:
+    """Return whether Python's equality is that of the language for an operand or its items."""
+    values = operand if type(operand) is list else [operand]
+    return all(value is None or type(value) in (str, int, bool) for value in values)
+
+
 def _further(
     own: tuple[Comparison, ...], other: tuple[Comparison, ...]
 ) -> tuple[Comparison, ...] | None:
@@ -110,10 +142,7 @@ def _further(
         column, op, value = comparison
         if op in (EQUAL, IN) and column in fixed:
             values = value if op == IN and type(value) is list else [value]
-            is_exact = all(
-                x is None or type(x) in (str, int, bool) for x in (fixed[column], *values)
-            )
-            if is_exact and fixed[column] not in values:
+            if _is_comparable([fixed[column], *values]) and fixed[column] not in values:
                 return None
         elif op != RESIDUAL:
             added.append(comparison)
@@ -206,6 +235,11 @@ def has_items(column: str) -> bool:
 
 def is_computed(column: str) -> bool:
     return column.startswith("|expr(")
+
+
+def is_searched(column: str) -> bool:
+    """Return whether a column has the words for `text_search`."""
+    return column.startswith(rf'|expr("[\"call\",\"{SEARCH_WORDS}\"')
 
 
 def is_untyped(column: str) -> bool:

@@ -11,12 +11,15 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from .query import (
+    ALL_EQUAL,
+    ALL_PREFIXES,
     BOUNDS,
     DESCENDING,
     EQUAL,
     IN,
     INT_KEY,
     KEY,
+    PREFIX,
     PRESENT,
     TUPLE_KEY,
     UNEQUAL,
@@ -25,6 +28,7 @@ from .query import (
     Step,
     has_items,
     head_length,
+    is_searched,
     is_state,
     is_untyped,
     opposite,
@@ -60,7 +64,8 @@ class Access(NamedTuple):
 
     `equal`, `bounds` and `checked` are positions in the clause; -1 is a checked column that it does
     not compare. An `exact` range has only rows that satisfy the clause. `hides_errors` means that
-    an untyped comparison could fail for a row outside the range.
+    an untyped comparison could fail for a row outside the range. If it bounds the items of a List,
+    it `repeats` a row for each of them that is in the range.
     """
 
     index: Index | None  # type: ignore[assignment]
@@ -69,15 +74,26 @@ class Access(NamedTuple):
     checked: Positions = ()
     exact: bool = False
     hides_errors: bool = False
+    repeats: bool = False
 
     @property
     def used(self) -> set[int]:
         return {*self.equal, *self.bounds}
 
     @property
-    def merit(self) -> tuple[int, bool]:
-        """How well it narrows the rows down. More is better."""
-        return len(set(self.equal)), bool(self.bounds)
+    def searches(self) -> bool:
+        """Whether it selects rows by the words of a `text_search`."""
+        return bool(
+            self.repeats and self.index and is_searched(self.index.columns[len(self.equal)])
+        )
+
+    @property
+    def merit(self) -> tuple[bool, int, bool]:
+        """How well it narrows the rows down. More is better.
+
+        A search reads all rows of its range to rank them, so its words matter most.
+        """
+        return self.searches, len(set(self.equal)), bool(self.bounds)
 
 
 class Route(NamedTuple):
@@ -100,6 +116,11 @@ class Route(NamedTuple):
     @property
     def indexes(self) -> tuple[Index, ...]:
         return tuple(dict.fromkeys(one.index for one in self.accesses or () if one.index))
+
+    @property
+    def repeats(self) -> bool:
+        """Whether one of its ranges may have several entries of a row."""
+        return any(access.repeats for access in self.accesses or ())
 
 
 class Fold(NamedTuple):
@@ -277,7 +298,11 @@ class Plan:
         """Return whether the store can count the rows of a route without sending them."""
         if self.goal != "count" or not route.exact or route.accesses is None:
             return self.goal == "count" and route.exact
-        if len({one.index for one in route.accesses}) > 1 or not route.indexes:
+        if (
+            len({access.index for access in route.accesses}) > 1
+            or not route.indexes
+            or route.repeats
+        ):
             return False
         is_single = len(self.clauses) == 1 and all(op != IN for _, op in self.clauses[0])
         return is_single or not any(map(has_items, route.indexes[0].columns))
@@ -321,9 +346,11 @@ class Plan:
         if self.order != () or self.backwards or self._is_pinned(clause):
             return None
         is_union = len(self.clauses) > 1 or any(op == IN for _, op in clause)
-        for column, op in clause:  # the ranges of several items of a List may share rows
-            if not op or is_state(column) or is_untyped(column) or (is_union and has_items(column)):
+        for column, op in clause:
+            if not op or is_state(column) or is_untyped(column):
                 return None
+            if has_items(column) and (is_union or op != EQUAL):
+                return None  # several items of a List may belong to one row
         columns = _ideal_index(clause, (), ()).columns
         equal, bounds = _range(columns, clause)
         tested = tuple(at for at in range(len(clause)) if at not in equal + bounds)
@@ -365,7 +392,9 @@ class Plan:
             return
         route = self.routes[0]
         for at, clause in enumerate(self.clauses):
-            for order in () if self._is_pinned(clause) else self._wanted_orders(clause):
+            if self._is_pinned(clause):
+                continue
+            for order in self._wanted_orders(clause):
                 index = _ideal_index(clause, order or (), declared if self.goal == "rows" else ())
                 new, old = _index_access(index, clause, order), self._best(clause, order)
                 if order and route.backwards and route.accesses:
@@ -392,6 +421,46 @@ class Plan:
         if old is None or new.merit != old.merit:
             return old is None or new.merit > old.merit
         return old.hides_errors or (self.goal == "count" and new.exact and old.index is None)
+
+
+def equality_ranges(layout: Layout, clause: Clause) -> Iterator[Positions]:
+    """Yield the equalities of the clause that the table or an index serves, for each that has any.
+
+    Unless this yields nothing, the narrowest route of every plan uses one of the longest.
+    """
+    fixed = _fixed(clause)
+    indexes = (index for index in layout.indexes if undirected(index.columns[0]) in fixed)
+    accesses = [_index_access(index, clause, None) for index in indexes]
+    for access in (_table_access(layout.key, clause, None), *accesses):
+        if access and access.equal:
+            yield tuple(dict.fromkeys(access.equal))
+
+
+def intersected_column(access: Access, clause: Clause) -> tuple[int, Positions] | None:
+    """Return the number of a column whose ranges the store intersects, and its comparisons.
+
+    The first of those selects the range of the access.
+    """
+    if access.index is None:
+        return None
+    columns = access.index.columns
+    # Links are compared by the remaining columns, so those must be just the key that is joined.
+    is_of_links = len(columns) == len(access.equal) + 1 and not any(map(has_items, columns))
+    selecting = *access.equal, *access.bounds[:1]
+    for number, own in enumerate(selecting):
+        column = clause[own][0]
+        if has_items(column):
+            ops = {EQUAL, PREFIX, ALL_EQUAL, ALL_PREFIXES}
+        elif is_of_links and access.bounds and own in access.equal:
+            ops = {ALL_EQUAL}
+        else:
+            continue
+        others = [
+            at for at, (x, op) in enumerate(clause) if x == column and op in ops and at != own
+        ]
+        if others:
+            return number, (own, *others)
+    return None
 
 
 def _goal(names: Sequence[str]) -> str:
@@ -428,8 +497,11 @@ def _range(columns: Columns, clause: Clause) -> tuple[Positions, Positions]:
     fixed, equal = _fixed(clause), list[int]()
     for column in map(undirected, columns):
         if column not in fixed:
-            bounds = (at for at, one in enumerate(clause) if one[0] == column and one[1] in BOUNDS)
-            return tuple(equal), tuple(bounds)
+            bounds = [
+                at for at, term in enumerate(clause) if term[0] == column and term[1] in BOUNDS
+            ]
+            # Each bound on the items of a List may hold for another item.
+            return tuple(equal), tuple(bounds[:1] if has_items(column) else bounds)
         equal.append(fixed[column])
     return tuple(equal), ()
 
@@ -454,6 +526,8 @@ def _fallible(clause: Clause, used: Positions) -> list[int]:
 def _table_access(key: Columns, clause: Clause, order: Columns | None) -> Access | None:
     if key == (INT_KEY,) or order not in (None, (), (KEY + DESCENDING,)):
         return None
+    if any(column in key and op == ALL_EQUAL for column, op in clause):
+        return None  # a store intersects only the ranges of an index
     equal, bounds = _range(key, clause)
     bounds += tuple(at for at, (column, _) in enumerate(clause) if column == TUPLE_KEY)
     return Access(None, equal, bounds, exact=len(equal + bounds) == len(clause))
@@ -464,7 +538,10 @@ def _index_access(index: Index, clause: Clause, order: Columns | None) -> Access
     if order is not None and (start < 0 or index.columns[start:] != order):
         return None
     equal, bounds = _range(index.columns, clause)
-    if any(has_items(column) or is_state(column) for column in index.columns[len(equal) :]):
+    free = index.columns[len(equal) :]
+    repeats = bool(bounds) and has_items(free[0])
+    unbounded = free[1:] if repeats else free
+    if any(has_items(column) or is_state(column) for column in unbounded):
         return None
     if order is not None and start > len(equal):
         return None
@@ -474,7 +551,7 @@ def _index_access(index: Index, clause: Clause, order: Columns | None) -> Access
         checked.append(next((at for at in rest if clause[at][0] == column), -1))
         rest = [at for at in rest if at != checked[-1]]
     exact = len({*equal, *bounds}) == len(clause)
-    return Access(index, equal, bounds, tuple(checked), exact, hides_errors=bool(rest))
+    return Access(index, equal, bounds, tuple(checked), exact, bool(rest), repeats)
 
 
 def _ideal_index(clause: Clause, order: Columns, declared: Sequence[Index]) -> Index:
@@ -483,7 +560,12 @@ def _ideal_index(clause: Clause, order: Columns, declared: Sequence[Index]) -> I
     leading = list(map(undirected, order[: len(_range(order, clause)[0])]))
     bounded = [one for one in clause if one[1] in BOUNDS and one[0] not in (*fixed, TUPLE_KEY)]
     # Of `starts < b && ends > a`, the lower bound leaves out the history, which is what grows.
-    bounded.sort(key=lambda one: (one[1] == PRESENT, one[1][0] == "<"))
+    bounded.sort(key=lambda term: (not is_searched(term[0]), term[1] == PRESENT, term[1][0] == "<"))
+    if not order and bounded and is_searched(bounded[0][0]):
+        # An index has the items of only one List, and a store cannot intersect ranges of states.
+        fixed = {x: at for x, at in fixed.items() if not (has_items(x) or is_state(x))}
+    elif any(map(has_items, fixed)):
+        bounded = [(column, op) for column, op in bounded if not has_items(column)]
     last = order or [column for column, _ in bounded[:1]]
     columns = (*(column for column in fixed if column not in leading), *last)
     if Index(columns) not in declared:

@@ -23,9 +23,11 @@ ROW, HAS, STATE, SIZE, QUERY = "row", "has", "state", "size", "query"
 input is a test without which the read does not happen, and a key may follow.
 
 `QUERY` gives keys. Its detail continues with the part of the slot and the steps, or None for a
-plain scan. Its further inputs are its condition, that of the policies, whether those apply, and
-the number of items that it needs.
+plain scan, and may end in `NARROWED`. Its further inputs are its condition, that of the
+policies, whether those apply, and the number of items that it needs.
 """
+NARROWED = "narrowed"
+"""Marks a query that skips many rows of its ranges if it reads them step by step."""
 READS = (ROW, HAS, STATE, SIZE, QUERY)
 COMPARE = "compare"
 """In a condition: a column and an operator, with the operand as the input."""
@@ -43,6 +45,8 @@ COLLECT = "collect"
 
 SQL_CALLS = ("==", "??", "+", "-", "*", "lowercase", "uppercase", "to_int")
 """The calls whose arguments may come from rows."""
+SEARCH_OPERAND = "search_operand"
+"""The call that gives an operand of a `text_search`, from its query and a position."""
 MOST_TERMS, MOST_LOOPS = 1_000, 5
 """The size and the nesting of a plan, beyond which PostgreSQL would take too long to prepare it."""
 

@@ -123,9 +123,10 @@ class Extreme:
 
     def add(self, cells: list[tuple[int, Value]], rows: Mapping[int, Value]) -> None:
         self._order.see(cells)
-        for key, best in self._best.items() if cells else ():
-            best += [(key(value), value, rows[position]) for position, value in cells]
-            best[:] = [self._choose(best, key=itemgetter(0))]
+        if cells:
+            for key, best in self._best.items():
+                best += [(key(value), value, rows[position]) for position, value in cells]
+                best[:] = [self._choose(best, key=itemgetter(0))]
 
     def result(self) -> tuple[Value, Value]:
         """Return the value and its row, or `()` twice if there are no cells."""

@@ -16,10 +16,14 @@ _WORD = re.compile(rf'[A-Za-z_][\w.]*|[<>(),?]|\[(?:{_STRING}|[^\]"])*\]')
 _CONSTRAINT = re.compile(rf"(\w+)(?:\(({_STRING}|[^)]*)\))?")
 _CLOSERS = {"<": ">", "(": ")"}
 
+NEWEST_FIELDS = "#newest"
+"""The key, in the table of added fields, of the list of those that the newest version has."""
 RECORD_MARK = "_type"
 """The key that names the type of a record written as `Order { … }`, before edition 2028."""
 REMOVED = "#removed"
 """Ends the stored name of a removed state in a step, if a renamed state is now called so."""
+IN_VALUES = "#values"
+"""Follows a table's name in `StorageFacts.id_sources` if its values have the ids."""
 
 Constraint = tuple[str, str]
 """A name such as `max_length`, and its argument as JSON, if it has one."""
@@ -39,7 +43,8 @@ class TypeName(NamedTuple):
     def __str__(self) -> str:
         inside = ", ".join(map(str, self.args))
         whole = f"{self.name}<{inside}>" if self.args else self.name
-        return (whole if self.name else f"({inside})") + "?" * self.optional
+        text = whole if self.name else f"({inside})"
+        return f"{text}?" if self.optional else text
 
     @property
     def text(self) -> str:
@@ -109,6 +114,11 @@ class StoredField:
     def declared(self) -> TypeName:
         """The parsed type, with its constraints."""
         return parse_type(self.constrained or self.type)
+
+    @property
+    def may_be_missing(self) -> bool:
+        """Whether a stored row can be read without it."""
+        return self.default is not None or self.declared.optional
 
 
 @dataclass(frozen=True)

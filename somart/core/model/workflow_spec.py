@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
-from typing import NamedTuple
+from collections.abc import Iterable, Mapping
+from hashlib import sha256
+from typing import NamedTuple, Protocol
 
 CALL, ALL, UNTIL, SLEEP = "call", "all", "until", "sleep"
 """The kinds of step."""
@@ -106,6 +107,9 @@ class WorkflowSpec(NamedTuple):
 
     `secret` names an encrypted slot or a secret setting whose values its runs may store. If the
     compiler therefore `encrypts` them, its slots have a property that the source lacks.
+
+    It `accepts_edit` if its `accepts` names the `digest_of_calls` of its steps. `equivalents` pairs
+    the digest of each call that passes defaults with the digest that it has without them.
     """
 
     name: str
@@ -127,6 +131,8 @@ class WorkflowSpec(NamedTuple):
     encrypts: bool = False
     timed: tuple[str, ...] = ()
     secret_keys: bool = False
+    accepts_edit: bool = False
+    equivalents: tuple[tuple[str, str], ...] = ()
 
     @property
     def has_run_operations(self) -> bool:
@@ -137,6 +143,28 @@ class WorkflowSpec(NamedTuple):
     def continuations(self) -> list[str]:
         """The jobs and callbacks that run the workflow's code, with the rights of a run."""
         return [self.handlers["wake"], *(x for step in self.steps for x in step.handlers.values())]
+
+
+class _DescribedStep(Protocol):
+    @property
+    def callee(self) -> str: ...
+    @property
+    def arguments(self) -> str: ...
+    @property
+    def undo_code(self) -> Mapping[str, tuple[str, ...]]: ...
+
+
+def digest_of_calls(steps: Iterable[_DescribedStep]) -> str:
+    """Return a digest of the calls and `undo` blocks of a workflow, which its `accepts` names.
+
+    So the annotation ends with the next such edit, and holds for runs of any earlier version.
+    """
+    calls, undos = set[tuple[str, str]](), set[tuple[str, ...]]()
+    for step in steps:
+        undos.update(step.undo_code.values())
+        if step.callee:
+            calls.add((step.callee, step.arguments))
+    return sha256(ascii((sorted(calls), sorted(undos))).encode()).hexdigest()[:8]
 
 
 def step_at(position: str) -> str:
@@ -179,6 +207,11 @@ def without_digest(job: str) -> str:
 def form_at(position: str) -> str:
     """Return the form of the jobs at a position."""
     return position.rpartition(" ")[2]
+
+
+def without_argument_count(position: str) -> tuple[str, ...]:
+    """Return the words of a position's form, except the number of arguments that its call needs."""
+    return tuple(word for word in form_at(position).split("+") if not word.isdigit())
 
 
 def has_same_jobs(old: str, new: str) -> bool:

@@ -6,7 +6,7 @@ import socket
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Literal, NamedTuple, Protocol
 
 import trio
 
@@ -17,18 +17,20 @@ from .startup_banner import display_host
 
 if TYPE_CHECKING:
     from ..executor.app import App
-    from ..http.access_log import ServerLog
-    from ..http.application import Site
     from ..http.auth.credentials import Credentials
     from ..http.idempotency import IdempotencyStore
     from ..jobs.dispatcher import JobOwnership
     from ..jobs.timers import TimerGate
+    from ..operations.access_log import ServerLog
+    from ..operations.site import Site
     from ..storage.interface import AnyStore
     from ..txn.program import ProgramSpec
     from .options import ServeOptions
 
 Listeners = list[trio.SocketListener]
 ServerListeners = Sequence[trio.abc.Listener[trio.abc.Stream]]
+
+PortKind = Literal["http", "websocket", "metrics"]
 
 Listen = Callable[[int, str], Awaitable[Listeners]]
 """Listens on a port of a host. Raises StartupError."""
@@ -119,8 +121,8 @@ class SupervisedWorker(ShutdownController, ABC):
     first: bool
 
     @abstractmethod
-    def port(self, websocket: bool) -> tuple[ServerListeners, int]:
-        """Return the listeners and the number of the HTTP or WebSocket port."""
+    def port(self, kind: PortKind) -> tuple[ServerListeners, int]:
+        """Return the listeners and the number of a port."""
 
     @abstractmethod
     def attach(self, site: Site, nursery: trio.Nursery) -> None:

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from ..base import limits
+from ..errors import type_error
+
 VARIABLE = "SOMA_DATABASE_URL"
+CONNECTIONS_VARIABLE = "SOMA_DATABASE_CONNECTIONS"
 EXAMPLE = "postgresql://user:password@host:5432/database"
 
 FIRST = "1"
@@ -15,7 +20,7 @@ FIRST = "1"
 _SEPARATOR = re.compile(r"[\s,]+(?=postgres(?:ql)?://)")
 _SCHEMES = ("postgresql://", "postgres://")
 _ADDRESS_PARAMETERS = ("host=", "hostaddr=", "port=", "dbname=", "service=")
-_ADDRESS = re.compile(r"(?:(?:[\w.%-]*+|\[[\w:.%]*\])(?::\d+)?,?)*+(/[^/?]*)?")
+_ADDRESS = re.compile(r"(?>(?:[\w.%-]*+|\[[\w:.%]*\])(?::\d+)?,?)*+(/[^/?]*)?")
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -83,6 +88,23 @@ class DatabaseUrl:
 
     def __repr__(self) -> str:
         return f"postgresql://{self.address}"
+
+
+def connections_of(word: str) -> int:
+    """Return a limit on connections. Raises ValueError."""
+    fewest = limits.POSTGRES_FEWEST_CONNECTIONS
+    if not re.fullmatch("[0-9]{1,3}", word) or int(word) < fewest:
+        raise ValueError(f"'{word}' is not a number from {fewest} to 999")
+    return int(word)
+
+
+def connections_from_environment() -> int:
+    """Return the limit on a node's connections to each database. Raises SomaError."""
+    setting = os.environ.get(CONNECTIONS_VARIABLE)
+    try:
+        return connections_of(setting) if setting else limits.POSTGRES_CONNECTIONS
+    except ValueError as error:
+        raise type_error(f"{CONNECTIONS_VARIABLE}: {error}") from None
 
 
 def _with_query(path: str, parameters: Sequence[str]) -> str:

@@ -18,7 +18,7 @@ from ..base import limits
 from ..errors import SomaError
 from ..executor.app import App
 from ..executor.job_switch import JobSwitch
-from ..http.log_format import split_level
+from ..operations.log_format import split_level
 from ..schema.start import check_schema_once
 from ..schema.start_hook import StartHook
 from .options import database_of, key_file_of, limits_of, warn_of_empty_url

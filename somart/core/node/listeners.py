@@ -23,8 +23,8 @@ INHERITED: dict[tuple[str, int], list[socket.socket]] = {}
 """The sockets that `soma serve --watch` keeps open across restarts, by the requested address."""
 
 
-def listen(host: str, port: int) -> list[socket.socket]:
-    """Listen on each address of a host. Raises StartupError."""
+def listen(host: str, port: int, option: str = "-p") -> list[socket.socket]:
+    """Listen on each address of a host. Raises StartupError, which names the port's `option`."""
     if inherited := INHERITED.get((host, port)):
         if port == 0:  # the next request for any free port is not for this one
             del INHERITED[host, port]
@@ -37,8 +37,14 @@ def listen(host: str, port: int) -> list[socket.socket]:
     except OSError as error:
         reason = error.strerror or os.strerror(error.errno or 0)
         if error.errno == errno.EADDRINUSE:
-            reason = f"{reason} (another port: -p {port + 10}, any free one: -p 0)"
+            reason = f"{reason} (another port: {option} {port + 10}, any free one: {option} 0)"
         raise StartupError(f"cannot start server on {host}:{port}: {reason}") from error
+
+
+def listen_for_metrics(options: ServeOptions) -> list[socket.socket]:
+    """Listen on `--metrics-port`, which must be set. Raises StartupError."""
+    assert options.metrics_port is not None
+    return listen(options.metrics_host or options.host, options.metrics_port, "--metrics-port")
 
 
 def _listen(host: str, port: int) -> list[socket.socket]:

@@ -199,7 +199,9 @@ class TestClock:
 
     def _wake_timeouts(self) -> None:
         """Look at new arrivals before they can be due."""
-        for timer in () if self._schedule is None else self._schedule.timers:
+        if self._schedule is None:
+            return
+        for timer in self._schedule.timers:
             if timer.stay is not None and timer.stay.has_changes:
                 soon = (self._milliseconds + max(1, timer.info.milliseconds)) / 1000
                 timer.due = soon if timer.due is None else min(timer.due, soon)
@@ -217,9 +219,10 @@ class TestClock:
         return min(found if call is None else [*found, call], default=None)
 
     async def _jump(self, instant: int) -> None:
-        for timer in () if self._schedule is None else self._schedule.timers:
-            if timer.stay is not None:  # it counts from a stored time
-                timer.due = instant / 1000
-            elif timer.due is not None:
-                timer.due += (instant - self._milliseconds) / 1000
+        if self._schedule is not None:
+            for timer in self._schedule.timers:
+                if timer.stay is not None:  # it counts from a stored time
+                    timer.due = instant / 1000
+                elif timer.due is not None:
+                    timer.due += (instant - self._milliseconds) / 1000
         self._milliseconds = instant

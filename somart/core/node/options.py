@@ -15,15 +15,16 @@ from ..base.byte_sizes import EXAMPLE, bytes_of
 from ..base.log_escaping import printable
 from ..executor.job_switch import ALL, ROLES, JobSwitch
 from ..http.limits import DEFAULT_LIMITS, ServeLimits
-from ..http.log_format import FORMATS, TEXT
 from ..model.program_spec import ManifestSpec, ServeSpec
+from ..operations.log_format import FORMATS, TEXT
 from ..protocols.wire.cluster_options import (
     ClusterOptions,
     add_cluster_arguments,
     cluster_options_of,
 )
-from .database_url import VARIABLE, DatabaseUrl
+from .database_url import CONNECTIONS_VARIABLE, VARIABLE, DatabaseUrl, connections_of
 from .etcd_options import EtcdOptions, etcd_options_of
+from .hosting_platform import add_platform_argument, apply_platform, ignored_variables
 
 T = TypeVar("T")
 
@@ -51,18 +52,25 @@ class ServeOptions:
     log_requests: bool = True
     static_root: Path | None = None
     dashboard_everywhere: bool = False
+    dashboard_behind_proxy: bool = False
+    metrics_port: int | None = None
+    metrics_host: str | None = None
+    """The address of `metrics_port`, if it is not `host`."""
     limits: ServeLimits = field(default=DEFAULT_LIMITS)
     cluster: ClusterOptions = field(default_factory=ClusterOptions)
     etcd: EtcdOptions | None = None
     log_format: str = TEXT
     log_file: Path | None = None
     database: DatabaseUrl | None = None
+    database_connections: int | None = None
     key_file: Path | None = None
     """The key of the [encrypted] slots in `database`."""
     workers: int = 1
     peer_address: tuple[str, int] | None = (DEFAULT_HOST, 0)
     """Where it listens for the other nodes of `database`, or None if it has no links to them."""
     fresh: bool = False
+    ignored_variables: dict[str, str] = field(default_factory=dict, compare=False)
+    """The warning for each variable of a hosting platform that is set but not used."""
     jobs: JobSwitch = field(default_factory=JobSwitch, compare=False)
 
 
@@ -80,6 +88,13 @@ def _cache(word: str) -> int:
             f"'{word}' is not a valid size of at least {least}, like {EXAMPLE}"
         )
     return size
+
+
+def _connections(word: str) -> int:
+    try:
+        return connections_of(word)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
 
 
 def _workers(word: str) -> int:
@@ -123,11 +138,7 @@ def make_parser(prog: str | None = None, description: str | None = None) -> argp
     )
     add("--node-id", metavar="ID", help="the name of this node")
     add("--verbose", action="store_true", help="log the arguments and response of each request")
-    add(
-        "--dashboard-everywhere",
-        action="store_true",
-        help="allow other machines to view the dashboard at /__soma/",
-    )
+    _add_monitoring_options(parser)
     logs = parser.add_mutually_exclusive_group()
     logs.add_argument(
         "--log-requests",
@@ -146,6 +157,7 @@ def make_parser(prog: str | None = None, description: str | None = None) -> argp
         metavar="FILE",
         help="log to FILE instead of stderr; SIGHUP and SIGUSR1 reopen it",
     )
+    add_platform_argument(parser)
     _add_job_arguments(parser)
     _add_database_arguments(parser)
     add_cluster_arguments(parser)
@@ -176,6 +188,13 @@ def _add_database_arguments(parser: argparse.ArgumentParser) -> None:
         f"in `shard` over several databases (default ${VARIABLE})",
     )
     add(
+        "--database-connections",
+        type=_connections,
+        metavar="N",
+        help="the most connections that this node, or each worker, opens to each database "
+        f"(default: {CONNECTIONS_VARIABLE}, or {limits.POSTGRES_CONNECTIONS})",
+    )
+    add(
         "--key-file",
         type=Path,
         metavar="FILE",
@@ -196,9 +215,39 @@ def _add_database_arguments(parser: argparse.ArgumentParser) -> None:
     )
 
 
+def _add_monitoring_options(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument
+    add(
+        "--metrics-port",
+        type=_port,
+        metavar="PORT",
+        help="also serve /metrics, /health and /ready on this port, which has no stored values",
+    )
+    add("--metrics-host", metavar="HOST", help="address of --metrics-port (default: --host)")
+    add(
+        "--dashboard-everywhere",
+        action="store_true",
+        help="allow other machines to view the dashboard at /__soma/; in a program with"
+        " authentication or policies, only its metrics and status",
+    )
+    add(
+        "--dashboard-behind-proxy",
+        action="store_true",
+        help="show the dashboard, with stored values, to every client: only behind a proxy that"
+        " authenticates all requests to /__soma/",
+    )
+
+
+def _metrics_port(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> int | None:
+    port: int | None = arguments.metrics_port
+    if port is None and arguments.metrics_host is not None:
+        parser.error("--metrics-host needs --metrics-port")
+    return port
+
+
 def options_of(
     parser: argparse.ArgumentParser,
-    found: argparse.Namespace,
+    parsed: argparse.Namespace,
     static_root: Path | None = None,
     manifest: ManifestSpec | None = None,
 ) -> ServeOptions:
@@ -207,31 +256,37 @@ def options_of(
     Exits with status 2 on a usage error.
     """
     manifest = manifest or ManifestSpec()
+    apply_platform(parser, parsed)
     defaults, seeds, node_id = manifest.serve, manifest.seeds, manifest.node_id
-    port = _first(found.port, defaults.port, DEFAULT_PORT)
-    database = _database(parser, found, manifest)
+    port = _first(parsed.port, defaults.port, DEFAULT_PORT)
+    database = _database(parser, parsed, manifest)
     if database is not None:
         seeds = ()  # the same package may also run as a cluster of embedded nodes
     options = ServeOptions(
         port=port,
-        host=_first(found.host, defaults.host, DEFAULT_HOST),
-        data=found.data,
-        cache=_first(found.cache, manifest.cache, limits.CACHE_BYTES),
-        node_id=_node_id(parser, found.node_id or os.environ.get("SOMA_NODE_ID") or node_id),
-        verbose=found.verbose,
-        log_requests=found.log_requests or found.verbose,
+        host=_first(parsed.host, defaults.host, DEFAULT_HOST),
+        data=parsed.data,
+        cache=_first(parsed.cache, manifest.cache, limits.CACHE_BYTES),
+        node_id=_node_id(parser, parsed.node_id or os.environ.get("SOMA_NODE_ID") or node_id),
+        verbose=parsed.verbose,
+        log_requests=parsed.log_requests or parsed.verbose,
         static_root=static_root,
-        dashboard_everywhere=found.dashboard_everywhere,
+        dashboard_everywhere=parsed.dashboard_everywhere,
+        dashboard_behind_proxy=parsed.dashboard_behind_proxy,
+        metrics_port=_metrics_port(parser, parsed),
+        metrics_host=parsed.metrics_host,
         limits=limits_of(defaults),
-        cluster=cluster_options_of(parser, found, os.environ, seeds, port, manifest.intervals),
+        cluster=cluster_options_of(parser, parsed, os.environ, seeds, port, manifest.intervals),
         etcd=_etcd(parser, manifest),
-        log_format=_first(found.log_format, defaults.log_format, TEXT),
-        log_file=found.log_file,
+        log_format=_first(parsed.log_format, defaults.log_format, TEXT),
+        log_file=parsed.log_file,
         database=database,
-        key_file=None if database is None else key_file_of(found.key_file),
-        workers=found.workers,
-        fresh=found.fresh,
-        jobs=_job_switch(parser, found),
+        database_connections=parsed.database_connections,
+        key_file=None if database is None else key_file_of(parsed.key_file),
+        workers=parsed.workers,
+        fresh=parsed.fresh,
+        ignored_variables=dict(ignored_variables(parsed, database)),
+        jobs=_job_switch(parser, parsed),
     )
     if options.fresh and (database or options.etcd or options.cluster.join):
         parser.error(
@@ -240,10 +295,10 @@ def options_of(
     if database is None:
         return options
     try:
-        given = found.peer_listen or os.environ.get(PEER_VARIABLE)
-        return replace(options, peer_address=peer_address_of(given, options.host, found.workers))
+        given = parsed.peer_listen or os.environ.get(PEER_VARIABLE)
+        return replace(options, peer_address=peer_address_of(given, options.host, parsed.workers))
     except ValueError as error:
-        parser.error(f"{'--peer-listen' if found.peer_listen else PEER_VARIABLE}: {error}")
+        parser.error(f"{'--peer-listen' if parsed.peer_listen else PEER_VARIABLE}: {error}")
 
 
 def peer_address_of(given: str | None, host: str, workers: int = 1) -> tuple[str, int] | None:
@@ -285,23 +340,25 @@ def key_file_of(given: str | os.PathLike[str] | None) -> Path | None:
 
 
 def _database(
-    parser: argparse.ArgumentParser, found: argparse.Namespace, manifest: ManifestSpec
+    parser: argparse.ArgumentParser, parsed: argparse.Namespace, manifest: ManifestSpec
 ) -> DatabaseUrl | None:
     """Return the database, and reject the options that contradict its presence or absence."""
     try:
-        database = database_of(found.database)
+        database = database_of(parsed.database)
     except ValueError as error:
         parser.error(str(error))
     if database is None:
-        if found.workers > 1:
+        if parsed.workers > 1:
             parser.error("--workers needs --database URL: workers share their memory through it")
-        if found.peer_listen is not None:
+        if parsed.peer_listen is not None:
             parser.error("--peer-listen needs --database URL; other clusters use the bus")
-        if found.key_file is not None:
+        if parsed.key_file is not None:
             parser.error("--key-file needs --database URL; otherwise the key is soma.key in --data")
         return None
-    source = VARIABLE if found.database is None else "--database"
-    unusable = [f"--{name.replace('_', '-')}" for name in _BUS_OPTIONS if getattr(found, name)]
+    source = VARIABLE if parsed.database is None else "--database"
+    if parsed.platform:
+        source = "a database"
+    unusable = [f"--{name.replace('_', '-')}" for name in _BUS_OPTIONS if getattr(parsed, name)]
     if os.environ.get("SOMA_SEEDS"):
         unusable.append("SOMA_SEEDS")
     if unusable:

@@ -14,9 +14,9 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from ..base.log_escaping import printable
+from ..base.metrics import COUNTER, GAUGE, MetricFamily, MetricSample
 from ..context import trace_context
 from ..context.trace_context import SpanRecorder, TraceContext, TraceSpan
-from ..http.prometheus import COUNTER, GAUGE, MetricFamily, MetricSample
 from ..txn.call_metrics import BOUNDS
 
 if TYPE_CHECKING:
@@ -157,6 +157,10 @@ class _RecordedSpan(TraceSpan):
         context = span.get_span_context()
         ids = f"{context.trace_id:032x}", f"{context.span_id:016x}"
         self.trace = TraceContext(*ids, context.trace_flags.sampled, state)
+
+    def add_exception(self, kind: str, message: str, stack_trace: str) -> None:
+        attributes = {"type": kind, "message": message, "stacktrace": stack_trace}
+        self._span.add_event("exception", {f"exception.{k}": v for k, v in attributes.items()})
 
     def end(self, name: str, attributes: Mapping[str, Any], error: str | None = None) -> None:
         from opentelemetry.trace import Status, StatusCode

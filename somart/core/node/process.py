@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import sys
 from collections.abc import Callable, Sequence
 from contextlib import redirect_stdout
@@ -21,10 +22,12 @@ from ..base.system import allow_open_files, soft_limit
 from ..base.thread_stacks import recursion_limit
 from ..errors import SomaError, ungrouped
 from ..executor.app import App, configured
-from ..http.access_log import LogFile, ServerLog
-from ..http.application import STARTING, Site, SiteOptions, served_cell
+from ..http.application import STARTING, SiteOptions, served_cell
 from ..http.auth.secrets import MissingSecret
 from ..http.server import HttpServer
+from ..operations.access_log import LogFile, ServerLog
+from ..operations.metrics_server import MetricsServer
+from ..operations.site import Site, dashboard_warning
 from ..protocols.wire.transport_security import (
     BusSecurityError,
 )
@@ -35,13 +38,14 @@ from .backend_interface import (
     Listeners,
     NodeBackend,
     NodeContext,
+    PortKind,
     ServerListeners,
     StartupError,
     SupervisedWorker,
     port_of,
 )
 from .fresh_start import archive_data
-from .listeners import listen, websocket_port
+from .listeners import listen, listen_for_metrics, websocket_port
 from .options import MAX_PORT, ServeOptions, make_parser, options_of, warn_of_empty_url
 from .otel_exporter import telemetry_of
 from .shutdown_signals import ShutdownController, SignalHandlers, run_on_deep_stack
@@ -61,6 +65,9 @@ _START_ERRORS = (StartupError, SomaError, MissingSecret, BusSecurityError)
 
 UNVERIFIED_HELP = "start even if the package does not match its certificate"
 
+OPERATOR_COMMANDS = ("backup", "restore", "calls", "cluster", "eval")
+"""The first arguments with which a package runs a command instead of a node."""
+
 
 def main(
     spec: ProgramSpec,
@@ -76,7 +83,10 @@ def main(
     package starts only if it matches its certificate, or with `--unverified`.
     """
     replace_closed_streams()
+    if argv and argv[0] in OPERATOR_COMMANDS:
+        return int(parts.load("operator_commands").run_command(spec.package or spec.name, argv))
     parser = make_parser(prog or spec.package or spec.name, spec.manifest.description or None)
+    parser.epilog = f"Commands for operators, each with --help: {', '.join(OPERATOR_COMMANDS)}."
     parser.add_argument("--version", action="version", version=spec.manifest.version)
     if built:
         parser.add_argument("--unverified", action="store_true", help=UNVERIFIED_HELP)
@@ -123,6 +133,8 @@ def serve_program(
         log.error(str(error))
         log.close()
         return 1
+    if worker is None:
+        _warn_of_ignored_variables(spec, options, log)
     options = _within_open_files(spec, options, log)
     if options.workers > 1 and worker is None:
         return _supervise(spec, options, log)
@@ -148,6 +160,13 @@ def serve_program(
     if failure:
         raise failure[0]
     return outcome[0]
+
+
+def _warn_of_ignored_variables(spec: ProgramSpec, options: ServeOptions, log: ServerLog) -> None:
+    settings = {setting.name for setting in spec.settings}  # which the program reads itself
+    for name, warning in options.ignored_variables.items():
+        if name not in settings:
+            log.line(f"warning: {warning}")
 
 
 def _within_open_files(spec: ProgramSpec, options: ServeOptions, log: ServerLog) -> ServeOptions:
@@ -205,7 +224,8 @@ async def _run_node(
     except _START_ERRORS as error:
         if worker is None:
             is_list = isinstance(error, SchemaMismatch)
-            for line in str(error).splitlines() if is_list else [error]:
+            lines = str(error).splitlines() if is_list else [str(error)]
+            for line in lines:
                 log.line(f"error: {line}")
         else:
             worker.fail(str(error))
@@ -260,7 +280,7 @@ class ServerNode:
 
     async def run(self, stopper: ShutdownController) -> None:
         """Start the node, serve, and shut down without dropping a response."""
-        http_listeners, self.http_port = await self._open_port(self._options.port)
+        http_listeners, self.http_port = await self._open_port(self._options.port, "http")
         try:
             self._backend = self._make_backend(stopper)
             with await self._open_app(self._backend.store, stopper) as app:
@@ -303,11 +323,14 @@ class ServerNode:
         if self._logs_banner:
             banner(self._log, app, self._cell, self._options, self.http_port, backend.location)
             self._log.line(bus_line)
+        metrics_listeners = self._listen_for_metrics()
         async with trio.open_nursery() as serving:
             serving.start_soon(self._end_now, stopper, serving.cancel_scope)
             telemetry = telemetry_of(self._spec, backend.name, self._log.line)
             if telemetry is not None:
                 serving.start_soon(telemetry.run, site.metrics)
+            if metrics_listeners:
+                serving.start_soon(MetricsServer(site).serve, metrics_listeners)
             async with trio.open_nursery() as servers:
                 async with trio.open_nursery() as clients:  # the backend must outlive the clients
                     clients.start_soon(server.serve, http_listeners)
@@ -388,8 +411,11 @@ class ServerNode:
             static_root=self._options.static_root,
             cors=tuple(self._spec.manifest.cors),
             page_everywhere=self._options.dashboard_everywhere,
+            page_behind_proxy=self._options.dashboard_behind_proxy,
             limits=self._options.limits,
         )
+        if self._logs_banner and (warning := dashboard_warning(app, options)):
+            self._log.line(f"warning: {warning}")
         status, idempotency_store = self._backend.status_source(), self._backend.idempotency
         return Site(app, self._cell, options, self._log, status, idempotency_store)
 
@@ -400,13 +426,12 @@ class ServerNode:
     # --- listening -------------------------------------------------------------------------------
 
     async def _listen(self, port: int, host: str | None = None) -> Listeners:
-        sockets = listen(host or self._options.host, port)
-        return [trio.SocketListener(trio.socket.from_stdlib_socket(sock)) for sock in sockets]
+        return _listeners_of(listen(host or self._options.host, port))
 
-    async def _open_port(self, port: int, websocket: bool = False) -> tuple[ServerListeners, int]:
+    async def _open_port(self, port: int, kind: PortKind) -> tuple[ServerListeners, int]:
         """Return the listeners of a port and its actual number. A worker's port is open already."""
         if self._worker is not None:
-            return self._worker.port(websocket)
+            return self._worker.port(kind)
         listeners = await self._listen(port)
         return listeners, port_of(listeners)
 
@@ -417,7 +442,21 @@ class ServerNode:
         if port > MAX_PORT:
             self._log.line(f"websocket: off, {port} is not a valid port")
             return []
-        listeners, self.socket_port = await self._open_port(port, websocket=True)
+        listeners, self.socket_port = await self._open_port(port, "websocket")
+        return listeners
+
+    def _listen_for_metrics(self) -> ServerListeners:
+        options = self._options
+        if options.metrics_port is None:
+            return []
+        if self._worker is not None:
+            listeners, port = self._worker.port("metrics")
+        else:
+            listeners = own = _listeners_of(listen_for_metrics(options))
+            port = port_of(own)
+        if self._logs_banner:
+            host = display_host(options.metrics_host or options.host)
+            self._log.line(f"metrics: http://{host}:{port}/metrics")
         return listeners
 
     def _start_sockets(
@@ -434,6 +473,10 @@ class ServerNode:
         if self._logs_banner:
             self._log.line(f"websocket: listening on ws://{host}:{self.socket_port}")
         return server.stop
+
+
+def _listeners_of(sockets: Sequence[socket.socket]) -> Listeners:
+    return [trio.SocketListener(trio.socket.from_stdlib_socket(sock)) for sock in sockets]
 
 
 def _noop_stop() -> None:

@@ -58,7 +58,7 @@ class BackgroundWork:
         hook: StartHook | None = None,
     ) -> None:
         self.hook = hook or StartHook(app, log)
-        self._log_failure = log_failure
+        self._log_failure = app.log_failure = log_failure
         self._app = app
         self._log = log
         self._nursery = nursery

@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING
 from ..base.dashboard_token import dashboard_token
 from ..base.version import VERSION
 from ..executor.job_switch import ALL, WEB
-from ..http.log_format import INFO, WARNING
 from ..model.workflow_spec import is_generated
+from ..operations.log_format import INFO, WARNING
 from ..txn.entity_state_machine import volatile_machines
 from ..validation.dispatcher import Dispatcher
 
 if TYPE_CHECKING:
     from ..executor.app import App
-    from ..http.access_log import ServerLog
+    from ..operations.access_log import ServerLog
     from ..txn.cell import Cell
     from .options import ServeOptions
 

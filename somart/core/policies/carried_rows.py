@@ -35,7 +35,9 @@ class CarriedRows:
 
     def whole_rows(self, args: Iterable[Value]) -> set[str]:
         """Return the rows that are an event's arguments, or none if it has other arguments."""
-        parts = (one for arg in args for one in (arg if type(arg) is list and arg else [arg]))
+        parts: list[Value] = []
+        for arg in args:
+            parts += arg if type(arg) is list and arg else [arg]
         matches = [self._by_content.get(_content(part), set()) for part in parts]
         return set[str]().union(*matches) if all(matches) else set()
 

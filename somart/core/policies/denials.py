@@ -50,4 +50,5 @@ class DenialLog:
         self._written[topic] += not self.is_recording
         if self._written[topic] <= limits.POLICY_LOG_LINES:
             handler = f"{transaction.cause.handler}: " if transaction.cause else ""
-            self._write(printable("warning: " * (level == FAULT) + handler + describe()))
+            prefix = "warning: " if level == FAULT else ""
+            self._write(printable(prefix + handler + describe()))

@@ -84,9 +84,13 @@ class EventAudiences:
         transaction = CURRENT.get()
         for slot in {self._slots[table] for spec in policy.read_specs for table in spec.tables}:
             pending = None if slot.rules.encrypted else transaction.writes.get(slot.table)
-            for key, row in pending.data.items() if pending else ():
-                if row is None and (before := transaction.base.get(slot.table, key)) is not None:
-                    yield encode([_DELETED, key, slot.table.name, before.value])[1]
+            if pending:
+                for key, row in pending.data.items():
+                    if (
+                        row is None
+                        and (before := transaction.base.get(slot.table, key)) is not None
+                    ):
+                        yield encode([_DELETED, key, slot.table.name, before.value])[1]
 
     def _reference_to(self, owner: JobAudience) -> str:
         if not (owner.public or owner.user or owner.token):

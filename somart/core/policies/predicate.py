@@ -7,7 +7,14 @@ from functools import partial
 from types import NoneType
 
 from ..context.call_context import CallerIdentity, fields_of
-from ..errors import FAILURES, REQUIRE_FAILED, STACK_OVERFLOW, TYPE, as_soma_error
+from ..errors import (
+    FAILURES,
+    REQUIRE_FAILED,
+    STACK_OVERFLOW,
+    TYPE,
+    UNDEFINED_FUNCTION,
+    as_soma_error,
+)
 from ..model.policy_spec import PolicySpec
 from ..model.program_spec import STRAIGHT_METHOD
 from ..storage.fetching import gather
@@ -21,6 +28,8 @@ from ..values.string_format import excerpt
 from .cycles import EVALUATION, Evaluation
 from .rights import CHECKER, call_as, notes_of
 
+FAULTS = TYPE, REQUIRE_FAILED, STACK_OVERFLOW, UNDEFINED_FUNCTION
+"""The kinds of errors that make a policy false. `any` of a missing claim gives the last."""
 _EXACT = frozenset({str, int, NoneType})
 """The types whose equal values no condition can tell apart, unlike 1, 1.0 and true."""
 
@@ -42,7 +51,7 @@ class Predicate:
         try:
             return call_as(CHECKER, transaction.cause, self._evaluate, caller, key, rows) is True
         except FAILURES as error:
-            if (failure := as_soma_error(error)).kind not in (TYPE, REQUIRE_FAILED, STACK_OVERFLOW):
+            if (failure := as_soma_error(error)).kind not in FAULTS:
                 raise  # a failure of the store decides nothing
             self.errors[key] = failure.message
             return False
@@ -70,9 +79,11 @@ class Predicate:
         paths = dict.fromkeys(("user", *self.spec.of_caller))
         values = [f"caller.{path} = {excerpt(known.get(path))}" for path in paths]
         used = [self.used_of(row) for row in rows if not self._slot.rules.encrypted]
-        for name in self.spec.fields or () if all(type(row) is dict for row in used) else ():
-            changes = " -> ".join(dict.fromkeys(excerpt(row[name]) for row in used))
-            values += [f".{name} = {changes}"] * bool(changes)
+        if all(type(row) is dict for row in used):
+            for name in self.spec.fields or ():
+                changes = " -> ".join(dict.fromkeys(excerpt(row[name]) for row in used))
+                if changes:
+                    values.append(f".{name} = {changes}")
         outcome = f"failed ({self.errors[key]})" if key in self.errors else "is false"
         return f"`{self.spec.condition}` {outcome} with {', '.join(values)}"
 

@@ -115,8 +115,9 @@ class Policies(LoopExtension):
             cause.caller = SYSTEM  # also for the steps of an `each`, which run after the handler
 
     async def before_commit(self, transaction: Transaction) -> None:
-        for policy in self.slots.values() if transaction.writes else ():
-            await fetched(policy.lifetime.before_commit)
+        if transaction.writes:
+            for policy in self.slots.values():
+                await fetched(policy.lifetime.before_commit)
         self._events.before_commit(transaction, self._to_wire)
 
     async def may_receive(self, caller: CallerIdentity, rows: str) -> bool:

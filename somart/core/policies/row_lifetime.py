@@ -53,7 +53,9 @@ class RowLifetime:
         if self._tokens is not None:
             transaction.write(self._tokens, key, None)
         is_import = transaction.cause is None or transaction.cause.by == OPERATOR
-        for machine in () if is_import else self.machines:  # states may be imported first
+        if is_import:
+            return
+        for machine in self.machines:  # states may be imported first
             state = machine.stored_key(transaction, entity)
             # The system may make a transition before it stores the row.
             if is_written(self._table, key) or not is_written(machine.table, state):
@@ -72,8 +74,9 @@ class RowLifetime:
 
     def _follow(self, key: str, row: TableEntry | None) -> None:
         if row is None:
-            for machine in self.machines if key in notes_of(CURRENT.get(), self) else ():
-                machine.discard(unescaped(key))
+            if key in notes_of(CURRENT.get(), self):
+                for machine in self.machines:
+                    machine.discard(unescaped(key))
             if self._tokens is not None:
                 CURRENT.get().write(self._tokens, key, None)
         elif row.expires and (token := self.token(key)):

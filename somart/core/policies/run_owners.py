@@ -1,4 +1,4 @@
-"""Decides who may start or cancel the run of a workflow, and which rights the run keeps."""
+"""Decides who may start, continue or cancel the run of a workflow, and which rights it keeps."""
 
 from __future__ import annotations
 
@@ -50,6 +50,16 @@ class RunOwners:
         slot = self._policy.slot
         key = slot.visible_key(slot.stored_key(text(run)))
         return self._owners.audience(AudienceSpec(ROW, slot.table.name, key))
+
+    def has_lost_row(self, owner: RunOwner) -> bool:
+        """Return whether a run's row was deleted, even if another now has its key."""
+        return self._policy is not None and not owner.has_row(self._policy)
+
+    def has_lost_access(self, run: Value, user: CallerIdentity, owner: RunOwner) -> bool:
+        """Return whether a run's row still exists, but is hidden from its user."""
+        if self._policy is None or self.has_lost_row(owner):
+            return False
+        return self._policy.excludes(user, self._policy.slot.stored_key(text(run)))
 
     def starter_claims(self) -> dict[str, Value]:
         """Return the claims of the user for whom a bypassing handler runs, if it is one."""

@@ -90,11 +90,11 @@ class SlotPolicy:
         return bool(self._readers) and is_restricted(current_caller())
 
     def needs_rows(self) -> bool:
-        return self.hides_rows() or self._tracks_rows()
+        return self.hides_rows() or self.tracks_rows()
 
     def needs_values(self, deletes: bool = False) -> bool:
         uses_values = self._deletes_by_value if deletes else self._reads_by_value
-        return (uses_values and is_restricted(current_caller())) or self._tracks_rows()
+        return (uses_values and is_restricted(current_caller())) or self.tracks_rows()
 
     def needs_every_row(self) -> bool:
         caller, is_observed = current_caller(), self._observers.observer is not None
@@ -131,7 +131,7 @@ class SlotPolicy:
     def visible(self, rows: list[Item]) -> list[Item]:
         if is_restricted(caller := current_caller()):
             rows = self.readable(caller, rows)
-        if self._tracks_rows():
+        if self.tracks_rows():
             notes_of(CURRENT.get(), self).update({(key, id(row.value)): row for key, row in rows})
         return rows
 
@@ -189,7 +189,7 @@ class SlotPolicy:
             return f"a row of {self.slot.name}"
         return f"{self.slot.name}[{excerpt(self.slot.visible_key(key))}]"
 
-    def _tracks_rows(self) -> bool:
+    def tracks_rows(self) -> bool:
         transaction = CURRENT.get()
         if not self._readers or (cause := transaction.cause) is None or cause.caller is CHECKER:
             return False
@@ -261,6 +261,16 @@ class SlotPolicy:
         ]
         return [right for right, _ in verdicts if (right, False) not in verdicts]
 
+    def excludes(self, caller: CallerIdentity, key: Key) -> bool:
+        """Return whether a row exists that a caller may not read, apart from any kept right.
+
+        A policy that ignores the caller hides the row from everybody, as a deletion does.
+        """
+        if (row := self.stored(self.table, key)) is None:
+            return False
+        personal = (predicate for predicate in self._readers if predicate.spec.of_caller)
+        return not all(predicate.holds(caller, key, row.value) for predicate in personal)
+
     def may_change(self, key: Key) -> bool:
         """Return whether the caller may update or delete a visible row."""
         caller, row = current_caller(), self.latest(key)
@@ -286,7 +296,7 @@ class SlotPolicy:
                 self.explain_rejection(UPDATE, key)
                 raise Forbidden(self.slot.name)
             self._check(INSERT if old is None else UPDATE, key, old, new)
-        if self._tracks_rows():
+        if self.tracks_rows():
             notes_of(CURRENT.get(), self)[key, id(new.value)] = new
 
     def may_delete(self, key: Key) -> bool:

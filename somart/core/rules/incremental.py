@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping
 from functools import partial
-from itertools import compress
+from itertools import chain, compress
 from typing import Any
 
 from .. import ops
@@ -36,6 +36,7 @@ class Violation(SomaError):
 
     def __init__(self, title: str, advice: str = "") -> None:
         super().__init__(require_failed(f"{title} violated{advice}").message, REQUIRE_FAILED)
+        self.title = title
         self.status = 409
         if title.startswith(f"{RULE} "):  # the other titles name slots
             self.client_message = f"the request violates the {title}"
@@ -246,6 +247,6 @@ def _targets(read: RuleRead, source: Source, rows: list[Row]) -> list[Value] | N
     except FAILURES:
         return None
     distinct = {encode(value): value for value in values}.values()
-    parts = (x for one in distinct for x in (one if read.components else [one]))
+    parts = chain.from_iterable(distinct) if read.components else distinct
     # A missing row or field gives `()`, which is the key "null".
     return list(distinct) if {"null", *read.defaults}.isdisjoint(map(text, parts)) else None

@@ -39,7 +39,8 @@ class Referrers:
     ) -> tuple[list[Item], IndexRange | None]:
         """Return rows that may refer to `target`, and the `rest` if there may be more."""
         transaction, table = CURRENT.get(), self._source.table
-        for wanted in self._ranges(target) if rest is None else [rest]:
+        ranges = self._ranges(target) if rest is None else [rest]
+        for wanted in ranges:
             with suppress(IndexUnusable):
                 matches, flags = transaction.read_index(table, wanted.reading("rows", limit))
                 if not flags & wanted.forbidden:
@@ -53,7 +54,8 @@ class Referrers:
         forms = [self._parts(target)]
         if not self._components:
             printed = text(target)
-            forms += [[printed]] * (type(target) is not str)
+            if type(target) is not str:
+                forms.append([printed])
             forms += [[int(printed)]] if _INT.fullmatch(printed) else []
         for values in forms:
             with suppress(IndexUnusable):

@@ -117,12 +117,13 @@ class SetChecks:
         self.encoders = {slot.table: TableEncoder(slot) for slot in slots}
         self.encoders |= {slot.log: TableEncoder(None) for slot in slots}
         self._others: list[tuple[str, Check, Sequence[TableHandle]]] = []
-        for constraint in rules.constraints if rules else ():
-            for check in constraint.checks:
-                if isinstance(check, Condition) and check.rule.kind == FOREIGN_KEY:
-                    self._add_reference(check)
-                elif not isinstance(check, UniqueCheck | TypeCheck):
-                    self._others.append((constraint.title, check, constraint.tables))
+        if rules:
+            for constraint in rules.constraints:
+                for check in constraint.checks:
+                    if isinstance(check, Condition) and check.rule.kind == FOREIGN_KEY:
+                        self._add_reference(check)
+                    elif not isinstance(check, UniqueCheck | TypeCheck):
+                        self._others.append((constraint.title, check, constraint.tables))
         self.layouts = {
             table: Layout(encoder.indexes, len(encoder.columns))
             for table, encoder in self.encoders.items()
@@ -167,13 +168,14 @@ class SetChecks:
                 for reference in self.encoders[table].references:
                     yield f"checking the foreign keys of {table.name}"
                     deferred += await in_thread(staged.defer_orphans, table, *reference)
-            for title, check, read in () if deferred else self._others:
-                if any(table in loaded for table in read):
-                    for table in read:
-                        await in_thread(staged.prepare_reads, table)
-                    for rows, violators in self._pages(staged, loaded, title, check):
-                        deferred += violators
-                        yield f"checking {title}: {rows:,} rows"
+            if not deferred:
+                for title, check, read in self._others:
+                    if any(table in loaded for table in read):
+                        for table in read:
+                            await in_thread(staged.prepare_reads, table)
+                        for rows, violators in self._pages(staged, loaded, title, check):
+                            deferred += violators
+                            yield f"checking {title}: {rows:,} rows"
             if not deferred:
                 return
         raise SomaError("too many rows depend on rejected ones")

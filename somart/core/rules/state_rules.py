@@ -33,7 +33,8 @@ class StateCheck(Check):
         return any(machine.decl.initial == self.rule.state for machine in self._own)
 
     async def problem(self, source: Source, key: Key, entry: TableEntry) -> str:
-        return "is violated" * await self._is_violated((self._machines[source.table], key))
+        is_violated = await self._is_violated((self._machines[source.table], key))
+        return "is violated" if is_violated else ""
 
     async def rejects(self, changes: Changes) -> bool:
         """Return whether an entity that the transaction has written violates the property."""

@@ -65,7 +65,8 @@ async def _validate_page(
 ) -> Status:
     check, source = passes[status.position]
     if source is None:
-        page, keys = [], [None] * bool(await check.overall_problem())
+        page = []
+        keys = [None] if await check.overall_problem() else []
     else:
         page = await fetched(CURRENT.get().scan, source.table, KeyRange(status.after, limit=size))
         found = await for_all(lambda row: check.problem(source, *row), page)
@@ -115,8 +116,11 @@ def violations_text(constraint: Constraint, status: Status, most: int) -> str:
     for slot, key in rows[:most]:
         by_slot.setdefault(slot, []).append(repr(key[: limits.RULE_KEY_CHARS]))
     keys = "; ".join(f"{slot} {', '.join(own)}" for slot, own in by_slot.items())
-    more = ", …" * (count > min(most, len(rows)))
-    return f"{count:,} stored row{'s' * (count > 1)}" + f": {keys}{more}" * bool(keys)
+    text = f"{count:,} stored rows" if count > 1 else f"{count} stored row"
+    if not keys:
+        return text
+    more = ", …" if count > min(most, len(rows)) else ""
+    return f"{text}: {keys}{more}"
 
 
 def summaries(known: Mapping[Constraint, Status]) -> list[dict[str, Any]]:
@@ -135,7 +139,9 @@ def summaries(known: Mapping[Constraint, Status]) -> list[dict[str, Any]]:
             else:
                 state = "holds" if one.enforced else outcome.replace("violated", "unproved")
                 reason = known[basis].undecided if outcome == "validated" else reason
-                words = f"{'enforced; ' * one.enforced}assumptions of its proof: {reason}"
+                words = f"assumptions of its proof: {reason}"
+                if one.enforced:
+                    words = f"enforced; {words}"
         found.append({"title": one.title, "state": state, "text": words})
     return found
 

@@ -14,6 +14,7 @@ from ..errors import SomaError
 from ..executor.imported_ids import apply_reserved_ids
 from ..executor.schema_tables import is_shared
 from ..jobs.transactions import transact
+from ..model.stored_types import parse_type
 from ..model.workflow_spec import queue_at
 from ..storage.hints import checkpoint
 from ..storage.interface import NotFetched, Reader, TableHandle
@@ -65,7 +66,11 @@ class SchemaMismatch(SomaError):
         lines = "".join(f"\n  {finding}" for finding in findings)
         afresh = "nothing was changed; in development, --fresh archives the stored data"
         if "migrate N {" in lines:
-            lines += "\n`soma migrate --write` writes the missing migrations"
+            lines += (
+                "\n`soma migrate --write` writes the missing migrations; if it finds none, as after"
+                " `git revert`, pass it the data: `soma migrate --write .soma_data`"
+            )
+        lines += "\nif another branch has stored these rows, merge that branch instead"
         super().__init__(f"the stored data is incompatible with this program:{lines}\n{afresh}")
         self.findings = findings
 
@@ -83,7 +88,9 @@ def identify(app: App) -> tuple[Schema, str, str, str]:
     schema = replace(schema, rules=(*rules,))
     digest = digest_of(schema)
     # A program without policies and claims keeps the mark that version 0.4.0 has given it.
-    marked = [rules, schema.declarations, *[schema.access] * (schema.access != Access())]
+    marked: list[object] = [rules, schema.declarations]
+    if schema.access != Access():
+        marked.append(schema.access)
     mark = f"{digest}+{sha256(to_json(marked).encode()).hexdigest()[:16]}"
     held = (
         f"{cell.soma_path}.{migration.number}"
@@ -142,7 +149,12 @@ class SchemaCheck:
 
         runs = self._app.continued_runs
         schemas = [*running, *(x for text in records if text for x in decode_record(text).schemas)]
+        own_fields, types = self.schema.stored_fields(), self.schema.types
+        has_removed_fields = any(old.stored_fields() - own_fields for old in schemas)
         for table in self._workflows:
+            if has_removed_fields:
+                row = types.records[parse_type(self.schema.tables[table].type).row.name]
+                runs.drop_removed_fields(table, self._app.codecs, row)
             changes = [x for old in schemas for x in step_changes(old, self.schema, table)]
             targets = [(change.was.position, change.continues_at) for change in changes]
             # Versions that differ only below a step share its position, and all must fit.
@@ -402,7 +414,7 @@ class SchemaCheck:
         return [None if entry is None else entry.value for entry in entries]
 
     def _write(self, table: TableHandle, record: SchemaRecord) -> None:
-        digest = self._mark + _UNSETTLED * bool(record.schemas[1:])
+        digest = self._mark + _UNSETTLED if len(record.schemas) > 1 else self._mark
         CURRENT.get().write(table, KEY, TableEntry(to_json(record)))
         CURRENT.get().write(table, DIGEST, TableEntry(digest))
 

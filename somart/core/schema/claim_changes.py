@@ -60,12 +60,16 @@ def _is_harmful(change: TypeChange) -> bool:
     return change.harm in (MISREADS, LACKS) or (change.harm == ORPHANS and bool(change.line))
 
 
+def _name_of_claims(schema: Schema) -> str:
+    """Return the declared type of the claims, or "" if the program takes any."""
+    if schema.access:
+        return schema.access.claims
+    return "Claims" if "Claims" in schema.types.records else ""
+
+
 def _claim_types(old: Schema, new: Schema) -> tuple[TypeName, TypeName] | None:
     """Return the old and the new type of the claims, unless the new version takes any."""
-    before, after = (
-        schema.access.claims if schema.access else "Claims" * ("Claims" in schema.types.records)
-        for schema in (old, new)
-    )
+    before, after = _name_of_claims(old), _name_of_claims(new)
     return (parse_type(before), parse_type(after)) if after else None
 
 

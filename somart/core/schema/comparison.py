@@ -72,7 +72,9 @@ def _of_table(old: Schema, new: Schema, name: str, before: Table) -> Iterator[Di
         return
     if not after.kept or (old.is_on_disk(name) and new.is_on_disk(name) is False):
         advice = "keep it [persistent]" if after.kind == SLOT else "keep a [persistent] slot"
-        text = f"{after} would no longer be stored" + " without PostgreSQL" * after.kept
+        text = f"{after} would no longer be stored"
+        if after.kept:
+            text += " without PostgreSQL"
         yield Difference(name, VOLATILE if after.kept else ORPHANS, text, advice=advice)
     if not after.kept:
         return
@@ -108,7 +110,8 @@ def conversion_line(slot: str, old_type: str) -> str:
 
 def drop_line(name: str, table: Table) -> str:
     """Return the draft of a migration that drops the slot with a stored name."""
-    return f"migrate N {{ drop {name.rpartition('.')[2]}{' [encrypted]' * table.encrypted} }}"
+    encrypted = " [encrypted]" if table.encrypted else ""
+    return f"migrate N {{ drop {name.rpartition('.')[2]}{encrypted} }}"
 
 
 # --- tables that are gone -------------------------------------------------------------------------

@@ -204,9 +204,10 @@ class Deploy:
                 schema.migrations.get(cell.cell.soma_path, 0) for schema in self._schemas.values()
             )
             common = max(fence.started, min(known, default=0))
-            for number, migration in cell.migrations.items() if cell.is_shared else ():
-                if number > common and not (migration.is_rolling or migration in held):
-                    return f"migration {number} of {cell.cell.soma_name}"
+            if cell.is_shared:
+                for number, migration in cell.migrations.items():
+                    if number > common and not (migration.is_rolling or migration in held):
+                        return f"migration {number} of {cell.cell.soma_name}"
         return ""
 
     def _others(self) -> list[Peer]:
@@ -221,9 +222,10 @@ class Deploy:
         """Return what keeps the deploy from completing, or ""."""
         if others := self._other_nodes():
             return others
-        for status in self._app.migrations.status.values() if self._app.migrations else ():
-            if status["phase"] == "failed" and status["rollback"]:
-                return f"migration {status['number']} of {status['cell']} cannot convert a row"
+        if self._app.migrations:
+            for status in self._app.migrations.status.values():
+                if status["phase"] == "failed" and status["rollback"]:
+                    return f"migration {status['number']} of {status['cell']} cannot convert a row"
         return self._app.start_failure
 
     async def _step(self, migration: str = "") -> None:

@@ -22,7 +22,7 @@ from ..model.workflow_spec import (
 from ..storage.rows import Key
 from ..txn.job_outbox import ANSWER
 from ..values import Value
-from .difference import Difference
+from .difference import CONTINUES, Difference
 from .model import Schema, Signature
 from .type_changes import LACKS, MISREADS, ORPHANS, TypeChange, TypeChanges, ValueTest
 
@@ -81,12 +81,13 @@ class _JobComparison:
             )
             yield self._difference(ORPHANS, text, advice=advice)  # they wait for another version
             return
-        if any(at not in (location, None) for location, at in enumerate(bound)):
+        is_reordered = any(at not in (location, None) for location, at in enumerate(bound))
+        if is_reordered and not is_generated(now.name):
             text = "pending jobs of version 0.1 would pass their arguments in the old order"
             yield self._difference(MISREADS, text, test=_lacks_names, is_legacy=True)
         for location, at in enumerate(bound):
             if at is not None:
-                yield from self._argument(at, now.params[location], _type_at(now, location))
+                yield from self._argument(at, now, location)
         yield from self._result(now)
 
     def _conversion(self) -> str:
@@ -112,7 +113,9 @@ class _JobComparison:
             text = f"it is no longer [outside], so '{now.name}{DONE}' would not be called"
             yield self._difference(MISREADS, text)
 
-    def _argument(self, at: int, name: str, declared: str) -> Iterator[Difference]:
+    def _argument(self, at: int, now: Signature, location: int) -> Iterator[Difference]:
+        """Yield how the argument `at` of a waiting job differs from the parameter that gets it."""
+        name, declared = now.params[location], _type_at(now, location)
         given = _type_at(self._was, at)
         old, new = parse_type(given), parse_type(declared)
         if not given or (old.name, new.name) == ("Int", "Float"):
@@ -123,6 +126,11 @@ class _JobComparison:
 
         for change, affects in changes.with_tests(old, new, whole):
             test = partial(_has_argument, at, affects)
+            # A new parameter may be meant to take over the field.
+            if change.is_dropped_on_read and len(now.params) <= len(self._was.params):
+                text = f"{change.text}, so pending jobs run without it"
+                yield self._difference(CONTINUES, text, test=test, advice="")
+                continue
             difference = self._difference(
                 change.harm, change.text, change.line, test, self._conversion(), change.is_legacy
             )
@@ -162,7 +170,10 @@ class _JobComparison:
 
         text = f"job '{self._was.name}' of '{self._was.cell}': {text}"
         if is_generated(self._was.name):
-            text, line, advice = in_steps(text), line * (PREFIX not in line), _FINISH
+            text = in_steps(text)
+            advice = advice and _FINISH
+            if PREFIX in line:
+                line = ""
         return Difference(self._table, harm, text, line, advice, affects, is_legacy)
 
 

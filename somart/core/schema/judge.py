@@ -64,7 +64,8 @@ class Judge:
         verdict = Verdict([], [], [], [], set(), [])
         is_rollback = digest in record.accepted[:-1]
         pending = self._pending
-        for old in record.schemas if pending is None else pending.in_use(record.schemas):
+        schemas = record.schemas if pending is None else pending.in_use(record.schemas)
+        for old in schemas:
             changes = [x for x in differences(old, self._schema) if self._is_in(x, shared)]
             changes = [x for x in changes if not is_validated_later(old, x)]
             # Nodes of another version may still fill what is empty now.
@@ -83,7 +84,7 @@ class Judge:
                     verdict.overtaken.extend(counters)
                 elif not self._returns_to_counter(record, finding.difference):
                     unsettled.add(finding.difference.table)
-                    self._add(verdict, finding, record, digest, leftovers)
+                    self._add(verdict, _without_guess(old, finding), record, digest, leftovers)
             verdict.unsettled.append(unsettled)
         return verdict
 
@@ -153,3 +154,19 @@ class Judge:
             for cell in cells
         )
         return [(new, path) for new in after for path in before if is_own and len(after) == 1]
+
+
+def _without_guess(old: Schema, finding: Finding) -> Finding:
+    """Return a finding without its `was`, if another branch may have added the removed field.
+
+    Stored data cannot tell such a field from a renamed one, and a wrong `was` would misread it.
+    """
+    difference = finding.difference
+    if difference.harm != ORPHANS or "[was " not in difference.line:
+        return finding
+    for record in old.types.records.values():
+        for field in record.fields:
+            if field.may_be_missing and difference.subject == f"{record.stored}.{field.stored}":
+                advice = f"declare its former name if you have renamed it, or {difference.advice}"
+                return Finding(replace(difference, line="", advice=advice), finding.rows)
+    return finding

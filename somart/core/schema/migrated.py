@@ -7,9 +7,10 @@ from dataclasses import replace
 
 from ..errors import UNAVAILABLE
 from ..migrations.history import Fence
+from ..migrations.later_fields import declaring_later_fields
 from ..migrations.stamps import unstamped
 from ..model.migration_spec import ConversionSpec, MigrationSpec, WrongVersion, unmarked
-from ..model.stored_types import parse_type
+from ..model.stored_types import TypeName, parse_type
 from ..storage.rows import Key
 from ..txn.cell import Cell
 from ..txn.program import ProgramSpec
@@ -17,7 +18,7 @@ from ..values import Value
 from .comparison import REUSES_IDS, UNFINISHED, differences, is_validated_later
 from .difference import Difference
 from .file_changes import STREAMED_FILES
-from .model import Schema, Table, converted_tables
+from .model import Schema, Signature, Table, converted_tables
 from .type_changes import MISNAMES, MISREADS
 
 
@@ -123,14 +124,26 @@ class PendingMigrations:
                 advice = "move the slot without its migrations, and add new ones in a later version"
                 yield Difference(name, MISREADS, text, advice=advice)
         changes = differences(old, expected) if first else ()
-        for one in (change for change in changes if not is_validated_later(old, change)):
-            is_misfit = one.harm not in (REUSES_IDS, MISNAMES, UNFINISHED)
-            if one.table in first and is_misfit and one.subject != STREAMED_FILES:
-                _, number, step = first[one.table]
-                advice = "declare the parameters of its conversions as the rows and keys are stored"
-                text = f"migration {number} expects {step.old}, but in {one.text}"
-                is_plain = step.kind or "convert keys" in one.advice
-                yield one if is_plain else replace(one, text=text, advice=advice)
+        for misfit in (change for change in changes if not is_validated_later(old, change)):
+            is_misfit = misfit.harm not in (REUSES_IDS, MISNAMES, UNFINISHED)
+            if misfit.table in first and is_misfit and misfit.subject != STREAMED_FILES:
+                _, number, step = first[misfit.table]
+                yield _as_misfit(misfit, number, step)
+
+
+def _as_misfit(difference: Difference, number: int, step: ConversionSpec) -> Difference:
+    """Return a difference from what a step expects, with the advice for its migration."""
+    text = f"migration {number} expects {step.old}, but in {difference.text}"
+    if step.later:
+        advice = (
+            "declare the types in its file as the rows are stored, or, if it has run nowhere, write"
+            " it again with `soma migrate --write --replace OLD`, where OLD is what is deployed"
+        )
+        return replace(difference, text=text, line="", advice=advice)
+    if step.kind or "convert keys" in difference.advice:
+        return difference
+    advice = "declare the parameters of its conversions as the rows and keys are stored"
+    return replace(difference, text=text, advice=advice)
 
 
 def in_old_forms(spec: ProgramSpec, new: Schema, old: Schema) -> Schema:
@@ -176,7 +189,11 @@ def _before(
         stored = cell.soma_handlers[step.source].was or f"{cell.soma_path}.{step.source}"
         own, taken = schema.handlers[stored], schema.handlers[f"{cell.soma_path}.{step.old}"]
         handler = replace(taken, name=own.name, outside=own.outside)
-        return replace(schema, handlers={**schema.handlers, stored: handler})
+        left = schema.handlers.get(f"{cell.soma_path}.{step.new}", own)
+        types, (was, now, later) = schema.types, map(_parameter_types, (taken, left, own))
+        for param in (param for param in was if param in now and param in later):
+            types = declaring_later_fields(types, was[param], now[param], later[param])
+        return replace(schema, types=types, handlers={**schema.handlers, stored: handler})
     if table.workflow is not None:
         moved = (*table.workflow.moved, *dict(step.moves))
         table = replace(table, workflow=replace(table.workflow, moved=moved))
@@ -188,9 +205,17 @@ def _before(
         declared, kind = parse_type(table.type), parse_type(step.old)
         if step.kind == "keys" and kind.name in ("List", "Any"):
             kind = parse_type(old.tables[name].type).key
+        if step.later and name in schema.tables:
+            result = parse_type(step.new) if step.target == step.source else kind
+            types = declaring_later_fields(schema.types, kind, result, declared.row)
+            schema = replace(schema, types=types)
         args = (kind, declared.row) if step.kind == "keys" else (*declared.args[:-1], kind)
         table = replace(table, type=str(declared._replace(args=args)), constrained="")
     return replace(schema, tables={**schema.tables, name: table})
+
+
+def _parameter_types(handler: Signature) -> dict[str, TypeName]:
+    return dict(zip(handler.params, map(parse_type, handler.types), strict=False))
 
 
 def _with_states(table: Table, moves: Mapping[str, str], initial: str) -> Table:

@@ -15,9 +15,8 @@ from ..base import limits
 from ..base.editions import Behaviours, behaviours_of
 from ..errors import SomaError
 from ..model.migration_spec import ConversionSpec
-from ..model.program_spec import IN_VALUES
 from ..model.slot_properties import lifetime_of, rules_of
-from ..model.stored_types import StoredTypes, without_constraints
+from ..model.stored_types import IN_VALUES, StoredTypes, without_constraints
 from ..model.workflow_spec import WorkflowSpec, in_steps, is_generated, step_at
 from ..txn.entity_state_machine import timed_states, timeouts_of
 from .access import Access, access_of
@@ -32,6 +31,7 @@ KEY, DIGEST = "schema", "digest"
 _OMITTED = {"constrained", "partial", "wire", "formats", "strict", "unchecked_sums"}
 _OMITTED |= {"ttl", "expires_existing", "constraints", "rules", "declarations", "workflow"}
 _OMITTED |= {"conditions", "has_secrets", "access", "is_streamed", "is_form"}
+_OMITTED |= {"accepts_edit", "equivalents"}
 """Members that are written only if they are set, so that a schema of 0.2.0 keeps its digest."""
 
 
@@ -99,13 +99,21 @@ class StoredWorkflow:
     skippable: tuple[str, ...]
     moved: tuple[str, ...] = ()
     conditions: str = ""  # so that a change of them is a deploy, after which waits are evaluated
+    accepts_edit: bool = False
+    equivalents: tuple[tuple[str, str], ...] = ()
 
     @staticmethod
     def of(flow: WorkflowSpec) -> StoredWorkflow:
         names = [member.name for member in fields(StoredStep)]
         steps = (StoredStep(*(getattr(step, name) for name in names)) for step in flow.steps)
         return StoredWorkflow(
-            flow.name, tuple(steps), flow.ends, flow.skippable, (), flow.conditions
+            flow.name,
+            tuple(steps),
+            flow.ends,
+            flow.skippable,
+            conditions=flow.conditions,
+            accepts_edit=flow.accepts_edit,
+            equivalents=flow.equivalents,
         )
 
 
@@ -152,7 +160,9 @@ class Table:
     def __str__(self) -> str:
         what = "the jobs" if self.kind == JOBS else f"{self.kind} '{self.name}'"
         if is_generated(self.name):
-            what = "the fan-out of " * (self.workflow is None) + in_steps(what)
+            what = in_steps(what)
+            if self.workflow is None:
+                what = f"the fan-out of {what}"
         return f"{what} of '{self.cell_name}'"
 
 
@@ -411,9 +421,11 @@ class SchemaRecord:
         if not self.schemas or self.schemas[0].rules is not None:
             return self
         old, new = released_digest_of(schema), digest_of(schema)
-        accepted = (
-            x for one in self.accepted for x in ((old, new) if one == old != new else (one,))
-        )
+        accepted = []
+        for digest in self.accepted:
+            accepted.append(digest)
+            if digest == old and old != new:
+                accepted.append(new)
         return replace(self, accepted=tuple(accepted))
 
     def followed_by(

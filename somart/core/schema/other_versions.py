@@ -40,9 +40,10 @@ class _OldForms(LoopExtension):
         self.forbidden: list[Difference] = []
 
     async def before_commit(self, transaction: Transaction) -> None:
-        for table in transaction.writes if self.forbidden and not transaction.unchecked else ():
-            if problem := first_violation(self.forbidden, transaction, table):
-                raise SomaError(f"{_NOT_YET}: {problem}", UNAVAILABLE)
+        if self.forbidden and not transaction.unchecked:
+            for table in transaction.writes:
+                if problem := first_violation(self.forbidden, transaction, table):
+                    raise SomaError(f"{_NOT_YET}: {problem}", UNAVAILABLE)
 
 
 class OtherVersions(LoopExtension):
@@ -122,7 +123,8 @@ class OtherVersions(LoopExtension):
             others[""] = decode_record(record).schemas[0]
             self._obey(others[""], is_rollback)
         self._rejects_calls = not self._hidden <= {table.name for table in self._guarded}
-        self._app.loops.obstacles[self] = "another version forbids its writes" * bool(self._closed)
+        obstacle = "another version forbids its writes" if self._closed else ""
+        self._app.loops.obstacles[self] = obstacle
         misread = [row for other in others.values() for row in misread_rows(other, self._schema)]
         self._announced, self._serial = announced, deploy.serial  # last, so a failure is retried
         self._mark_unreadable(misread)
@@ -160,8 +162,10 @@ class OtherVersions(LoopExtension):
         """Yield the tables with a constraint that only the other version's code can enforce."""
         for name in self._schema.tables.keys() & other.tables.keys():
             own, new = self._schema.tables[name], other.tables[name]
-            for title in new.gained(own) + ["another ttl"] * (own.ttl != new.ttl):
+            for title in new.gained(own):
                 yield name, f"{new} has {title}"
+            if own.ttl != new.ttl:
+                yield name, f"{new} has another ttl"
 
     def begin(self, transaction: Transaction) -> None:
         if self._rejects_calls and transaction.cause is not None:
@@ -227,4 +231,6 @@ def _is_replicated(table: TableHandle) -> bool:
 
 def _unreadable(slot: str, tests: list[Difference], key: Key, value: Value) -> str:
     is_misread = any(one.affects and one.affects(key, value) for one in tests)
-    return f"another version of the program has given a row of '{slot}' another type" * is_misread
+    if not is_misread:
+        return ""
+    return f"another version of the program has given a row of '{slot}' another type"

@@ -110,8 +110,9 @@ def _program_tables(app: App) -> Iterator[TableHandle]:
             slot = getattr(bound, "local", bound)
             yield from (slot.table, slot.log)
         yield from (machine.table for machine in cell.soma_bound)
-    for migrating in app.migrations.cells if app.migrations else ():
-        yield from (migrating.table, *migrating.tables)
+    if app.migrations:
+        for migrating in app.migrations.cells:
+            yield from (migrating.table, *migrating.tables)
     yield from (*app.outboxes.values(), *app.status_tables.values(), *app.counters.values())
     yield from (floor.row[0] for floor in app.id_floors.values())
 
@@ -135,8 +136,9 @@ def _scratch_app(app: App, on_disk: bool, problem: str, way_out: str) -> Iterato
             cache = limits.REHEARSAL_CACHE_BYTES
             engine = StandaloneEngine(folder, clock=app.engine.clock, cache=cache)
             copy = stack.enter_context((app.spec.app_class or App)(app.spec, engine))
-            for key in folder.glob("*.key") if folder else ():
-                key.unlink()  # encrypted rows that a crash leaves behind must be unreadable
+            if folder:
+                for key in folder.glob("*.key"):
+                    key.unlink()  # encrypted rows that a crash leaves behind must be unreadable
             if app.files is not None and copy.files is not None:
                 copy.files.borrow_from(app.files)
             suspect_stored_rows(copy, is_copy=True)

@@ -35,7 +35,9 @@ class ScaleChange(NamedTuple):
     @property
     def remedy(self) -> str:
         """What to do about it, on any backend."""
-        cluster = "an embedded cluster" + " of several nodes" * (self.members == SEVERAL)
+        cluster = "an embedded cluster"
+        if self.members == SEVERAL:
+            cluster += " of several nodes"
         return f"in {cluster}, {_FRESH}; otherwise {self.advice}" if self.members else self.advice
 
 
@@ -52,7 +54,7 @@ def scale_changes(old: Schema, new: Schema) -> Iterator[ScaleChange]:
         if now is not None and now.cell != was.cell and was.kept:
             stored = name.rpartition(".")[2]
             scales = old.scales.get(was.cell), new.scales.get(now.cell)
-            own = (s and replace(s, shards=(stored,) * (stored in s.shards)) for s in scales)
+            own = (s and replace(s, shards=(stored,) if stored in s.shards else ()) for s in scales)
             yield from _of_cell(name, *own)
         if now is not None and was.kept and _loses_local(old, new, name):
             yield ScaleChange(f"{now} is now shared: it was local to each node", _MERGE)

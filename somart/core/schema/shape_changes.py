@@ -42,7 +42,8 @@ def _parts(value: Value, path: list[str]) -> Iterator[Value]:
     if not path:
         yield value
     elif path[0] == ITEMS and type(value) in (list, dict):
-        for item in value.values() if type(value) is dict else value:
+        items = value.values() if type(value) is dict else value
+        for item in items:
             yield from _parts(item, path[1:])
     elif type(value) is dict:
         yield from _parts(value.get(path[0]), path[1:])

@@ -18,6 +18,7 @@ from ..jobs.transactions import transact
 from ..migrations.start_guard import MigrationNeeded, StartGuard
 from ..model.error_location import trace_lines
 from ..model.migration_spec import StartHookFailed
+from ..txn.failure_reports import report_failure
 from ..txn.program import served_cell
 from ..txn.transaction import Transaction, fetched
 from ..validation.handler_signature import start_hook
@@ -187,6 +188,8 @@ class StartHook:
             raise error
         app, message, is_outage = self._app, self._failure(error), error.kind in _OUTAGES
         trace = [] if is_outage else self._trace(error)
+        if not is_outage:
+            report_failure(error, app.spec.source_map, f"`on {self._name}`")
         # Proofs rely on the writes of a hook that ran to its end, so a rejection is fatal.
         if error.is_violation or (app.spec.needs_start_hook and not is_outage):
             raise StartHookFailed("\n".join([message, *trace])) from None

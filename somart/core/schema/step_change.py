@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
+from copy import copy
+from dataclasses import replace
 from functools import cached_property
 
 from ..model import workflow_spec as w
@@ -35,6 +37,24 @@ def moved_ahead(was: StoredStep, now: StoredStep) -> Counter[str]:
     return _surplus(was.behind, now.behind) & _surplus(now.ahead, was.ahead)
 
 
+def _without_defaults(step: StoredStep, equivalents: Mapping[str, str]) -> StoredStep:
+    """Return a step with the digests that its calls have without the defaults that they pass."""
+
+    def plain(entries: Iterable[str]) -> tuple[str, ...]:
+        words = (entry.partition(" ") for entry in entries)
+        return tuple(equivalents.get(effect, effect) + gap + rest for effect, gap, rest in words)
+
+    return replace(
+        step,
+        arguments=equivalents.get(step.arguments, step.arguments),
+        behind=plain(step.behind),
+        ahead=plain(step.ahead),
+        trailing=plain(step.trailing),
+        undo_contents={name: plain(contents) for name, contents in step.undo_contents.items()},
+        undo_code={name: plain(code) for name, code in step.undo_code.items()},
+    )
+
+
 class StepChange:
     """A step as it `was` in the workflow `old`, and as it is `now` in `new`, if it still exists."""
 
@@ -42,10 +62,22 @@ class StepChange:
         before, after = old.tables[table].workflow, new.tables[table].workflow
         assert before is not None
         assert after is not None
-        self.old, self.new, self.was = before, after, was
-        self.old_steps, self.new_steps = ({x.stored: x for x in v.steps} for v in (before, after))
+        self.old, self.new = before, after
+        equivalents = dict(after.equivalents)
+        self.old_steps, self.new_steps = (
+            {step.stored: _without_defaults(step, equivalents) for step in flow.steps}
+            for flow in (before, after)
+        )
+        self.was = self.old_steps[was.stored]
         self.now = self.new_steps.get(was.stored)
         self._schemas, self._table = (old, new), table
+        self._is_accepted = after.accepts_edit
+
+    def if_accepted(self) -> StepChange:
+        """Return the change as it would be judged if the new workflow had `accepts`."""
+        accepted = copy(self)
+        accepted._is_accepted = True
+        return accepted
 
     @property
     def continues_at(self) -> str:
@@ -64,6 +96,20 @@ class StepChange:
             return (was.callee, was.arguments) != (now.callee, now.arguments)
         old, new = ({*schema.handlers[job].params[1:]} for schema, job in self._jobs(now))
         return was.callee != now.callee or old != new
+
+    def _keeps_arguments(self, now: StoredStep) -> bool:
+        """Return whether the stored jobs may go on, although the call has gained or changed some.
+
+        A parameter that they lack gets its default. `job_changes.py` reports one that has none.
+        """
+        was = self.was
+        if not (was.is_call and was.callee == now.callee):
+            return False
+        old, new = ({*schema.handlers[job].params[1:]} for schema, job in self._jobs(now))
+        forms = {w.without_argument_count(step.position) for step in (was, now)}
+        is_meant = self._is_accepted or not self.has_other_call
+        has_same_parts = not (self._lacks_parts or self._has_other_results)
+        return is_meant and has_same_parts and old <= new and len(forms) == 1
 
     @property
     def _lacks_parts(self) -> bool:
@@ -174,7 +220,8 @@ class StepChange:
     def mismatched_undos(self, now: StoredStep) -> list[str]:
         """Return the blocks that have lost a step, or have changed with the code that they undo."""
         was, changed = self.was, self._changed_undos(now)
-        if _past(was, self.old_steps) != _past(now, self.new_steps):
+        has_other_past = _past(was, self.old_steps) != _past(now, self.new_steps)
+        if has_other_past and not self._is_accepted:
             return changed
         removed = self.old_steps.keys() - self.new_steps.keys()
         return [name for name in changed if not removed.isdisjoint(was.undo_contents[name])]
@@ -210,15 +257,15 @@ class StepChange:
             yield "have not begun the loop around it"
 
     def _of_jobs(self, now: StoredStep) -> Iterator[str]:
-        was = self.was
-        if self.has_other_call:
+        was, keeps_arguments = self.was, self._keeps_arguments(now)
+        if self.has_other_call and not keeps_arguments:
             call = "with other arguments" if was.callee == now.callee else f"and not '{now.callee}'"
             yield f"are calling '{was.callee}' {call}"
         if self._lacks_parts:
             yield "have not stored the items and results for its `else`"
         if self._has_other_results:
             yield "may have stored results of another type"
-        if not self.keeps_jobs(now):
+        if not (keeps_arguments or self.keeps_jobs(now)):
             yield "must begin it again" + (", with a new call_key()" if was.is_call else "")
         elif was.is_call:
             old, new = ({*callbacks(x, x.handlers[job])} for x, job in self._jobs(now))
@@ -230,6 +277,8 @@ class StepChange:
         was = self.was
         if not was.is_described and was.is_call:
             yield "keep their arguments, whose expressions Soma 0.4 has not recorded"
+        if self.has_other_call:
+            yield "keep the arguments that they have stored"
         if not was.is_described and now.keeps_parts:
             yield "may lack items and results in `error.parts`, which Soma 0.4 has not recorded"
         if not was.is_described and was.before != now.before:

@@ -113,13 +113,15 @@ def abandoned_rows(folder: Path, schema: Schema) -> list[Finding]:
     """Return what the cells of a program that keeps nothing have left in a closed directory."""
     with suppress(SomaError), closed_directory(folder) as directory:  # it may be another's
         stored = directory.string(SCHEMA, KEY)
-        found = [
-            Finding(one, directory.count(one.table) + directory.count(f"{one.table}#log"))
-            for old in (decode_record(stored).schemas if stored else ())
-            for one in differences(old, schema)
-            if old.tables[one.table].cell in schema.cells
+        if not stored:
+            return []
+        findings = [
+            Finding(change, directory.count(change.table) + directory.count(f"{change.table}#log"))
+            for old in decode_record(stored).schemas
+            for change in differences(old, schema)
+            if old.tables[change.table].cell in schema.cells
         ]
-        return [one for one in found if one.rows]
+        return [finding for finding in findings if finding.rows]
     return []
 
 

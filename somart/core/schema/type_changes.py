@@ -62,6 +62,8 @@ class TypeChange(NamedTuple):
     is_legacy: bool = False
     subject: str = ""
     """See `Difference`."""
+    is_dropped_on_read: bool = False
+    """It removes an optional field that nothing replaces, so jobs and runs can do without it."""
 
 
 def retyped(prefix: str, old: TypeName, new: TypeName) -> TypeChange:
@@ -145,7 +147,8 @@ class TypeChanges:
             keys = TypeName("Map", (new.key, ANY))
             if is_any or (type(value) is dict and not self.fits(keys, value)):
                 yield from self.of_keys(old.key, new.key, whole)
-            for item in [value] if is_any else _items(value):
+            items = [value] if is_any else _items(value)
+            for item in items:
                 yield from self._changes(old.item, new.item, whole, item)
         elif kind in _SCALARS or (is_any and (old.name, new.name) in self._entered):
             return
@@ -166,6 +169,8 @@ class TypeChanges:
         before = {one.stored: one for one in old.fields}
         after = {one.stored: one for one in new.fields}
         added = [one for one in new.fields if one.stored not in before]
+        # A new field may be a removed one under another name.
+        can_drop = self._new.has.enforced_types and not added
         yield from _swaps("field", old.fields, new.fields)
         for was in old.fields:
             value = row if row is EVERY_VALUE else row.get(was.stored)
@@ -177,17 +182,22 @@ class TypeChanges:
                 line = heir and f"{heir.name}: {heir.type} [was {was.stored}]"
                 added = [field for field in added if field is not heir]
                 text, subject = f"field '{was.name}' of '{old.name}'", f"{old.stored}.{was.stored}"
-                yield TypeChange(f"{text} was removed", line or "", ORPHANS, subject=subject)
+                removal = TypeChange(f"{text} was removed", line or "", ORPHANS, subject=subject)
+                is_optional = was.declared.optional or was.default is not None
+                yield removal._replace(is_dropped_on_read=can_drop and is_optional)
                 if _is_shadowing(was, new, row):
                     yield TypeChange(f"{text} would be read as another field", subject=subject)
         heirs = [_heir(was, added) for was in old.fields if was.stored not in after]
         if old.partial:  # its rows may lack any field
             added = [one for one in new.fields if row is EVERY_VALUE or one.stored not in row]
-        for now in () if new.partial else added:
+        if new.partial:
+            return
+        for now in added:
             value = None if row is EVERY_VALUE else row.get(now.stored)
             if not (self._field_fits(now, value) or (row is not EVERY_VALUE and now in heirs)):
                 text = f"field '{now.name}' of '{new.name}' is new, and has no default"
-                yield TypeChange(text, f"{now.name}: {now.type} = {_example(now)}" * declarable)
+                declaration = f"{now.name}: {now.type} = {_example(now)}" if declarable else ""
+                yield TypeChange(text, declaration)
 
     def _field(
         self, owner: StoredRecord, old: StoredField, new: StoredField, value: Value, is_absent: bool
@@ -281,7 +291,9 @@ class TypeChanges:
         if len(before) != len(after) or any(map(self._changes_keys, before, after)):
             return [whole]
         is_new = not old.args and not self._old.checks_keys(old)
-        return [TypeChange(f"keys that are not {new} are invalid now", is_legacy=True)] * is_new
+        if not is_new:
+            return []
+        return [TypeChange(f"keys that are not {new} are invalid now", is_legacy=True)]
 
     def _changes_keys(self, old: TypeName, new: TypeName) -> bool:
         return any(

@@ -6,7 +6,7 @@ from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
 from ..errors import SomaError
-from ..model.stored_types import StoredRecord, TypeName, parse_type
+from ..model.stored_types import NEWEST_FIELDS, StoredRecord, TypeName, parse_type
 from ..storage.fetching import gather
 from ..storage.interface import Reader, TableHandle
 from ..storage.rows import TableEntry
@@ -16,9 +16,6 @@ from .model import SLOT, Schema, SchemaRecord
 
 if TYPE_CHECKING:
     from ..executor.app import App
-
-_NEWEST = "#newest"
-"""The key, among the added fields, of the list of those that the newest version has."""
 
 
 class UnknownFields:
@@ -55,16 +52,16 @@ class UnknownFields:
             return
         for name in sorted(self._known - previous.stored_fields()):
             transaction.write(table, name, TableEntry(True))
-        if not has_run or transaction.get(table, _NEWEST) is None:
+        if not has_run or transaction.get(table, NEWEST_FIELDS) is None:
             others = {name for schema in before.schemas for name in schema.stored_fields()}
             if not has_run:
-                entry = transaction.get(table, _NEWEST)
+                entry = transaction.get(table, NEWEST_FIELDS)
                 others &= {*(entry.value if entry else ())} - completed.stored_fields()
-            transaction.write(table, _NEWEST, TableEntry(sorted(self._known | others)))
+            transaction.write(table, NEWEST_FIELDS, TableEntry(sorted(self._known | others)))
 
     def may_exist(self, reader: Reader) -> bool:
         """Return whether a newer or withdrawn version has fields that this one lacks."""
-        entry = None if self._table is None else reader.get(self._table, _NEWEST)
+        entry = None if self._table is None else reader.get(self._table, NEWEST_FIELDS)
         return entry is not None and not self._known.issuperset(entry.value)
 
     def keep(self, transaction: Transaction, table: TableHandle) -> None:
@@ -90,9 +87,10 @@ class UnknownFields:
             return {key: self._merged(kind.item, old.get(key), one) for key, one in new.items()}
         if type(new) is list and kind.name == "List":
             return self._list(kind.item, old, new)
-        for part in self._types.parts(kind.name) if type(new) is Variant else ():
-            if part.fields and part.stored == old.name == new.name:
-                return new.with_payload(self._record(part, old.payload, new.payload))
+        if type(new) is Variant:
+            for part in self._types.parts(kind.name):
+                if part.fields and part.stored == old.name == new.name:
+                    return new.with_payload(self._record(part, old.payload, new.payload))
         return new
 
     def _record(self, record: StoredRecord, old: Value, new: Value) -> Value:

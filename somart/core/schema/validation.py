@@ -157,8 +157,9 @@ class Validation:
 
 def suspect_stored_rows(app: App, is_copy: bool = False) -> None:
     """Expect old violations in stored rows, or in a copy of those, until they are validated."""
-    for constraint in app.rules.constraints if app.rules else ():
-        constraint.is_suspect = is_copy or _is_stored(constraint)
+    if app.rules:
+        for constraint in app.rules.constraints:
+            constraint.is_suspect = is_copy or _is_stored(constraint)
 
 
 def _is_stored(one: Constraint) -> bool:

@@ -55,7 +55,11 @@ def _of_step(table: str, runs: str, change: StepChange) -> Iterator[Difference]:
     was, now, is_there = change.was, change.now, partial(_is_at, change.was)
     if problems := ", and ".join(change.problems()):
         text = f"{runs} {problems}"
-        yield Difference(table, ORPHANS, text, draft(change), _WAIT, is_there, stops_runs=True)
+        advice = _WAIT
+        if not any(change.if_accepted().problems()):
+            annotation = f'[accepts("{w.digest_of_calls(change.new.steps)}")]'
+            advice = f"mark the workflow `{annotation}` if the edit suits them, or {_WAIT}"
+        yield Difference(table, ORPHANS, text, draft(change), advice, is_there, stops_runs=True)
     elif now is not None and now.position != was.position:
         missed = ", ".join(f"'{name}'" for name in now.before if name not in was.before)
         text = f"{runs} continue without having passed {missed}" if missed else f"{runs} continue"
@@ -74,13 +78,18 @@ def _of_variables(
         old, new = (parse_type(step.variables[name]) for step in (was, now))
         retyped = types.with_tests(old, new, TypeChange(f"it was {old}, and is {new}"))
         for misfit, affects in (*retyped, *shape_changes(types, was, now, name)):
+            has_misfit = partial(_has_misfit, was, name, affects)
+            if misfit.is_dropped_on_read:
+                text = f"{runs} continue, although in '{name}' {misfit.text}"
+                yield Difference(table, CONTINUES, text, affects=has_misfit)
+                continue
             yield Difference(
                 table,
                 misfit.harm,
                 f"{runs} have another '{name}': {misfit.text}",
                 misfit.line or draft(change, name),
                 _WAIT,
-                partial(_has_misfit, was, name, affects),
+                has_misfit,
                 misfit.is_legacy,
                 subject=misfit.subject,
             )

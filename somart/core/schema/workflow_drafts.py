@@ -74,7 +74,8 @@ def _is_exact(change: StepChange, target: StoredStep) -> bool:
 
 
 def _values(change: StepChange, target: StoredStep, retyped: Collection[str]) -> Iterator[str]:
-    for name in target.variables if change.keeps_jobs(target) else target.inputs:
+    names = target.variables if change.keeps_jobs(target) else target.inputs
+    for name in names:
         if name in retyped:
             yield f"{name}: {_UNDECIDED}"
         elif former := change.renamed_flags(target).get(name):

@@ -10,9 +10,15 @@ Arguments are positional, and extra ones are ignored. See docs/reference/builtin
 from __future__ import annotations
 
 from ..model import row_expression
+from ..queries.aggregates import aggregated, aggregated_async
+from ..queries.conditions import unrecorded
+from ..queries.joins import joined
+from ..queries.planned_reads import planned, planned_async
+from ..queries.sorting import Order, extreme_by, extreme_by_async, sort_by_keys, sort_by_keys_async
+from ..queries.text_search import search_operand
 from ..storage import index_expressions
 from ..txn.snapshots import Snapshot
-from .aggregates import aggregated, aggregated_async
+from ..values.text_folding import collation_key
 from .authentication import check_password, hash_password, sign_in, sign_out
 from .bits import (
     band,
@@ -31,6 +37,7 @@ from .bits import (
     sqrt_int,
 )
 from .clock import format_date, now, now_ms, sleep, today
+from .computed_fields import field_name, measure_name
 from .connections import link, subscribe, ws_connect, ws_send
 from .conversions import decimal, from_json, is_type, to_float, to_int, to_json, to_string, type_of
 from .conversions import print_ as print
@@ -110,10 +117,7 @@ from .numeric import pow_ as pow
 from .numeric import round_ as round
 from .numeric import sum_ as sum
 from .part_builtins import http_get, http_post, http_request
-from .planned_reads import planned, planned_async
-from .queries import query
-from .query_conditions import unrecorded
-from .query_joins import joined
+from .queries import query, text_search, text_search_async
 from .randomness import random, uuid
 from .regular_expressions import (
     regex_count,
@@ -142,7 +146,6 @@ from .row_queries import (
     sum_by,
 )
 from .row_streams import stream_csv, stream_jsonl
-from .sorting import Order, extreme_by, extreme_by_async, sort_by_keys, sort_by_keys_async
 from .streamed_files import file_content, file_sha256, file_size, send_file
 from .strings import (
     concat,
@@ -202,6 +205,7 @@ from .unsupported import (
 )
 from .url_encoding import url_decode, url_encode
 from .word_count import par_word_count, word_count
+from .workflow_runs import hand_over
 
 # Aliases.
 is_a = is_type

@@ -18,6 +18,7 @@ from .csv_records import SEPARATORS, CSVError
 from .csv_typed_rows import read_typed_rows
 from .csv_writer import write_rows
 
+_MONTH_CODES = "%m", "%b", "%B", "%j"
 _SEPARATED_BY = 'cells are separated by ",", ";", "|" or a tab'
 
 
@@ -28,10 +29,20 @@ def _is_encoding(v: Value) -> bool:
         return False
 
 
+def _is_date_format(v: Value) -> bool:
+    return type(v) is str and "%y" in v.lower() and any(code in v for code in _MONTH_CODES)
+
+
 _OPTIONS: dict[str, tuple[Callable[[Value], bool], str]] = {
     "separator": (lambda v: v in tuple(SEPARATORS), _SEPARATED_BY),
     "encoding": (_is_encoding, 'encoding is a name such as "windows-1250" or "shift_jis"'),
     "decimal": (lambda v: v in (".", ","), 'decimal is "." or ","'),
+    "date_format": (
+        lambda v: all(map(_is_date_format, v.values() if type(v) is dict else [v])),
+        'date_format is a format with a year and a month, such as "%d.%m.%Y", or a Map of those'
+        " by field",
+    ),
+    "timezone": (lambda v: type(v) is str, 'timezone is a name such as "UTC" or "Europe/Paris"'),
     "skip": (lambda v: type(v) is int and v >= 0, "skip is a number of lines"),
     "strings": (
         lambda v: type(v) is bool or (type(v) is list and all(type(n) is str for n in v)),

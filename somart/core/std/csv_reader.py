@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from decimal import Decimal
 
 from ..base.text_decoding import TextDecodingError, decode_text, detect_encoding
+from ..errors import invalid_value
 from ..values.numbers import parse_int
 from ..values.string_format import excerpt
 from ..values.value_types import Value
@@ -28,7 +29,7 @@ _DECIMAL = re.compile(
 """Postcodes, phone numbers, the part number `12e4` and the name `Nan` are not numbers."""
 _GROUPED = {
     sign: re.compile(
-        rf"[+-]?(?:0|[1-9][0-9]*+|[1-9][0-9]{{0,2}}(?:[{group} '\xa0\u202f][0-9]{{3}})++)"
+        rf"[+-]?(?:0|[1-9][0-9]*+|[1-9][0-9]{{0,2}}(?>[{group} '\xa0\u202f][0-9]{{3}})++)"
         rf"(?:[{sign}][0-9]++)?"
     )
     for sign, group in (".,", ",.")
@@ -55,6 +56,10 @@ class CSVOptions:
     decimal: str | None = None
     """The decimal sign. If it is set, all amounts become numbers, even those with digit grouping.
     """
+    date_format: str | dict[str, str] | None = None
+    """The strptime format of the cells that a row type declares as dates or times, or by field."""
+    timezone: str | None = None
+    """The zone of the times that have no offset."""
     skip: int = 0
     """Lines above the column names."""
     strings: bool | frozenset[str] = False
@@ -84,6 +89,9 @@ def decode_csv(data: bytes, encoding: str | None = None) -> str:
 
 def read_rows(content: str, options: CSVOptions) -> list[Value]:
     """Return the rows of CSV text. Raises CSVError."""
+    if options.date_format is not None or options.timezone is not None:
+        option = "timezone" if options.date_format is None else "date_format"
+        raise invalid_value(f"{option} needs a row type, which says what the dates are")
     header, found, _ = read_records(content, options)
     if header is None:
         return []

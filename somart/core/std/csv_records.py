@@ -18,7 +18,7 @@ SEPARATORS = ",;\t|"
 
 _SAMPLE_RECORDS = 50
 _SAMPLE_CHARS = 64 * 1024
-_QUOTED_FIELD = re.compile(rf'(?<![^{SEPARATORS}\r\n]) *+"[^"]*+(?:""[^"]*+)*+"')
+_QUOTED_FIELD = re.compile(rf'(?<![^{SEPARATORS}\r\n]) *+"[^"]*+(?>""[^"]*+)*+"')
 _UNQUOTED_LINE = re.compile(r'([^"\r\n]*+)(?:\r\n?|\n|\Z)')
 
 
@@ -82,7 +82,7 @@ def _quoted_record(
 def _field_pattern(separator: str) -> re.Pattern[str]:
     escaped = re.escape(separator)
     spaces = "[" + " \t".replace(separator, "") + "]*+"
-    field = rf'(?:"([^"]*+(?:""[^"]*+)*+)"{spaces}|(?!")([^{escaped}\r\n]*+))'
+    field = rf'(?:"([^"]*+(?>""[^"]*+)*+)"{spaces}|(?!")([^{escaped}\r\n]*+))'
     return re.compile(rf"{spaces}{field}(?:({escaped})|\r\n?|\n|\Z)")
 
 

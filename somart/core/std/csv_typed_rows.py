@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 import re
+from contextlib import suppress
+from datetime import datetime, tzinfo
 from typing import NamedTuple
 
+from ..errors import invalid_value
+from ..model.time_zones import instant_of
 from ..validation.declared_types import (
     BoolType,
     DecimalType,
@@ -15,12 +19,15 @@ from ..validation.declared_types import (
     is_string,
 )
 from ..validation.mismatch import TypeMismatch, mismatch
+from ..values.dates import datetime_text
 from ..values.json_codec import keeping_digits
 from ..values.string_format import excerpt
 from ..values.value_types import Value
 from .csv_reader import TITLE_HINT, CSVOptions, plain_amount, read_records
 from .csv_records import CSVError, Record
 from .csv_writer import unescape_formula
+from .dates import time_zone
+from .time_parser import read_time_with_format
 
 MAX_ERRORS = 20
 """The most invalid cells that one error lists."""
@@ -30,6 +37,7 @@ _THOUSANDS = re.compile(r"[+-]?[1-9][0-9]{0,2}\.[0-9]{3}")
 _FRACTION = re.compile(r"[+-]?[0-9]*+\.[0-9]++")
 _PLAIN_NUMBER = re.compile(r"[+-]?[0-9]*+\.?[0-9]*+")
 _SQL_TIME = re.compile(r"(\S++) ([0-9:.]++)(?:(Z|[+-]\d\d:\d\d)|([+-]\d\d))")
+_TIME_TYPES = "Date", "DateTime"
 _SQL_TRUTH = {"t": "true", "f": "false"}
 _NOT_IN_NAMES = re.compile(r"[\s_-]")
 
@@ -47,15 +55,18 @@ def read_typed_rows(content: str, options: CSVOptions, row_type: Type) -> list[V
     header, records, separator = read_records(content, options)
     columns = _columns(header or Record(1, []), row_type)
     ambiguous = _with_ambiguous_points(columns, records, separator)
+    formats = _date_formats(row_type, options)
+    zone = None if options.timezone is None else time_zone("from_csv", options.timezone)
     rows, errors = [], list[tuple[int, str]]()
     for line, cells, _ in records:
         row = {}
         for name, kind, position in columns:
             try:
                 if position is not None and not _is_omitted(row_type, name, cells[position]):
-                    row[name] = cell_value(
-                        kind, cells[position], options.decimal, name in ambiguous
-                    )
+                    cell = cells[position]
+                    if cell and name in formats:
+                        cell = _iso_time(kind, cell, formats[name], zone)
+                    row[name] = cell_value(kind, cell, options.decimal, name in ambiguous)
                 elif not row_type.partial:
                     row[name] = row_type.defaults.get(name)
             except TypeMismatch as error:
@@ -65,7 +76,8 @@ def read_typed_rows(content: str, options: CSVOptions, row_type: Type) -> list[V
             break
     if errors:
         others = "".join(f"; line {line}: {what}" for line, what in errors[1:MAX_ERRORS])
-        raise CSVError(errors[0][0], errors[0][1] + others + "; …" * (len(errors) > MAX_ERRORS))
+        more = "; …" if len(errors) > MAX_ERRORS else ""
+        raise CSVError(errors[0][0], errors[0][1] + others + more)
     return list(rows)
 
 
@@ -113,6 +125,49 @@ def _is_omitted(row_type: RecordType, name: str, cell: str) -> bool:
     """Return whether an empty cell stands for the default, rather than for `()` or `""`."""
     kind = row_type.fields[name]
     return not (cell or kind.optional or is_string(kind) or row_type.needs(name))
+
+
+def _date_formats(row_type: RecordType, options: CSVOptions) -> dict[str, str | None]:
+    """Return the format of each date or time that the options apply to. None is ISO 8601."""
+    given = options.date_format
+    times = [name for name, kind in row_type.fields.items() if kind.base.name in _TIME_TYPES]
+    if given is None and options.timezone is None:
+        return {}
+    if not isinstance(given, dict):
+        return dict.fromkeys(times, given)
+    if unknown := [name for name in given if name not in times]:
+        raise invalid_value(f"date_format: {excerpt(unknown[0])} is no Date or DateTime of the row")
+    return {name: given.get(name) for name in times}
+
+
+def _iso_time(kind: Type, cell: str, date_format: str | None, zone: tzinfo | None) -> str:
+    """Rewrite a date or time as ISO 8601, with an offset. Raises TypeMismatch."""
+    name, text = kind.base.name, unescape_formula(cell)
+    if name == "Date" and date_format is None:
+        return cell
+    try:
+        moment = read_time_with_format(text, date_format) if date_format else _iso_moment(text)
+        if name == "Date":
+            return moment.date().isoformat()
+        if moment.tzinfo is not None:
+            return datetime_text(moment)
+        if zone is not None:
+            return datetime_text(instant_of(moment, zone))
+    except (ValueError, OverflowError):
+        if date_format is None:
+            return cell  # its type reports it
+        with suppress(TypeMismatch):
+            cell_value(kind, cell, None, is_ambiguous=False)
+            return cell
+        raise mismatch(f"a {name} as {excerpt(date_format)}", cell) from None
+    raise mismatch("a DateTime with its offset (or pass a timezone)", cell)
+
+
+def _iso_moment(text: str) -> datetime:
+    """Read a time without an offset. Raises ValueError for any other, which needs no rewriting."""
+    if (moment := datetime.fromisoformat(text)).tzinfo is not None:
+        raise ValueError(text)
+    return moment
 
 
 def cell_value(kind: Type, cell: str, decimal_sign: str | None, is_ambiguous: bool) -> Value:

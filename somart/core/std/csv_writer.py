@@ -27,7 +27,7 @@ _MONTH = r"(?:jan|feb|ma[ry]|apr|ju[nl]|aug|sep|oct|nov|dec)[a-z]{0,6}"
 _CONVERTED = re.compile(
     r"'*+(?!(?:0|[1-9][0-9]{0,10})\Z)"  # a short number is shown and saved as it is written
     rf"\s*+(?:true|false|#[a-z/0]++[!?]?|(?:{_MONTH})?[\s(+$€£.,/-]*+\d"
-    rf"(?:{_MONTH}|[ap]m|[\d\s.,:/%etz+)€-])*+)\s*+",
+    rf"(?>{_MONTH}|[ap]m|[\d\s.,:/%etz+)€-])*+)\s*+",
     re.IGNORECASE,
 )
 """A String that a spreadsheet would turn into a number, a date, a truth value or an error."""

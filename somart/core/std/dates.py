@@ -90,7 +90,9 @@ def _shifted(name: str, value: Value, zone: Value, shift: Callable[[datetime], d
         before = _local(name, value, zone)
         after = shift(before)
         # In the hour that occurs twice, a shift by zero must not move to the first occurrence.
-        return datetime_text(before if after == before else instant_of(after, _zone(name, zone)))
+        return datetime_text(
+            before if after == before else instant_of(after, time_zone(name, zone))
+        )
 
 
 def _is_date(value: Value) -> bool:
@@ -98,7 +100,7 @@ def _is_date(value: Value) -> bool:
 
 
 def _local(name: str, value: Value, zone: Value) -> datetime:
-    where = _zone(name, zone)
+    where = time_zone(name, zone)
     if type(value) is int:
         return local_datetime(value, where)
     if _is_date(value):
@@ -109,7 +111,8 @@ def _local(name: str, value: Value, zone: Value) -> datetime:
     raise invalid_value(f"{name}: expected a time such as {examples}, got {excerpt(value)}")
 
 
-def _zone(name: str, zone: Value) -> tzinfo:
+def time_zone(name: str, zone: Value) -> tzinfo:
+    """Return the zone that an argument of the builtin `name` gives, by default UTC."""
     try:
         return UTC if zone is None else zone_of(zone if type(zone) is str else excerpt(zone))
     except UnknownZone as unknown:

@@ -19,8 +19,8 @@ from ..txn import batching
 from ..txn.preempt import paced
 from ..txn.read_ahead import KeyCollector, batch_sizes
 from ..txn.read_ahead import items as with_read_ahead
+from ..values.argument_checks import Args, is_function, require_args
 from ..values.value_types import Lambda, Value
-from .argument_checks import Args, is_function, require_args
 from .maps import make_map
 
 

@@ -10,6 +10,7 @@ from functools import reduce
 
 from ..errors import invalid_value, type_error
 from ..ops import add
+from ..values.argument_checks import require_args
 from ..values.arithmetic import truncated_quotient
 from ..values.dates import parse_date, parse_datetime
 from ..values.decimals import is_exact_pair, mixed_with_float, rounded
@@ -17,7 +18,6 @@ from ..values.number_coercion import as_float, as_int, read_number
 from ..values.numbers import I64_MAX, I64_MIN, int_to_float
 from ..values.string_format import excerpt, number_text, text
 from ..values.value_types import Value
-from .argument_checks import require_args
 
 
 def abs_(v: Value, *_: Value) -> Value:

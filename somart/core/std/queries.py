@@ -6,44 +6,42 @@ change its result, and no program ever sees one.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Callable
 from functools import partial
 from inspect import iscoroutinefunction
 from typing import Any
 
 from ..base import limits
+from ..errors import type_error
 from ..model.query import (
-    ALWAYS,
     IN,
     PRESENT,
     Step,
-    bound,
-    equalities,
     late_selection,
     opposite,
-    template_of,
     undirected,
     with_step,
-    within,
 )
 from ..ops import index, truthy
+from ..queries.aggregates import Aggregate, Grouping, StoredFold
+from ..queries.conditions import UNUSABLE, Condition
+from ..queries.execution import Fold, Stage, execution_of, through
+from ..queries.files import waiting_for_files
+from ..queries.joins import join_values
+from ..queries.loops import Loop
+from ..queries.policies import PolicyFilter
+from ..queries.sorting import Order, SortKey, applied
+from ..queries.streams import Items, Pause, Stream, without_waiting
+from ..queries.text_search import search_stages
 from ..txn.file_store import has_files
 from ..txn.slot import Slot
-from ..txn.transaction import CURRENT, drive, fetched
+from ..txn.transaction import drive
+from ..values.argument_checks import is_descending, is_function, list_argument
 from ..values.number_coercion import as_int
 from ..values.value_types import Lambda, Value
 from . import lists, row_queries
-from .aggregates import Aggregate, Grouping, StoredFold
-from .argument_checks import is_descending, is_function, list_argument
 from .numeric import add_up
-from .query_conditions import UNUSABLE, Condition
-from .query_execution import Execution, Fold, Stage, has_records, selection_of, through
-from .query_files import waiting_for_files
-from .query_joins import join_values
-from .query_policies import PolicyFilter, readable_clauses
-from .query_streams import Items, Pause, Stream
 from .row_streams import streamed_response
-from .sorting import Order, SortKey, applied
 
 _FILTER, _TAKE, _FOLD = Step("filter"), Step("take"), Step("fold")
 _REVERSE = Stage(Step("reverse"), lists.reverse)
@@ -56,15 +54,15 @@ def query(source: Value, part: str = "", *policies: PolicyFilter) -> Value:
     return source if type(source) is Query else Query(list_argument("a query", source), "")
 
 
-def without_waiting(read: Awaitable[Value]) -> Value:
-    """Run a read of synchronous code. Missing data restarts the handler, as it does for `get`."""
-    if (transaction := CURRENT.get(None)) is None:
-        return drive(read, "a query")
-    before, transaction.no_wait = transaction.no_wait, True
-    try:
-        return drive(read, "a query")
-    finally:
-        transaction.no_wait = before
+def text_search(rows: Value, query: Value = None, *fields: Value) -> Value:
+    """Evaluate `text_search` for a List, with lambdas that do not wait."""
+    return without_waiting(text_search_async(rows, query, *fields))
+
+
+async def text_search_async(rows: Value, query: Value = None, *fields: Value) -> Value:
+    """Return the rows whose fields have all words of a query, the most relevant first."""
+    listed = Query(list_argument("text_search", rows), "")
+    return await listed.text_search(query, *fields).run_async()
 
 
 class Query:
@@ -98,7 +96,8 @@ class Query:
         """Return the result."""
         if not self._part:
             return await self._fold(await self._stream())
-        return await (await self._execution()).result(self._fold)
+        execution = await execution_of(self._source, self._part, self._stages, self._policies)
+        return await execution.result(self._fold)
 
     def run(self) -> Value:
         """Return the result of a query that does not wait."""
@@ -123,28 +122,26 @@ class Query:
     async def _stream(self, pause: Pause | None = None) -> Stream:
         if not self._part:
             return await through(Stream(self._source), self._stages)
-        execution = await self._execution()
+        execution = await execution_of(self._source, self._part, self._stages, self._policies)
         execution.pause = pause
         return execution.items()
-
-    async def _execution(self) -> Execution:
-        slot, part, readable = self._source, self._part, ALWAYS
-        steps = tuple([stage.step for stage in self._stages])
-        template, operands = await selection_of(self._stages, steps)
-        if self._policies:
-            clauses = [bound(clause, operands) for clause in template]
-            readable = await fetched(readable_clauses, slot, self._policies, equalities(clauses))
-            if readable is not ALWAYS:  # the caller's values may contradict some of the clauses
-                template, operands = template_of(within(clauses, readable))
-        if part == "list":
-            is_log = bool(readable) and await fetched(has_records, slot)
-            part = "log" if is_log else "values"
-        return Execution(slot, slot.queries.prepared(part, steps, template), self._stages, operands)
 
     # --- selecting --------------------------------------------------------------------------------
 
     def filter(self, test: Value, condition: Condition = None) -> Query:
         return self._then(Stage(_FILTER, test, condition))
+
+    def requiring(self, substrings: Condition) -> Query:
+        """Let the store skip the rows that lack the substrings which the last filter tests."""
+        stages = list(self._stages)
+        at = max(at for at, stage in enumerate(stages) if stage.step == _FILTER)
+        stages[at] = stages[at]._replace(substrings=substrings)
+        return Query(self._source, self._part, tuple(stages), self._fold, self._policies)
+
+    def text_search(self, query: Value, *fields: Value, column: str = "") -> Query:
+        if not fields:
+            raise type_error("text_search expects (list, query, field, …)")
+        return self._then(*search_stages(query, fields, column))
 
     def candidates(self, condition: Condition) -> Query:
         """Skip the rows that an index rules out. The caller tests the others."""
@@ -410,39 +407,3 @@ def _of_unmapped(stage: Stage, maps: tuple[Stage, ...]) -> Stage:
     if stage.step.name == "filter":
         return stage._replace(argument=stage.argument and after_maps(stage.argument))
     return stage._replace(argument=list(map(sort_key, stage.argument)))
-
-
-class Loop:
-    """The items of a query for `for` or `async for`, read in pages that grow from `size` on."""
-
-    def __init__(self, open_stream: Callable[[], Awaitable[Stream]], size: int) -> None:
-        self._open, self._size = open_stream, size
-        self._stream: Stream | None = None
-        self._items: Iterator[Value] = iter(())
-        self._visit: Callable[[Items], Iterable[Value]] = iter
-
-    def reading_ahead(self, visit: Callable[[Items], Iterable[Value]]) -> Loop:
-        """Pass each page through `visit`, which announces the keys that its iterations read."""
-        self._visit = visit
-        return self
-
-    async def _next_page(self) -> bool:
-        self._stream = self._stream or await self._open()
-        page = await self._stream.read(self._size)
-        self._size = min(4 * self._size, limits.ROWS_PER_PAGE)
-        self._items = iter(self._visit(page))
-        return bool(page)
-
-    def __iter__(self) -> Iterator[Value]:
-        while without_waiting(self._next_page()):
-            yield from self._items
-
-    def __aiter__(self) -> Loop:
-        return self
-
-    async def __anext__(self) -> Value:
-        while True:
-            for item in self._items:
-                return item
-            if not await self._next_page():
-                raise StopAsyncIteration

@@ -10,16 +10,16 @@ from typing import Any
 from ..errors import type_error
 from ..model.row_fields import cell, fields_of, location, sort_rows
 from ..ops import eq
+from ..queries.aggregates import UNTYPED, Aggregate, aggregated
+from ..queries.sorting import Order
+from ..values.argument_checks import field_argument, is_descending, list_argument, require_args
 from ..values.decimals import mixed_with_float
 from ..values.markup import escaped, is_markup, markup_of
 from ..values.number_coercion import as_float, is_formatted_number, not_a_number, number_or_none
 from ..values.string_format import text
 from ..values.string_order import sortable
 from ..values.value_types import Value, Variant
-from .aggregates import UNTYPED, Aggregate, aggregated
-from .argument_checks import field_argument, is_descending, list_argument, require_args
 from .markup import in_text
-from .sorting import Order
 
 Row = Value
 

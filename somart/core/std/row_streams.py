@@ -11,18 +11,18 @@ from ..context.call_context import CallerIdentity, call_scope
 from ..errors import FAILURES, SomaError, as_soma_error, type_error
 from ..policies.rights import current_caller
 from ..policies.sent_rows import SentRows
+from ..queries.streams import Items, Pause, Stream
 from ..storage.hints import checkpoint
 from ..storage.interface import DURABLE, NotFetched
 from ..txn.file_store import with_contents
 from ..txn.transaction import CURRENT, Transaction, fetched
 from ..validation.codecs import current_codecs
+from ..values.argument_checks import list_argument
 from ..values.json_codec import json_bytes
 from ..values.response_marker import STATUS
 from ..values.row_source import Convert, RowSource
 from ..values.value_types import Lambda, Value
-from .argument_checks import list_argument
 from .csv_writer import write_rows
-from .query_streams import Items, Pause, Stream
 from .streamed_files import attachment
 
 OpenStream = Callable[[Pause], Awaitable[Stream]]

@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from ..base.text_decoding import TextDecodingError
 from ..errors import invalid_value, type_error
 from ..model.row_fields import fields_of
+from ..values.argument_checks import require_args
 from ..values.string_format import excerpt, text
 from ..values.value_types import Value
-from .argument_checks import require_args
 from .files import os_message, read_text
 
 _PLACEHOLDER = re.compile(r"\{([^{}]*+)\}")

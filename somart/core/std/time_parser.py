@@ -84,7 +84,9 @@ def _time_of_day(clock: re.Match[str]) -> time:
     if clock["half"]:
         after_noon = clock["half"] in "pP"
         if hour <= 12:
-            hour = hour % 12 + 12 * after_noon
+            hour %= 12
+            if after_noon:
+                hour += 12
         elif not after_noon:
             raise ValueError(clock[0])
     microseconds = int((clock["fraction"] or "").ljust(6, "0")[:6])

@@ -237,9 +237,10 @@ def _page(reader: Reader, table: TableHandle, wanted: IndexRange) -> IndexPage:
 
 def _value(column: IndexColumn, part: bytes, key: Key, row: TableEntry | None) -> Value:
     """Return the value of a row that a part of its entry stands for."""
-    for value in () if row is None else column.values(key, row, None):
-        if column.encode(value)[0] == part:
-            return value
+    if row is not None:
+        for value in column.values(key, row, None):
+            if column.encode(value)[0] == part:
+                return value
     raise IndexUnusable  # the row has changed since its entry was read
 
 

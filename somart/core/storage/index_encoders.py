@@ -74,11 +74,12 @@ def _part_source(n: int, column: Column, general: Encode, room: int) -> str:
     inline = _INLINE.get("Int" if is_untyped else column.type, "").format(
         n=n,
         precise=PRECISE_LENGTH,
-        direction=".translate(INVERTED)" * column.descending,
+        direction=".translate(INVERTED)" if column.descending else "",
         characters=(room - 2) // 4,
-        flag=f"; flags |= {general(1)[1]:d}" * is_untyped,
+        flag=f"; flags |= {general(1)[1]:d}" if is_untyped else "",
     )
-    return f"{inline}\n    {'    ' * bool(inline)}part{n}, flag = general{n}(value); flags |= flag"
+    indent = "    " if inline else ""  # the general encoder is the `else` of the inline one
+    return f"{inline}\n    {indent}part{n}, flag = general{n}(value); flags |= flag"
 
 
 def _joined_parts(count: int) -> str:

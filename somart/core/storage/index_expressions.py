@@ -12,9 +12,11 @@ from zlib import crc32
 from .. import ops
 from ..errors import FAILURES
 from ..model.index_spec import EXPRESSION, FIELD, ITEMS, OPTIONAL_FIELD, Step
+from ..model.query import SEARCH_WORDS
 from ..model.row_expression import Tree, subtrees, tree_of
 from ..values import Value, Variant, text
 from ..values.scalars import SCALARS
+from ..values.search_words import indexed_words
 from ..values.slot_keys import unescaped
 from ..values.tuple_keys import decode_key
 from .index_folds import Cell, Packing
@@ -36,6 +38,7 @@ FUNCTIONS: dict[str, Callable[..., Value]] = {
     **{"==": ops.eq, "!=": ops.ne, "<": ops.lt, "<=": ops.le, ">": ops.gt, ">=": ops.ge},
     **{"!": ops.not_, "negated": ops.neg, "Decimal": ops.as_decimal, "Float": ops.as_float},
     "present": lambda value: value is not None,
+    SEARCH_WORDS: indexed_words,
     "entry": dict.get,
     "item": ops.index,
     "interpolated": lambda *values: "".join(map(text, values)),

@@ -8,6 +8,7 @@ from itertools import groupby
 from operator import itemgetter
 from typing import Any, Literal, NamedTuple
 
+from ..base import limits
 from ..values import Value
 from ..values.string_order import ends_in_microseconds
 from .index_encoders import prefix_encoder
@@ -30,6 +31,7 @@ from .index_keys import (
     successor,
 )
 from .indexes import FIRST, Index, IndexColumn, index_key_of
+from .narrowing import Intersection, Substrings
 
 Form = Literal["rows", "keys", "count", "groups", "distinct", "fold"]
 Comparison = tuple[str, Value]
@@ -62,6 +64,7 @@ class IndexRange(NamedTuple):
     * `exact`: whether the rows of all entries satisfy the conditions on the index key.
     * `machine`: the table of the states, if the index has any.
     * `backwards`: reverses the order of `rows` and `keys`, including that of ties.
+    * `intersection`, `substrings`: let a store skip some of the `rows` or `keys`.
     """
 
     index: Index  # type: ignore[assignment]
@@ -72,6 +75,8 @@ class IndexRange(NamedTuple):
     forbidden: int = FAILED
     exact: bool = True
     machine: Any = None
+    intersection: Intersection | None = None
+    substrings: Substrings = ()
     form: Form = "rows"
     limit: int | None = None
     backwards: bool = False
@@ -82,7 +87,12 @@ class IndexRange(NamedTuple):
 
     def reading(self, form: Form, limit: int | None = None, backwards: bool = False) -> IndexRange:
         """Return a request for this range."""
-        return _range_of((*self[:8], form, limit and min(limit, 1 << 62), backwards))
+        return _range_of((*self[:10], form, limit and min(limit, 1 << 62), backwards))
+
+    @property
+    def intersects_links(self) -> bool:
+        """Whether other rows than an entry's own decide if the store skips it."""
+        return self.intersection is not None and not self.index.has_items
 
     def after(self, entry: bytes) -> IndexRange:
         """Return what follows an entry in its direction."""
@@ -163,6 +173,36 @@ def select(
             high = FIRST  # no comparison with NaN holds
     low, high = prefix + low, prefix + max(low, high)
     return IndexRange(index, low, high, len(equal), tuple(conditions), forbidden, exact, machine)
+
+
+def intersected(
+    wanted: IndexRange, number: int, values: Sequence[Value], prefixes: Sequence[str]
+) -> IndexRange:
+    """Return a range whose entries must also occur with other values in the column `number`.
+
+    The range fixes that column, or bounds it by a prefix.
+    """
+    column, own_parts = wanted.index.columns[number], wanted.index.parts(wanted.low)
+    head = b"".join(own_parts[:number])
+    own = own_parts[number] if number < wanted.fixed else b""
+    parts = [column.encode(value)[0] for value in values]
+    starts = [
+        encode_value(prefix)[0][:-1][: column.room]
+        for prefix in prefixes
+        if not ends_in_microseconds(prefix)
+    ]
+    if parts and not own:  # only entries with a whole value are in the order of their rows
+        own = parts[0]
+        wanted = wanted._replace(
+            low=head + own + FIRST, high=head + own + b"\xff", fixed=number + 1
+        )
+    parts = [part for part in dict.fromkeys(parts) if part != own]
+    starts = [start for start in dict.fromkeys(starts) if head + start != wanted.low]
+    if column.descending or not (parts or starts):
+        return wanted._replace(exact=False)
+    most = limits.INTERSECTED_RANGES
+    intersection = Intersection(number, head, own, (*parts[:most],), (*starts[:most],))
+    return wanted._replace(exact=False, intersection=intersection)
 
 
 def prefix_selector(

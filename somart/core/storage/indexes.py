@@ -55,12 +55,13 @@ SEPARATOR = b"\xfe"
 FLAG_BITS = 16
 """The type flags of an index are an integer with this many bits for each column."""
 
-_HASH_BYTES = 16
+HASH_BYTES = 16
 _EXACT_FLOATS = 2**53
 """A larger Int in a Float field may be read as another number."""
 _TYPES = {
     **{
-        name: encode_value(SCALARS[name].samples[0])[1] | keys.INT * SCALARS[name].is_number
+        name: encode_value(SCALARS[name].samples[0])[1]
+        | (keys.INT if SCALARS[name].is_number else 0)
         for name in PRIMITIVES
     },
     "Variant": keys.VARIANT | TEXT,
@@ -120,7 +121,7 @@ class IndexColumn:
         elif flags == TEXT and keys.is_numeral(value):
             flags |= keys.NUMERAL
         if len(part) > self.room:
-            part = part[: self.room] + blake2b(part, digest_size=_HASH_BYTES).digest()
+            part = part[: self.room] + blake2b(part, digest_size=HASH_BYTES).digest()
         return part.translate(INVERTED) if self.descending else part, flags << self.shift
 
     def directed(self, encoded: bytes) -> bytes:
@@ -157,8 +158,8 @@ class Index:
             or names.count(STATE) != bool(self.machine)
         ):
             raise ValueError(f"invalid index {text!r}")
-        share = limits.INDEX_KEY_BYTES // len(spec.columns) - _HASH_BYTES
-        self.room = max(_HASH_BYTES, min(limits.INDEX_VALUE_BYTES, share))
+        share = limits.INDEX_KEY_BYTES // len(spec.columns) - HASH_BYTES
+        self.room = max(HASH_BYTES, min(limits.INDEX_VALUE_BYTES, share))
         self.all_columns = [IndexColumn(column, n, self.room) for n, column in enumerate(every)]
         self.columns = self.all_columns[: len(spec.columns)]
         self.has_items = ITEMS in names
@@ -166,7 +167,7 @@ class Index:
         last = spec.columns[-1]
         self.packing = packing_of(tree_of(last.steps[0])) if last.type == PACKED else None
         if self.packing:
-            others = len(spec.columns) * (self.room + _HASH_BYTES) - self.room
+            others = len(spec.columns) * (self.room + HASH_BYTES) - self.room
             self.columns[-1].room = max(self.room, limits.INDEX_KEY_BYTES - others)
         encoders = [(column.spec, column.encode) for column in self.columns]
         self._encode = None if spec.checked else key_encoder(encoders, self.room)
@@ -245,11 +246,11 @@ class Index:
 
     def parts(self, entry: bytes) -> list[bytes]:
         """Split an entry by column. A part longer than its column's `room` is truncated."""
-        found, at = [], 0
+        parts, at = [], 0
         for column in self.columns:
             end = entry.find(0xFF if column.descending else 0, at, at + column.room) + 1
-            found.append(entry[at : (at := end or at + column.room + _HASH_BYTES)])
-        return found
+            parts.append(entry[at : (at := end or at + column.room + HASH_BYTES)])
+        return parts
 
 
 def _first_steps(column: Column) -> list[Step]:

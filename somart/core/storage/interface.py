@@ -258,6 +258,9 @@ class StoreOf(Catalog[T], HintSourceOf[T], Transactional[T, R], Protocol[T, R]):
     def close(self) -> None:
         """Make all commits durable and release the storage."""
 
+    def is_disk_full(self) -> bool:
+        """Return whether this node's own disk has rejected a write, and still has no space."""
+
     def id_after(self, table: T, last: int) -> int:
         """Return the id that follows `last` in a counter. Raises SomaError if none is left."""
 

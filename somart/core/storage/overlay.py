@@ -98,6 +98,8 @@ class Overlay(Generic[T]):
     def read_index(self, table: T, wanted: IndexRange) -> IndexPage:
         if not (self.writes and (self._changed(table) or self._changed(wanted.machine))):
             return self.base.read_index(table, wanted)
+        if wanted.intersects_links:  # `base` would skip the entries that a new link completes
+            wanted = wanted._replace(intersection=None)
         read = partial(self.base.read_index, table)
         own = self._changed_entries(table, wanted)
         if wanted.lists_entries:

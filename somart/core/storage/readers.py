@@ -6,6 +6,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
 
 from ..model.slot_properties import SlotRules
+from .narrowing import Substrings
 from .rows import Item, Key, TableEntry
 from .table_writes import TableWrites
 
@@ -44,13 +45,14 @@ class TableHandle(Protocol):
 class KeyRange(NamedTuple):
     """The first `limit` keys between `after` and `before`, both exclusive. None is unbounded.
 
-    `last` selects the last `limit` keys instead.
+    `last` selects the last `limit` keys instead. A store may skip the rows that lack `substrings`.
     """
 
     after: Key | None = None
     before: Key | None = None
     limit: int | None = None
     last: bool = False
+    substrings: Substrings = ()
 
 
 ALL = KeyRange()

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 from ..base import limits
 from ..base.log_escaping import printable
 from ..base.url_credentials import without_url_paths
-from ..context.call_context import CallContext
+from ..context.call_context import LATER, CallContext
 from ..errors import (
     DEPOSED,
     FINAL,
@@ -65,9 +65,11 @@ class HandlerMetrics:
     __slots__ = (
         "_buckets",
         "_seconds",
+        "earlier_success",
         "failed",
         "ill",
         "last",
+        "last_failure",
         "latencies",
         "refused",
         "round_trips",
@@ -79,6 +81,8 @@ class HandlerMetrics:
         self.since = since
         self.last = 0.0
         """The time when the last call ended, by `time.perf_counter`."""
+        self.last_failure = self.earlier_success = 0.0
+        """Likewise for the last call that failed or was rejected, and the success before it."""
         self.ill = False
         """Whether the last call failed or was rejected."""
         self.refused = self.failed = self.rows_read = self.round_trips = 0
@@ -86,6 +90,11 @@ class HandlerMetrics:
         """Latencies that are not yet in buckets. Sorting them in batches is faster."""
         self._seconds = 0.0
         self._buckets = [0] * (len(BOUNDS) + 1)
+
+    @property
+    def last_success(self) -> float:
+        """The time when the last successful call ended, or 0."""
+        return self.earlier_success if self.ill else self.last
 
     @property
     def calls(self) -> int:
@@ -125,7 +134,7 @@ class ErrorGroup:
     `first` and `last` are in Unix milliseconds. `message` and `callers` are the latest error's.
     """
 
-    __slots__ = ("callers", "count", "first", "is_rejection", "last", "message")
+    __slots__ = ("callers", "count", "first", "is_job", "is_rejection", "last", "message")
 
     def __init__(self, first: int, is_rejection: bool) -> None:
         self.first = self.last = first
@@ -133,6 +142,7 @@ class ErrorGroup:
         self.message = ""
         self.callers: tuple[str, ...] = ()
         self.is_rejection = is_rejection
+        self.is_job = False
 
 
 class ErrorSite(NamedTuple):
@@ -174,6 +184,7 @@ class CallMetrics:
         self.reruns: Counter[HandlerName] = Counter()
         self.conflicts: Counter[tuple[HandlerName, str]] = Counter()
         """The number of conflicts by handler and table. The table is empty if it is unknown."""
+        self._shedding: ErrorGroup | None = None
         self._marks: deque[_MetricsSnapshot] = deque([_MetricsSnapshot(perf_counter(), {})])
         self._next_mark = self._marks[0].at + limits.MARK_SECONDS
 
@@ -185,7 +196,10 @@ class CallMetrics:
         tally = self.handlers.get(name)
         if tally is None:
             tally = self.handlers[HandlerName(*name)] = HandlerMetrics(self._clock())
-        tally.last = now = perf_counter()
+        now = perf_counter()
+        if error is not None:
+            tally.earlier_success, tally.last_failure = tally.last_success, now
+        tally.last = now
         if now >= self._next_mark:
             self.mark()
         tally.latencies.append(now - cause.began)
@@ -197,7 +211,26 @@ class CallMetrics:
         if error is not None:
             if cause.has_secrets:  # every call's final error passes here, also that of an `each`
                 error.conceal()
-            self._record_failure(HandlerName(*name), tally, error)
+            self._record_failure(cause, tally, error)
+
+    def recount(self, cause: CallContext, error: SomaError) -> None:
+        """Count the call that has just ended as failed after all, because of what it returned."""
+        if (tally := self.handlers.get(HandlerName(cause.cell, cause.handler))) is not None:
+            tally.ill = True
+            self._record_failure(cause, tally, error)
+
+    def count_shed_call(self) -> None:
+        """Count a call that was rejected because the node is overloaded."""
+        now = self._clock()
+        self._shedding = self.recent_shedding() or ErrorGroup(now, is_rejection=True)
+        self._shedding.count += 1
+        self._shedding.last = now
+
+    def recent_shedding(self) -> ErrorGroup | None:
+        """Return the calls that the current overload has rejected, or None without an overload."""
+        shedding = self._shedding
+        is_recent = shedding and self._clock() - shedding.last <= limits.SHEDDING_SHOWN_MS
+        return shedding if is_recent else None
 
     def count_rerun(self, cause: CallContext | None, table: str | None = None) -> None:
         """Count a run that must be repeated: for a conflict on `table`, or to fetch remote data."""
@@ -221,8 +254,8 @@ class CallMetrics:
             cause.in_batches = False
             self.count(cause, failure)
 
-    def _record_failure(self, name: HandlerName, tally: HandlerMetrics, error: SomaError) -> None:
-        rejection = is_rejection(error)
+    def _record_failure(self, cause: CallContext, tally: HandlerMetrics, error: SomaError) -> None:
+        name, rejection = HandlerName(cause.cell, cause.handler), is_rejection(error)
         if rejection:
             tally.refused += 1
         else:
@@ -236,6 +269,7 @@ class CallMetrics:
         self.errors[site] = group
         group.count += 1
         group.last = now
+        group.is_job = cause.by == LATER
         # Without source text, which may hold secrets and would enlarge every node's report.
         chain = () if rejection else callers(error, self._source_map)
         group.callers = tuple(line.partition(": ")[0] for line in chain)

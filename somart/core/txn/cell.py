@@ -132,7 +132,7 @@ def handler(
         types=tuple(types) if any(types) else (),
         defaults=defaults,
         returns=returns,
-        answers=answers,
+        responses=answers,
         steps=steps,
         requests=requests,
         access=access if user or roles or signed else None,
@@ -175,11 +175,27 @@ def every(rhythm: int | Calendar) -> Callable[[F], F]:
 
 
 def after(
-    milliseconds: int, state: str = "", digest: str = "", moves: bool = False
+    milliseconds: int,
+    state: str = "",
+    digest: str = "",
+    moves: bool = False,
+    *,
+    changes_state: bool = False,
 ) -> Callable[[F], F]:
-    """Declare an `after` block, or a state timeout if `state` is given."""
+    """Declare an `after` block, or a state timeout if `state` is given.
+
+    `moves` is the name of `changes_state` in packages built before 0.6.0.
+    """
     return _declare(
-        TimerInfo("stay" if state else "after", milliseconds, "", None, state, digest, moves)
+        TimerInfo(
+            "stay" if state else "after",
+            milliseconds,
+            "",
+            None,
+            state,
+            digest,
+            changes_state or moves,
+        )
     )
 
 
@@ -654,6 +670,8 @@ def _delegate_failed(error: Exception) -> NoReturn:
 
 def _with_method(declaration: Any, method: str, function: Any, facts: dict[str, Any]) -> Any:
     values = {name: getattr(declaration, name) for name in declaration.__slots__} | facts
+    if "answers" in values:  # the name in packages built before 0.6.0
+        values["responses"] = values.pop("answers")
     values["method"] = method
     if isinstance(declaration, HandlerInfo):
         values["is_async"] = iscoroutinefunction(function)

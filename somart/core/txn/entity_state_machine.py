@@ -8,7 +8,7 @@ from typing import Any, cast, overload
 
 from ..context.call_context import CallContext
 from ..errors import illegal_transition, invalid_value, type_error
-from ..model.program_spec import Arrow, Prop, TimerInfo
+from ..model.program_spec import Prop, TimerInfo, TransitionSpec
 from ..model.slot_properties import SlotRules
 from ..model.timeout_identity import keyed_timeouts
 from ..model.workflow_spec import is_generated
@@ -134,7 +134,7 @@ class Machine:
             if self.since is not None:
                 transaction.write(self.since, arrival_key(name), None)
 
-    def _begin(self, instance: Value, to: Value) -> tuple[dict[str, str], Arrow]:
+    def _begin(self, instance: Value, to: Value) -> tuple[dict[str, str], TransitionSpec]:
         current, target = self.status(instance), text(to)
         for transition in self.decl.arrows:
             if transition.target == target and transition.source in (current, "*"):
@@ -161,7 +161,7 @@ class Machine:
             )
         raise type_error(f"guard must return Bool, got {operand_type_name(allowed)}")
 
-    def _end(self, names: dict[str, str], transition: Arrow) -> dict[str, Value]:
+    def _end(self, names: dict[str, str], transition: TransitionSpec) -> dict[str, Value]:
         self._store(names)
         if transition.effect is not None:
             unless_failed(getattr(self.cell, transition.effect)(**names))
@@ -259,7 +259,7 @@ class MachineDecl:
         self,
         name: str,
         initial: str,
-        transitions: Sequence[Arrow] = (),
+        transitions: Sequence[TransitionSpec] = (),
         props: Sequence[Prop] = (),
         shared: bool = False,
         table: str = "",

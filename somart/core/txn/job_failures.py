@@ -17,9 +17,16 @@ Failure = dict[str, Value]
 
 CANCELLED_ERROR: Mapping[str, Value] = {"error": "cancelled", "cancelled": True}
 
+LOST_ACCESS = (
+    "the run's user has lost access to its row: hand the run over to another user, in the dashboard"
+    " or with `hand_over`, or restore the access and retry the run"
+)
+
 _RESPONSE = frozenset({"status", "headers", "url", "body"})
 _RETRYABLE = (408, 425, 429)
 """Retryable statuses below 500: timeout, too early, too many (RFC 9110, RFC 8470, RFC 6585)."""
+_UNAUTHORIZED = (401, 403, 407)
+"""With these a provider objects to its caller, so that all further requests will fail too."""
 _CLIENT_ERROR = re.compile(r"(?i)https?://.*?: (?:status code (\d{3})$)?")
 """The `error` of a request. `http_get` and `http_post` give the status nowhere else."""
 
@@ -30,6 +37,21 @@ class RequestFailed(SomaError):
     def __init__(self, why: Mapping[str, Value]) -> None:
         super().__init__(text(why["error"]))
         self.why = why
+        self.status = declined_status(why)
+
+
+class AccessLost(SomaError):
+    """Parks a job of a run before any of its code, which would find the user's rows missing."""
+
+    def __init__(self) -> None:
+        super().__init__(LOST_ACCESS)
+
+
+def declined_status(why: Mapping[str, Value]) -> int | None:
+    """Return the status with which a provider has declined one request, such as a card's 402."""
+    status = why.get("status")
+    is_declined = type(status) is int and 400 <= status < 500
+    return status if is_declined and status not in (*_UNAUTHORIZED, *_RETRYABLE) else None
 
 
 def error_of(

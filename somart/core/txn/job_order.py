@@ -105,7 +105,8 @@ class JobSequencer(LoopExtension):
             transaction.write(outbox, key, job_entry(key, replace(job, sequence=self._last)))
         # A counter is needed only until every clock has passed its number.
         expires = self._last // PER_MILLISECOND + limits.ORDER_RETENTION_MS
-        for table, key in shared if shared and len(counters) > limits.ORDER_COUNTERS else counters:
+        written = shared if shared and len(counters) > limits.ORDER_COUNTERS else counters
+        for table, key in written:
             transaction.write(table, key, TableEntry(self._last, now, expires))
 
     def _counters_of(self, transaction: Transaction, jobs: Mapping[RowKey, Job]) -> list[RowKey]:

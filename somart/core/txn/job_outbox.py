@@ -287,6 +287,11 @@ class Job:
             return replace(job, stage=FAILURE, tried=0, told=callback, due=now)
         return replace(job, stopped=True)
 
+    def parked(self, reason: str) -> Job:
+        """Return the job as a dead letter after an attempt that has run none of its code."""
+        job = self.attempted(is_rejected=True)
+        return replace(job, tried=self.tried + 1, crashes=0, sequence=0, error=reason, stopped=True)
+
     def stuck(self, error: str) -> Job:
         """Return the job moved to the dead-letter queue because its outcome cannot be stored."""
         return replace(self, told=None, error=error[: limits.STORED_ERROR], stopped=True)
@@ -357,6 +362,13 @@ def overdue_jobs(reader: Reader, table: TableHandle, before: int) -> list[Item]:
     rows = _candidate_rows(reader, table, wanted, limits.HINTS_PER_TURN)
     waiting = (row for row in rows if not (row[1].value["stopped"] or row[1].value["tried"]))
     return [row for row in waiting if max(row[1].value["due"], row[1].value["made"]) < before]
+
+
+def due_jobs(reader: Reader, table: TableHandle, before: int) -> list[Item]:
+    """Return the first jobs whose due time is `before` a time, whether or not they are running."""
+    wanted = select(BY_DUE, [False], [("<", before)])
+    rows = _candidate_rows(reader, table, wanted, limits.DUE_JOBS_COUNTED)
+    return [row for row in rows if not row[1].value["stopped"] and row[1].value["due"] < before]
 
 
 def public_error(why: Mapping[str, Value]) -> str:

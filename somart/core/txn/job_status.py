@@ -103,7 +103,10 @@ def _latest(app: StorageHost, row: str) -> Iterator[_Latest]:
 
 
 def _rows_of(app: StorageHost, job: Job) -> list[str]:
-    return [key_digest(job.unique), *[_handler_row(job)] * app.spec.unique_per_handler]
+    rows = [key_digest(job.unique)]
+    if app.spec.unique_per_handler:
+        rows.append(_handler_row(job))
+    return rows
 
 
 def is_key_taken(app: StorageHost, job: Job) -> bool:

@@ -4,7 +4,15 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
+from ..base.key_digest import key_digest
 from ..storage.rows import TableEntry
+
+RATE = "l"
+
+
+def limit_row(kind: str, concurrency_key: str) -> str:
+    """Return the key of the row with recent starts, or the prefix of the slots of `at_once`."""
+    return f"{kind} {key_digest(concurrency_key, 12)}"
 
 
 class AttemptRecord(NamedTuple):

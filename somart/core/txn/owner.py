@@ -105,6 +105,9 @@ class RowGuard(Protocol):
     def needs_every_row(self) -> bool:
         """Return whether a query must also pass the rows that the policies rule out by an index."""
 
+    def tracks_rows(self) -> bool:
+        """Return whether the rows that the running code reads are recorded for its events."""
+
     def logs_hidden_rows(self) -> bool:
         """Return whether the log explains a row that is hidden without a fault."""
 

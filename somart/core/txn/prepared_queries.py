@@ -56,7 +56,9 @@ class PreparedRoute:
         self.ranges, self.exact, self.races = ranges, route.exact, route.races
         self.is_scan, self.has_index = route.accesses is None, bool(route.indexes)
         self.counts_entries = plan.counts_entries(route)
-        self.needs_key_sort = route.order is None and not plan.any_order
+        # Sorting by key also removes the rows that a range repeats.
+        has_repeats = route.repeats and plan.goal != "exists"
+        self.needs_key_sort = route.order is None and (has_repeats or not plan.any_order)
         self.needs_sort = not (route.sorts or plan.order == ())
         self._table, self._ties = table, route.ties
         backwards = route.backwards or (plan.backwards and not route.indexes)
@@ -93,9 +95,10 @@ class PreparedQuery:
         self._slot, self._selectors, self.template = slot, selectors, template
         self.plan, self.part = plan, part
         self.table = slot.log if part == "log" else slot.table
+        routes = [plan.log_route] if part == "log" else plan.routes
         self.routes = [
             PreparedRoute(self.table, plan, route, selectors.of_route(route, template))
-            for route in ([plan.log_route] if part == "log" else plan.routes)
+            for route in routes
         ]
         self.is_direct = plan.is_direct
         self.has_limit = plan.goal in ("page", "exists")

@@ -7,10 +7,11 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from ..model import query as q
-from ..model.query_plan import Access, Index, Route
-from ..storage.index_ranges import IndexRange, IndexUnusable
+from ..model.query_plan import Access, Index, Route, intersected_column, shape_of
+from ..storage.index_ranges import IndexRange, IndexUnusable, intersected
 from ..storage.interface import ALL
 from ..values import Value
+from ..values.markup import plain
 from .key_ranges import KeyBounds
 from .slot_index import SlotIndex
 
@@ -58,6 +59,9 @@ class RangeSelectors:
         if access.index is None:
             return partial(self._of_keys, list(filter(_is_key_bound, clause)), not clause)
         select, exact = self.of_index(access, clause), access.exact
+        if intersection := intersected_column(access, shape_of([tuple(clause)])[0]):
+            number, positions = intersection
+            select = partial(_intersecting, select, number, [clause[at] for at in positions])
         return lambda operands: Ranges([wanted := select(operands)], exact and wanted.exact)
 
     def of_index(
@@ -78,6 +82,29 @@ class RangeSelectors:
         return Ranges(bounds.ranges(), exact, not is_complete)
 
 
+def _intersecting(
+    select: Callable[[Operands], IndexRange],
+    number: int,
+    comparisons: list[q.Comparison],
+    operands: Operands,
+) -> IndexRange:
+    """Return the range that the first comparison selects, intersected with those of the others."""
+    values, prefixes = list[Value](), list[Value]()
+    own_type = type(operands[comparisons[0][2]])
+    for _, op, operand in q.bound(comparisons, operands):
+        is_list = op in (q.ALL_EQUAL, q.ALL_PREFIXES) and type(operand) is list
+        compared = operand if is_list else [operand]
+        for value in compared:
+            # A value of another type may equal an item whose encoding is not its own.
+            if type(value) is not own_type or plain(value) is not value:
+                continue
+            if op in (q.EQUAL, q.ALL_EQUAL):
+                values.append(value)
+            elif own_type is str:
+                prefixes.append(value)
+    return intersected(select(operands), number, values, prefixes)
+
+
 def _for_each_value(select: Selector, position: int, operands: Operands) -> Ranges:
     if type(operands[position]) is not list:
         raise IndexUnusable
@@ -94,4 +121,4 @@ def _union(alternatives: list[Ranges]) -> Ranges:
 def _is_key_bound(comparison: q.Comparison) -> bool:
     column, op, _ = comparison
     is_plain_key = column.startswith("|key") and column.count("|") == 1
-    return is_plain_key and op not in (q.IN, q.UNEQUAL, q.PRESENT)
+    return is_plain_key and op not in (q.IN, q.UNEQUAL, q.PRESENT, q.ALL_EQUAL)

@@ -76,9 +76,8 @@ def reserve(
     """
     count, period = rate
     entry = transaction.get(table, counter.row)
-    windows = {
-        key: (ends, used) for key, ends, used in (entry.value if entry else ()) if ends > now
-    }
+    stored = entry.value if entry else ()
+    windows = {key: (ends, used) for key, ends, used in stored if ends > now}
     key = counter.fingerprint
     # A key that may have used the shared window stays in it, or it would start again from 0.
     if key not in windows and (_SHARED in windows or len(windows) >= limits.RATE_LIMIT_ROW_KEYS):

@@ -101,7 +101,9 @@ class _Queries:
         slot, conditions = self._slot, self._conditions
         equal = {field: value for field, op, value in conditions if op == EQUAL}
         last = by or next((field for field, _, _ in conditions if field not in equal), "")
-        fields = (*sorted(equal), *[last] * bool(last))
+        fields = tuple(sorted(equal))
+        if last:
+            fields += (last,)
         if (index := slot.indexes.get(released_index(fields))) is None:
             raise IndexUnusable
         fixed = [equal[field] for field in _state_first(tuple(sorted(equal)))]

@@ -64,9 +64,9 @@ class RowDecoder:
     def _enums(self) -> dict[str, dict[bytes, Value]]:
         """For each field of a sum type, its values without a payload by their JSON."""
         record = self._types.records.get(self._row.name)
-        fields = [
-            x for x in (record.fields if record else ()) if x.declared.name in self._types.sums
-        ]
+        if record is None:
+            return {}
+        fields = [field for field in record.fields if field.declared.name in self._types.sums]
         return {field.name: self._variants(field.declared) for field in fields}
 
     @cached_property

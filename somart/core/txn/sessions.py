@@ -82,9 +82,14 @@ def revokes_sessions(spec: ProgramSpec) -> bool:
     return calls_builtin(spec, "sign_out")
 
 
+def starts_sessions(spec: ProgramSpec) -> bool:
+    """Return whether the program hands out session cookies."""
+    return bool(spec.manifest.login_providers) or calls_builtin(spec, "sign_in")
+
+
 def issues_credentials(spec: ProgramSpec) -> bool:
     """Return whether the program hands out sessions or tokens, which carry claims."""
-    return bool(spec.manifest.login_providers) or calls_builtin(spec, "sign_in", "issue_token")
+    return starts_sessions(spec) or calls_builtin(spec, "issue_token")
 
 
 def calls_builtin(spec: ProgramSpec, *builtins: str) -> bool:

@@ -157,6 +157,14 @@ class Slot(ReleasedMethods):
         if self.rules.encrypted:
             self.view = partial(_secret_view, self.view)
 
+    def stores_text_of(self, column: str) -> bool:
+        """Return whether the stored form of each row contains its String in a column."""
+        (stored,) = parse_index(column).columns
+        if self._translation is not None:
+            stored = self._translation.column(stored)
+        defaults = (step[3] for step in stored.steps if len(step) > 3)
+        return not (self._converts_reads or self.rules.encrypted or any(defaults))
+
     def convert_reads(self, convert: Callable[[Value], Value]) -> None:
         """Pass each stored row through a function before the program sees it."""
         from .translation import RowTranslation
@@ -522,9 +530,10 @@ class Slot(ReleasedMethods):
         value = self.visible_key(key) if root == "_key" else row
         if component:
             value = value[int(component[:-1])]
-        for name in () if root in ("_key", "_value") else path:
-            value = looks_like_json(value) if type(value) is str and value else value
-            value = value.get(name) if type(value) is dict else None
+        if root not in ("_key", "_value"):
+            for name in path:
+                value = looks_like_json(value) if type(value) is str and value else value
+                value = value.get(name) if type(value) is dict else None
         return value
 
     @property

@@ -463,6 +463,9 @@ class Transaction(Overlay[TableHandle]):
 
     def _check_row_limit(self, table: TableHandle) -> None:
         if self.rows_read > self.row_limit:
+            if self.is_fetched:  # a statement also sends the rows that a store would skip
+                reader: Any = self.base
+                reader.abandon()
             raise SomaError(
                 f"the call has read more than {self.row_limit} rows, the last of them from"
                 f" '{table.name}': narrow the query (see `soma explain`), or raise"

@@ -11,7 +11,7 @@ from .host import Host
 
 
 class Unplanned(Conflict):
-    """A run needs data that its read plan has not fetched, so it must run again without it."""
+    """A run needs data or ids that were not fetched for it, so it must run again."""
 
 
 @runtime_checkable

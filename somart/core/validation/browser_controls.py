@@ -134,11 +134,14 @@ def _control_type(declared: Mapping[str, Type], name: str) -> Type:
     if name in declared:
         return item_type(declared[name])
     kind = declared.get(outer_name(name), ANYTHING)
-    for key in _KEY.findall(name)[:MAX_FORM_DEPTH] if kind is not ANYTHING else ():
-        base = kind.base
-        kind = (
-            base.item if isinstance(base, ListType | MapType) else _members(kind).get(key, ANYTHING)
-        )
+    if kind is not ANYTHING:
+        for key in _KEY.findall(name)[:MAX_FORM_DEPTH]:
+            base = kind.base
+            kind = (
+                base.item
+                if isinstance(base, ListType | MapType)
+                else _members(kind).get(key, ANYTHING)
+            )
     return item_type(kind)
 
 

@@ -37,7 +37,8 @@ def _declared(codec: Type, value: Value) -> Value:
             key: _declared(base.fields[field], value[key]) for key, field in names if key in value
         }
     if isinstance(base, ListType) and value is not None:  # `aud` and others omit a list of one
-        return [_declared(base.item, one) for one in (value if type(value) is list else [value])]
+        items = value if type(value) is list else [value]
+        return [_declared(base.item, item) for item in items]
     return value
 
 
@@ -57,14 +58,19 @@ def _with_wire_names(codec: Type, value: Value) -> Value:
 
 
 def stated_request(
-    spec: ProgramSpec, codecs: Codecs, user: Value, roles: Value = None, claims: Value = None
+    spec: ProgramSpec,
+    codecs: Codecs,
+    user: Value,
+    roles: Value = None,
+    claims: Value = None,
+    builtin: str = "as_user",
 ) -> dict[str, Value]:
     """Return a request from `user`, or an anonymous one for None. Raises SomaError."""
     if user is not None and (type(user) is not str or not user):
-        raise type_error("as_user(user, roles) takes the name of a user as a String, or ()")
+        raise type_error(f"{builtin}(user, roles) takes the name of a user as a String, or ()")
     roles, claims = [] if roles is None else roles, {} if claims is None else claims
     if type(roles) is not list or any(type(role) is not str for role in roles):
-        raise type_error("as_user(user, roles) takes the roles as a List of Strings")
+        raise type_error(f"{builtin}(user, roles) takes the roles as a List of Strings")
     if user is None:
         return request_value(COMMAND_LINE)
     claims = typed_claims(claims_codec(spec, codecs), wire_claims(spec, codecs, claims))

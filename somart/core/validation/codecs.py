@@ -13,7 +13,7 @@ from ..context.call_context import CAUSE
 from ..errors import TYPE, SomaError, invalid_value, type_error
 from ..model.normalizer import Convert, Normalizer
 from ..model.program_spec import HandlerInfo
-from ..model.stored_types import StoredRecord, StoredTypes, TypeName, parse_type
+from ..model.stored_types import NEWEST_FIELDS, StoredRecord, StoredTypes, TypeName, parse_type
 from ..model.wire_form import WireForm
 from ..model.workflow_spec import is_generated
 from ..storage.default_codec import decode_default
@@ -108,6 +108,13 @@ class Codecs:
             record.is_added = partial(_is_added, self._added, stored.stored)
             found.append((record, stored))
         return found
+
+    def may_be_newer(self, record: StoredRecord, field: str) -> bool:
+        """Return whether the newest version may have a field. Only a transaction can tell."""
+        if (transaction := CURRENT.get(None)) is None:
+            return True
+        newest = None if self._added is None else transaction.get(self._added, NEWEST_FIELDS)
+        return newest is not None and f"{record.stored}.{field}" in newest.value
 
     def of(self, declared: str) -> Type:
         """Return the codec of a type such as `List<Int [ge(0)]>`. An unknown name is `Any`."""

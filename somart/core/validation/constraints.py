@@ -35,7 +35,7 @@ _SIZES = {
 
 _ATOM = r"[A-Za-z0-9!#$%&'*+/=?^_`{|}~-]++"
 _LABEL = r"(?!-)[A-Za-z0-9-]{1,63}+(?<!-)"
-_EMAIL = rf"(?=[^@]{{1,64}}@){_ATOM}(?:\.{_ATOM})*+@(?:{_LABEL}\.)++(?=[A-Za-z]){_LABEL}"
+_EMAIL = rf"(?=[^@]{{1,64}}@){_ATOM}(?>\.{_ATOM})*+@(?>{_LABEL}\.)++(?=[A-Za-z]){_LABEL}"
 _LONGEST_EMAIL = 254
 
 _IS_UNCONSTRAINED: ContextVar[bool] = ContextVar("somart_is_unconstrained", default=False)
@@ -127,7 +127,7 @@ def _rule(type_name: str, name: str, argument: str) -> _Rule:
 
 def _length_rule(type_name: str, is_least: bool, length: int) -> _Rule:
     unit, ending = _SIZES[type_name.partition("<")[0]]
-    size = f"{length} {unit}{'s' * (length != 1)}"
+    size = f"1 {unit}" if length == 1 else f"{length} {unit}s"
     shown = length
     if (
         type_name == "Bytes"

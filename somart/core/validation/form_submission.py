@@ -158,9 +158,10 @@ def _texts(kind: Type, sent: list[Value]) -> list[str]:
     """Return what was typed. A variant has its own name, whichever name was sent."""
     item = item_type(kind).base
     texts = [value for value in _values(kind, sent) if type(value) is str]
-    for at, word in enumerate(texts) if isinstance(item, SumType) else ():
-        with suppress(TypeMismatch):
-            texts[at] = text(item.read(word))
+    if isinstance(item, SumType):
+        for at, word in enumerate(texts):
+            with suppress(TypeMismatch):
+                texts[at] = text(item.read(word))
     return texts
 
 

@@ -204,7 +204,8 @@ def _parse(setting: SettingSpec, codec: Type, word: str) -> Value:
 def _spellings(secret: Value) -> Iterator[str]:
     """Yield the forms in which the parts of a secret may appear in a message."""
     if type(secret) in (list, dict):
-        for part in secret.values() if type(secret) is dict else secret:
+        parts = secret.values() if type(secret) is dict else secret
+        for part in parts:
             yield from _spellings(part)
         return
     for line in map(str.strip, text(secret).splitlines()):

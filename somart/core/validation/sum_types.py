@@ -65,19 +65,23 @@ class SumType(Type):
             f"{{{quote(wire)}: …}}" if variant.fields and not options.tag else shown(wire)
             for wire, variant in self.variants.items()
         ]
-        self._wanted = f"{name} ({', '.join(forms[:_LISTED])}{', …' * (len(forms) > _LISTED)})"
+        more = ", …" if len(forms) > _LISTED else ""
+        self._wanted = f"{name} ({', '.join(forms[:_LISTED])}{more})"
 
     def schema(self) -> Schema:
         return {"$ref": f"#/components/schemas/{self.name}"}
 
     def definition(self) -> Schema:
         """Return the definition that `schema` refers to."""
-        forms: list[Schema] = [self._names_schema(self._by_wire)] * bool(self._by_wire)
+        forms: list[Schema] = []
+        if self._by_wire:
+            forms.append(self._names_schema(self._by_wire))
         for wire, one in self.variants.items():
             if one.fields:
                 members = {"properties": {wire: self._payload_schema(one)}, "required": [wire]}
                 forms.append({"type": "object", **members, "additionalProperties": False})
-                forms += [{"type": "string", "pattern": f"^{wire}[ (]"}] * self._printed
+                if self._printed:
+                    forms.append({"type": "string", "pattern": f"^{wire}[ (]"})
         if self.other is not None:
             return {"anyOf": [*forms, {"type": self._names_schema(())["type"]}]}
         return {"oneOf": forms} if forms[1:] else forms[0]

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from ..errors import type_error
 from .byte_strings import base64_of
 from .debug_format import debug
+from .file_references import reference_of
 from .json_codec import looks_like_json
 from .string_format import text
 from .value_types import Value, type_name
@@ -27,8 +28,29 @@ def field(v: Value, name: str) -> Value:
 
 
 def own_field(v: Value, name: str) -> Value:
-    """Evaluate `v.name` so that an entry of a Map wins over the property of the same name."""
-    return v[name] if type(v) is dict and name in v else field(v, name)
+    """Evaluate `v.name` so that an entry of a Map wins over the property of the same name.
+
+    The `size` of a file is its number of bytes, also where its type is not known.
+    """
+    if type(v) is dict:
+        if name in v:
+            return v[name]
+        if name == "size" and (size := _file_size(v)) is not None:
+            return size
+    return field(v, name)
+
+
+def _file_size(v: dict[str, Value]) -> int | None:
+    """Return the size of a File or an untyped upload without reading chunks, or else None."""
+    if "name" in v and "content_type" in v:
+        content = v.get("content")
+        if type(content) is bytes:
+            return len(content)
+        if (reference := reference_of(content)) is not None:
+            return reference.size
+    is_upload = "name" in v and "type" in v and ("text" in v or "base64" in v)
+    size = v.get("bytes")
+    return size if is_upload and type(size) is int else None
 
 
 def _bytes_field(v: bytes, name: str) -> Value:

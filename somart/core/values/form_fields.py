@@ -14,13 +14,15 @@ def form_fields(entries: Mapping[str, Value]) -> Iterator[tuple[str, Value]]:
     """
     for name, value in entries.items():
         is_flat = type(value) is list and {dict, list}.isdisjoint(map(type, value))
-        for item in value if is_flat else [value]:
+        items = value if is_flat else [value]
+        for item in items:
             yield from _nested(name, item)
 
 
 def _nested(name: str, value: Value) -> Iterator[tuple[str, Value]]:
     if type(value) in (dict, list):
-        for key, item in value.items() if type(value) is dict else enumerate(value):
+        entries = value.items() if type(value) is dict else enumerate(value)
+        for key, item in entries:
             yield from _nested(f"{name}[{key}]", item)
     elif value is not None:
         yield name, value

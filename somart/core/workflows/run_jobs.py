@@ -10,6 +10,7 @@ from ..storage.interface import KeyRange
 from ..storage.rows import Item, Key
 from ..txn import job_outbox as outbox
 from ..txn.cell import Cell
+from ..txn.job_failures import LOST_ACCESS
 from ..txn.job_outbox import Job
 from ..txn.transaction import CURRENT
 from ..values import Value
@@ -95,6 +96,12 @@ class RunJobs:
         jobs = ((row, outbox.decode_job(row[1].value)) for row in rows if not _is_call(row))
         failing = (row for row, job in jobs if job.is_dead or job.tried)
         self.update(failing, **outbox.requeued_fields(self._app.engine.clock()))
+
+    def unpark(self, rows: Iterable[Item]) -> None:
+        """Retry at once the jobs that are parked because their user has lost access."""
+        jobs = ((row, outbox.decode_job(row[1].value)) for row in rows)
+        parked = (row for row, job in jobs if job.is_dead and job.error == LOST_ACCESS)
+        self.update(parked, **outbox.requeued_fields(self._app.engine.clock()))
 
 
 def _is_call(row: Item) -> bool:

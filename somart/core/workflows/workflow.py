@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, Protocol, cast
 
 from ..base import limits
-from ..context.call_context import BY_HAND, SYSTEM, JobAudience, fields_of
+from ..context.call_context import BY_HAND, SYSTEM, Identity, JobAudience, fields_of
 from ..context.external_effects import OUTCOME_UNKNOWN
 from ..errors import REQUIRE_FAILED, SomaError, error_status
 from ..model import workflow_spec as w
@@ -18,14 +18,16 @@ from ..ops import refused
 from ..policies.rights import call_as, current_caller, is_restricted, notes_of
 from ..policies.row_lifetime import is_written
 from ..policies.run_owners import RunOwner, RunOwners
+from ..policies.slot_policy import Forbidden
 from ..storage.fetching import gather
 from ..storage.interface import TRANSIENT, TableHandle
 from ..storage.rows import Item, Key
 from ..storage.value_codec import storable
 from ..txn.caught_failures import error_of
 from ..txn.cell import Cell
+from ..txn.failure_reports import report_failure
 from ..txn.host import Host
-from ..txn.job_failures import CANCELLED_ERROR, check_step_result
+from ..txn.job_failures import CANCELLED_ERROR, AccessLost, check_step_result
 from ..txn.job_outbox import Job, public_error
 from ..txn.slot import Slot
 from ..txn.transaction import CURRENT, drive
@@ -91,7 +93,7 @@ class Workflow:
         self.table = RunTable(self.records, app.spec.callers)
         self.jobs = RunJobs(cell, spec)
         self.watches = Watches(spec, self.table, self.jobs)
-        self._owners = app.policies and RunOwners(app.policies.owners, self.machine)
+        self._owners = RunOwners(app.policies.owners, self.machine) if app.policies else None
         self._steps = {step.stored: step for step in spec.steps}
 
     def _slot(self, role: str) -> Slot:
@@ -182,9 +184,61 @@ class Workflow:
     def check_cancel(self, run: Value) -> None:
         """Raise SomaError with status 403 unless the caller may cancel a run."""
         if self._owners:
-            record = self.table.record(run) or RunRecord("")
-            owner = RunOwner(record.owner, record.user_claims, bool(self._state(run)))
+            owner = self._owner(run, self.table.record(run) or RunRecord(""))
             self._owners.check_cancel(run, owner if self.step_of(run) else None)
+
+    def _owner(self, run: Value, record: RunRecord) -> RunOwner:
+        return RunOwner(record.owner, record.user_claims, bool(self._state(run)))
+
+    @property
+    def has_users(self) -> bool:
+        """Whether policies may apply to its runs."""
+        return self._owners is not None and not self.spec.bypasses
+
+    def admit_job(self, job: Job, is_wake: bool) -> Job:
+        """Return a job with the present user of its run. Raises AccessLost."""
+        assert self._owners is not None
+        self._prefetch(run := job.args[0])
+        record, step = self.table.record(run), self.step_of(run)
+        if record is None or record.caller is None or step is None:
+            return job
+        if is_wake and step.callee:  # it is late, and will do nothing
+            return job
+        if self._owners.has_lost_access(run, record.identity, self._owner(run, record)):
+            raise AccessLost
+        if job.identity(self._app.spec.callers) == record.identity:
+            return job
+        caller = self._app.spec.callers.stored(record.caller)
+        return replace(job, caller=caller, audience=record.audience)
+
+    def hand_over(self, run: Value, user: Identity) -> bool:
+        """Let a run act as another user, if it acts as one. Raises SomaError with status 403."""
+        if self._owners is None or self.spec.bypasses:
+            return False
+        if is_restricted(current_caller()):  # or a user could lend a run the rights of any other
+            raise refused(403, "forbidden: `hand_over` needs a handler with [bypass_policies]")
+        self._prefetch(run)
+        record, step = self.table.record(run), self.step_of(run)
+        if record is None or record.caller is None or step is None:
+            return False
+        if self._owners.has_lost_row(self._owner(run, record)):
+            raise refused(403, "forbidden: the run's row was deleted, so the run keeps its user")
+        # After this write, policies no longer reuse their verdicts on the transaction's own caller.
+        self.table.save(run, record := record._replace(caller=fields_of(user)))
+        cause = CURRENT.get().cause
+        assert cause is not None
+        try:
+            audience = call_as(user, cause, self._owners.admit, run)
+        except Forbidden:
+            problem = "with these roles and claims, the new user may not update the run's row"
+            raise refused(403, f"forbidden: {problem}") from None
+        self.table.save(run, record._replace(audience=[*audience]))
+        by = cause.by if cause.handler == BY_HAND else cause.handler
+        self._note_failure(run, f"handed over to {user.user} by {by}")
+        self.jobs.unpark(self.jobs.of(run))
+        if step.kind == w.UNTIL:  # the new user may see other rows
+            self.jobs.schedule(self.spec.handlers["wake"], run)
+        return True
 
     # --- steps and their jobs ---------------------------------------------------------------------
 
@@ -331,6 +385,12 @@ class Workflow:
         reason = self._reason({"error": str(error), "status": error_status(error)})
         self._note_failure(run, f"the code after it was rejected: {reason}")
         self._warn(run, "aborts after", reason, *trace_lines(error, self._app.spec.source_map))
+        if error_status(error) >= 500 and not CURRENT.get().trial:
+            if self.spec.secret or self.table.handle.rules.encrypted:
+                error.conceal()
+            name = f"{self.cell.soma_path}.{self.spec.name}"
+            run_id = None if self.spec.secret else str(run)
+            report_failure(error, self._app.spec.source_map, f"a run of {name}", run=run_id)
 
     def failed(self, run: Value, error: Value) -> None:
         """Record why the call of a step has failed."""

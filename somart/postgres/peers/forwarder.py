@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from ...core.base.metrics import GAUGE, MetricFamily, MetricSample, counter_by
 from ...core.context.call_context import CallContext
 from ...core.executor.transaction_loop import Body, Withdrawn
 from ...core.http.message import Request, Response
-from ...core.http.prometheus import GAUGE, MetricFamily, MetricSample, counter_by
 from ...core.model.program_spec import STATES
 from ...core.protocols.hash_ring import HashRing
 from ...core.protocols.ring_hash import SEGMENT_SHIFT
@@ -28,7 +28,7 @@ from .outgoing import RESULTS, Outgoing
 if TYPE_CHECKING:
     from ...core.executor.app import BoundHandler
     from ...core.executor.call_queue import Permit
-    from ...core.http.application import Site
+    from ...core.operations.site import Site
     from ...core.storage.interface import Conflict
     from ...core.values import Value
     from ..store.commit_hints import CommitHints

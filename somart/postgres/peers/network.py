@@ -19,6 +19,7 @@ import msgspec
 import trio
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
 
+from ...core.base.listeners import RetryingListener
 from ...core.bus.channel import LinkError, dial, perform_handshake
 from ...core.errors import SomaError
 from ...core.protocols.wire.cluster_config import ClusterConfig
@@ -91,8 +92,9 @@ class PeerNetwork:
 
     async def run(self, listeners: list[trio.SocketListener]) -> None:
         """Accept and open links until cancelled."""
+        retrying = [RetryingListener(listener, self._log) for listener in listeners]
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(trio.serve_listeners, self._accept, listeners)
+            nursery.start_soon(trio.serve_listeners, self._accept, retrying)
             while True:
                 self._outdated = trio.Event()
                 refreshed, self._refreshed = self._refreshed, trio.Event()

@@ -32,10 +32,11 @@ class ShardedAdmission(Prefetching):
     def _guess(self, plan: RunPlan, args: Sequence[Any]) -> str:
         """Return the available database that a call will probably use, or ""."""
         placement = self._databases.placement
-        for table, key in plan.keys(args) if plan.keys and args else ():
-            if placement.is_sharded(table.name):
-                owner = placement.sources(table.name, key)[0]
-                return owner if self._databases.available([owner]) else ""
+        if plan.keys and args:
+            for table, key in plan.keys(args):
+                if placement.is_sharded(table.name):
+                    owner = placement.sources(table.name, key)[0]
+                    return owner if self._databases.available([owner]) else ""
         return ""
 
     def admits(self, plan: RunPlan) -> bool:
@@ -73,7 +74,8 @@ class ShardedAdmission(Prefetching):
             await admission.recover(plan)
         local_commits, snapshot = self._node.local_writes.applied, None
         if any(admission.wants_snapshot(plan) for admission in admissions):
-            snapshot = await self._databases.snapshots(names).share()
+            is_expensive = any(admission.is_expensive(plan) for admission in admissions)
+            snapshot = await self._databases.snapshots(names).share(is_expensive)
         try:
             for admission in admissions:
                 await admission.prepare(plan, snapshot and snapshot.retained(), local_commits)

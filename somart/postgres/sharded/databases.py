@@ -194,10 +194,11 @@ class Databases:
     async def _probe_joining(self) -> None:
         """Try the databases that `soma reshard` is waiting to add."""
         placement, reached = self.placement, []
-        for name in placement.joining if self.node.clock() < placement.join_deadline else ():
-            with suppress(SomaError):  # the command names the nodes that fail
-                await self._locate(name, placement)
-                reached.append(placement.joining[name])
+        if self.node.clock() < placement.join_deadline:
+            for name in placement.joining:
+                with suppress(SomaError):  # the command names the nodes that fail
+                    await self._locate(name, placement)
+                    reached.append(placement.joining[name])
         self._joinable = reached
 
     async def _follow_positions(self) -> None:

@@ -23,11 +23,13 @@ from ...core.storage.interface import Conflict
 from ...core.storage.rows import TableEntry
 from ..store.batch import Batch
 from ..store.catalog import DECISIONS, PLACEMENT, PLACEMENT_KEY
-from ..store.committer import LOCK_TIMEOUT, OUT_OF_MEMORY, too_many_attempts
+from ..store.committer import OUT_OF_MEMORY
 from ..store.connection import BEGIN, COMMIT, GUARD, Connection, DatabaseError, Pool, Statement
+from ..store.connection_limit import Use
 from ..store.database import Database
 from ..store.locks import table_lock
 from ..store.member import Member, Outcome
+from ..store.stalled_sessions import LOCK_TIMEOUT
 from ..store.table import PostgresTable, Write
 from . import two_phase
 from .two_phase import TransactionId
@@ -75,7 +77,7 @@ class Shard(Database):
 
     def __init__(self, url: DatabaseUrl, node: NodeState, name: str) -> None:
         super().__init__(url, node, name)
-        self.part_pool = Pool(url, limits.SHARD_CONNECTIONS, self.pool.group)
+        self.part_pool = Pool(url, limits.SHARD_CONNECTIONS, self.pool.group, Use.LOCKS)
         self.pools.append(self.part_pool)
         self.stale = ""
         self.failure = f"the database {url} has not been opened"
@@ -138,13 +140,7 @@ class DatabasePart:
         if waiting.cancelled_caught:
             raise Conflict
         try:
-            for _ in range(limits.POSTGRES_COMMIT_ATTEMPTS):
-                if (outdated := await self._apply(batch)) != [0]:
-                    break
-                await self.finish(commit=False)
-                await self.shard.reload()
-            else:
-                raise too_many_attempts(self.shard.pool)
+            outdated = await self._apply(batch)
         except DatabaseError as error:
             raise Conflict if error.state == LOCK_TIMEOUT else error from None
         if outdated:

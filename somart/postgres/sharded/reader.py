@@ -99,7 +99,8 @@ class ShardedReader:
                 self.home = self._reference_source()
             return (self.home,)
         names = placement.sources(table.name, key)
-        for name in names[:1] if lazily else names:
+        anchored = names[:1] if lazily else names
+        for name in anchored:
             self.anchors[name] = None
         return names
 
@@ -216,12 +217,14 @@ class ShardedReader:
     def lacking(self, rows: Iterable[tuple[ShardedTable, Key]]) -> list[NotFetched]:
         """See `PostgresReader.lacking`. It leaves out the databases that are unavailable."""
         placement, wanted = self.placement, dict[str, list[RowId]]()
-        for row in rows if self.plan is not None else ():
-            table, key = row
-            is_reference = placement.is_reference(table.name)
-            for name in (self.home,) if is_reference else placement.sources(table.name, key):
-                if name:
-                    wanted.setdefault(name, []).append(in_table(table.parts[name], row))
+        if self.plan is not None:
+            for row in rows:
+                table, key = row
+                is_reference = placement.is_reference(table.name)
+                sources = (self.home,) if is_reference else placement.sources(table.name, key)
+                for name in sources:
+                    if name:
+                        wanted.setdefault(name, []).append(in_table(table.parts[name], row))
         names = self._databases.available(list(wanted))
         return [fetch for name in names for fetch in self.part(name).lacking(wanted[name])]
 

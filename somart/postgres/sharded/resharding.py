@@ -121,9 +121,10 @@ class Resharding:
     def _open(self) -> None:
         """Open the shards. An interrupted run may have made members of the added databases."""
         urls, given = self.databases.urls, set()
-        for url in urls if self._added else ():
-            with suppress(SomaError):  # reported below if it is a member
-                given.add(identity_at(url))
+        if self._added:
+            for url in urls:
+                with suppress(SomaError):  # reported below if it is a member
+                    given.add(identity_at(url))
         for url in self._added:  # fails now for a misspelled URL, which later looks like an outage
             if not (identity := identity_at(url)) or identity not in given:
                 urls.append(url)

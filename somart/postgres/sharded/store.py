@@ -46,8 +46,9 @@ class ShardedStore(DatabaseStore[ShardedTable, ShardedReader]):
         data: Path | None = None,
         key_file: Path | None = None,
         cache: int = limits.CACHE_BYTES,
+        connections: int | None = None,
     ) -> None:
-        super().__init__(spec, url, data, key_file, cache)
+        super().__init__(spec, url, data, key_file, cache, connections)
         self._kinds = distribution_of(spec)
         self._stored: dict[str, ShardedTable] = {}
         self.databases = Databases(url, self.node, self._set_up, lambda line: self.notify(line))

@@ -52,11 +52,14 @@ async def _change_kinds(databases: Databases, kinds: Mapping[str, str]) -> None:
     old = databases.placement
     changed = {name: kind for name, kind in kinds.items() if old.final.kind(name) != kind}
     reads: dict[str, dict[str, AnyRowRead]] = {}
-    for name in old.members if changed and len(old.members) > 1 else ():
-        shard = databases.get(name)
-        reads[name] = {table: AnyRowRead(shard.tables[table]) for table in changed}
-        await shard.fetcher.fetch((), list(reads[name].values()))
-        changed = {table: kind for table, kind in changed.items() if not reads[name][table].found}
+    if changed and len(old.members) > 1:
+        for name in old.members:
+            shard = databases.get(name)
+            reads[name] = {table: AnyRowRead(shard.tables[table]) for table in changed}
+            await shard.fetcher.fetch((), list(reads[name].values()))
+            changed = {
+                table: kind for table, kind in changed.items() if not reads[name][table].found
+            }
     if changed:
         members = {
             name: Member({}, [found[table] for table in changed], Outcome())

@@ -143,6 +143,12 @@ class Admission(Prefetching):
     def wants_snapshot(self, plan: RunPlan) -> bool:
         return plan.read_only and (plan.conflicts > 0 or self.is_large(plan))
 
+    def is_expensive(self, plan: RunPlan) -> bool:
+        """Return whether a call's next run is likely to keep a connection busy for long."""
+        grant = self.grant_of(plan)
+        ranges = grant.reader.ranges.values() if grant and grant.reader else ()
+        return self.is_large(plan) or self._fetcher.is_slow(ranges)
+
     def note_large(self, plan: RunPlan) -> None:
         """Record that a run without writes has read too much to validate it cheaply."""
         self._large[plan.name] = monotonic() + limits.POSTGRES_CONTENDED_SECONDS
@@ -154,7 +160,8 @@ class Admission(Prefetching):
             if isinstance(member.outcome.failure, Conflict):
                 self._queued[plan.name] = monotonic() + limits.POSTGRES_CONTENDED_SECONDS
 
-        if member.ranges:
+        # In the commit queue, a slow range would hold up all writes.
+        if member.ranges and not self._fetcher.is_slow(member.ranges):
             member.outcome.when_done(note_loss)
         return self._fetcher.validate(member)
 
@@ -173,7 +180,9 @@ class Admission(Prefetching):
                 return
         await self.recover(plan)
         local_commits = self._local.applied  # from before anything is read
-        snapshot = await self._snapshots.share() if self.wants_snapshot(plan) else None
+        snapshot = None
+        if self.wants_snapshot(plan):
+            snapshot = await self._snapshots.share(self.is_expensive(plan))
         await self.prepare(plan, snapshot, local_commits)
 
     async def prepare(self, plan: RunPlan, snapshot: Snapshot | None, local_commits: int) -> None:

@@ -1,6 +1,6 @@
 """Reads one snapshot of a database as a backup, in the layout of the embedded engine.
 
-The file format is in `standalone/backup.py`.
+The file format is in `core/backends/backup_file.py`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Merges transactions into the arguments of one call of `soma.commit`. No I/O.
+"""Merges transactions into the arguments of one commit. No I/O.
 
 Members take effect in their order. A read of an earlier member's write is checked here, and all
 other reads by the database, against its state before the batch.
@@ -7,7 +7,7 @@ other reads by the database, against its state before the batch.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import count
 from typing import Any
 
@@ -20,22 +20,25 @@ from ...core.txn.job_outbox import OUTBOX
 from .cache import Cache, observe, version_of
 from .cached_read import CachedRead
 from .connection import GUARD, Array, Statement, bigints, byteas, ints, texts
+from .ids import Claim, IdCounter
 from .index_schema import MAINTAINED
-from .legacy_layout import array_literal
-from .locks import Locks
+from .locks import Locks, table_lock
 from .member import ForeignConflict, Member, Overtaken
 from .ranges import RangeRead
 from .table import PostgresTable, RowId, Write
 from .write_log import WriteLog
 
 _CALL = (
-    "select soma.indexed(soma.commit($1, $2, '{}', '{}', $3, $4, $5, $6, $7, $8, $9, $10, $11, "
-    "$12, $13, $14, $15, $16, $17, $18, $19, $20, $21::jsonb, $22::jsonb, $23, $24), "
-    f"$10 || $19, $11 || $20, $25, $26, $27, $28) where {MAINTAINED} and {GUARD} "
+    "select soma.indexed(soma.commit($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, "
+    "$15, $16, $17::jsonb, $18::jsonb, $19, $20, $21, $22, $23), "
+    f"$8 || $15, $9 || $16, $24, $25, $26, $27) where {MAINTAINED} and {GUARD} "
     "and not exists (select from unnest($35::bigint[]) flag "
     "where not pg_try_advisory_xact_lock_shared(flag)) "
-    "and soma.lock_batch($29, $30, $31, $32, $33, $8, $25, $34)"
+    "and soma.lock_batch($28, $29, $30, $31, $32, $33, $24, $34)"
 )
+
+IDS_TAKEN = [0]
+"""The result of a commit that was not applied because one of its claims has failed."""
 
 _WATCHED = (OUTBOX, SINCE, operator_actions_table(""))
 """The name suffixes of tables that other nodes may watch although this one does not."""
@@ -67,11 +70,16 @@ class Reads:
                 self.rows[guess] = None
                 self._guessers.setdefault(guess, []).append(read)
 
-    def arguments(self) -> list[Any]:
+    def row_columns(self) -> list[Array]:
         return [
             ints([row[0].id for row, _ in self.rows]),
             byteas([row[0].encode_key(row[1]) for row, _ in self.rows]),
             bigints([version for _, version in self.rows]),
+        ]
+
+    def arguments(self) -> list[Array]:
+        return [
+            *self.row_columns(),
             texts([query for query, _ in self.ranges]),
             byteas([digest for _, digest in self.ranges]),
         ]
@@ -116,9 +124,10 @@ class Outdated:
 
     def conflict_of(self, member: Member) -> Conflict | None:
         """Return the conflict if a member has made one of the reads, or read a lost write."""
-        for seen in member.reads.items() if self.reads else ():
-            if seen in self.reads:
-                return self.reads[seen](seen[0][0].name)
+        if self.reads:
+            for seen in member.reads.items():
+                if seen in self.reads:
+                    return self.reads[seen](seen[0][0].name)
         for read in member.ranges:
             if read in self.reads:
                 return self.reads[read](read.tables[-1].name)
@@ -140,19 +149,46 @@ class EntryWrites:
     """The arguments of `soma.write_entries`."""
 
     def __init__(self) -> None:
-        self._cleared: list[bytes] = []
-        self._owners: list[bytes] = []
-        self._added: list[bytes] = []
+        self.cleared: list[bytes] = []
+        self.owners: list[bytes] = []
+        self.added: list[bytes] = []
 
     def add(self, index_id: bytes, key: bytes, entries: list[bytes], is_new: bool = False) -> None:
         """Replace the entries of a row in an index."""
         if not is_new:
-            self._cleared.append(index_id + key)
-        self._owners += [index_id + key] * len(entries)
-        self._added += [index_id + entry for entry in entries]
+            self.cleared.append(index_id + key)
+        self.owners += [index_id + key] * len(entries)
+        self.added += [index_id + entry for entry in entries]
 
     def arguments(self) -> list[Array]:
-        return [byteas(self._cleared), byteas(self._owners), byteas(self._added)]
+        return [byteas(self.cleared), byteas(self.owners), byteas(self.added)]
+
+
+class RowWrites:
+    """The rows that a batch stores and deletes, and the `logs` that get new records."""
+
+    def __init__(self, writes: Mapping[PostgresTable, Mapping[Key, Write]]) -> None:
+        self.stored: list[tuple[Any, ...]] = []
+        self.deleted: list[tuple[int, bytes]] = []
+        self.logs: list[dict[str, int | None]] = []
+        for table, by_key in writes.items():
+            # New records come last, and get their numbers. A rewritten one keeps its own.
+            new = {key: x for key, x in by_key.items() if x.is_new_record} if table.log else {}
+            old = {key: x for key, x in by_key.items() if key not in new} if new else by_key
+            for key, write in (*old.items(), *new.items()):
+                if (entry := write.entry) is None:
+                    self.deleted.append((table.id, table.encode_key(key)))
+                else:
+                    row = entry.revision, write.kind, write.content, entry.written, entry.expires
+                    self.stored.append((table.id, table.encode_key(key), *row))
+            if new:
+                self.logs.append(_appended(table, len(self.stored) - len(new), len(new)))
+
+    def stored_columns(self) -> list[Array]:
+        return _columns(self.stored, ints, byteas, bigints, texts, byteas, bigints, bigints)
+
+    def deleted_columns(self) -> list[Array]:
+        return _columns(self.deleted, ints, byteas)
 
 
 class Batch:
@@ -163,6 +199,7 @@ class Batch:
         self.losers: list[tuple[Member, Busy]] = []
         self.reads = Reads()
         self.writes: dict[PostgresTable, dict[Key, Write]] = {}
+        self.claims: dict[IdCounter, Claim] = {}
         self.log = WriteLog(cache)
         for member in members:
             if (conflict := self._conflict(member)) is None:
@@ -183,11 +220,15 @@ class Batch:
         self.log.extend(member.writes)
         for write in member.writes:
             self.writes.setdefault(write.table, {})[write.key] = write
+        for counter, claim in member.claims.items():
+            self.claims[counter] = claim.merged(self.claims.get(counter, claim))
 
     @property
     def has_effects(self) -> bool:
         """Whether the database has anything to store."""
-        return bool(self.writes) or any(one.uses or one.events for one in self.members)
+        if self.writes or self.claims:
+            return True
+        return any(member.uses or member.events for member in self.members)
 
     @property
     def size(self) -> int:
@@ -204,7 +245,10 @@ class Batch:
         rows.update((row, True) for member in self.members for row in member.uses)
         rows.update(((t, key), True) for t, keys in self.writes.items() for key in keys)
         ranges = (read for member in self.members for read in member.ranges)
-        return Locks(rows, ranges, self.log, most)
+        locks = Locks(rows, ranges, self.log, most)
+        if self.claims:  # `end_stalled_sessions` finds a session only by its advisory locks
+            locks.modes[table_lock(None)] = False
+        return locks
 
     @property
     def seconds(self) -> float:
@@ -218,55 +262,46 @@ class Batch:
 
         It does nothing and has no result if one of the `flags` of turns is taken.
         """
-        commit = committer, number, *self.reads.arguments(), *self._effects(), *_encode_feed(self)
-        return Statement(
-            _CALL, (*commit, *self._entries(), *locks.arguments(), f"{seconds}s", bigints(flags))
+        rows = RowWrites(self.writes)
+        arguments = (
+            committer,
+            number,
+            *self.reads.arguments(),
+            *rows.stored_columns(),
+            *rows.deleted_columns(),
+            json.dumps(rows.logs),
+            self._ranks(),
+            *self.feed_row(),
+            *self.claim_columns(),
+            byteas(self.index_ids()),
+            *self.entries().arguments(),
+            *locks.arguments(),
+            ints([table.id for table in self.writes]),
+            lock_timeout(seconds),
+            bigints(flags),
         )
+        return Statement(_CALL, arguments)
 
-    def _entries(self) -> list[Array]:
-        """Return the indexes that it maintains, and the arguments of `soma.write_entries`."""
-        known, found = [], EntryWrites()
+    def index_ids(self) -> list[bytes]:
+        """Return the ids of the indexes that it maintains, in ascending order."""
+        return sorted([stored.id for table in self.writes for stored in table.indexes.values()])
+
+    def entries(self) -> EntryWrites:
+        """Return its changes of index entries."""
+        entries = EntryWrites()
         for table, writes in self.writes.items():
             for index, stored in table.indexes.items():
-                known.append(stored.id)
                 for key, write in writes.items():
                     old = (first := self.log.first[table, key]).replaced
                     if not index.is_unaffected(old, write.entry):
                         is_new = first.has_read and old is None
-                        found.add(stored.id, table.encode_key(key), write.entries(index), is_new)
-        return [byteas(known), *found.arguments()]
+                        entries.add(stored.id, table.encode_key(key), write.entries(index), is_new)
+        return entries
 
-    def _effects(self) -> list[Any]:
-        """Return the arguments from `layout_tables` to `ranks`."""
-        stored: list[tuple[Any, ...]] = []
-        deleted: list[tuple[int, bytes]] = []
-        logs = []
-        for table, writes in self.writes.items():
-            layout = table.layout
-            # New records come last, and get their numbers. A rewritten one keeps its own.
-            new = {key: x for key, x in writes.items() if x.is_new_record} if table.log else {}
-            old = {key: x for key, x in writes.items() if key not in new} if new else writes
-            for key, write in (*old.items(), *new.items()):
-                if (entry := write.entry) is None:
-                    deleted.append((table.id, table.encode_key(key)))
-                    continue
-                shape, sort_keys = layout.index_row(key, entry)
-                row = entry.revision, write.kind, write.content, entry.written, entry.expires
-                stored.append(
-                    (table.id, table.encode_key(key), *row, shape, array_literal(sort_keys))
-                )
-            if new:
-                logs.append(_appended(table, len(stored) - len(new), len(new)))
-        return [
-            ints([table.id for table in self.writes]),
-            ints([table.layout.number for table in self.writes]),
-            *_columns(
-                stored, ints, byteas, bigints, texts, byteas, bigints, bigints, byteas, texts
-            ),
-            *_columns(deleted, ints, byteas),
-            json.dumps(logs),
-            self._ranks(),
-        ]
+    def claim_columns(self) -> list[Array]:
+        """Return the counters, bounds and last ids, in the order in which all nodes lock them."""
+        claims = sorted([(counter.name, *claim) for counter, claim in self.claims.items()])
+        return _columns(claims, texts, bigints, bigints)
 
     def _ranks(self) -> str | None:
         """Return how rows move in their eviction orders: to the end, and by how many uses."""
@@ -289,26 +324,31 @@ class Batch:
                     move((write.table, write.key), policy == "lru" or write.existed is False, 0)
         return json.dumps(list(transitions.values())) if transitions else None
 
+    def feed_row(self) -> tuple[bytes | None, bytes | None]:
+        """Return its changed keys and its events, or None for what it does not have."""
+        changes = {
+            table.name: list(writes) if len(writes) <= limits.POSTGRES_FEED_ROWS else [None]
+            for table, writes in self.writes.items()
+            if table.listeners or table.name.endswith(_WATCHED)
+        }
+        events = ",".join([event for member in self.members for event in member.events])
+        return (
+            json.dumps(changes).encode() if changes else None,
+            f"[{events}]".encode("utf-8", "surrogatepass") if events else None,
+        )
 
-def _encode_feed(batch: Batch) -> tuple[bytes | None, bytes | None]:
-    """Return a batch's changed keys and its events, or None for what it does not have."""
-    changes = {
-        table.name: list(writes) if len(writes) <= limits.POSTGRES_FEED_ROWS else [None]
-        for table, writes in batch.writes.items()
-        if table.listeners or table.name.endswith(_WATCHED)
-    }
-    events = ",".join([event for member in batch.members for event in member.events])
-    return (
-        json.dumps(changes).encode() if changes else None,
-        f"[{events}]".encode("utf-8", "surrogatepass") if events else None,
-    )
+
+def lock_timeout(seconds: float) -> str:
+    """Return a value of the setting `lock_timeout`."""
+    return f"{round(1000 * seconds)}ms"
 
 
 def notify_changes(batch: Batch) -> None:
     """Tell this node's listeners about its own committed batch."""
     for table, writes in batch.writes.items():
-        for key in writes if table.listeners else ():
-            table.notify(key)
+        if table.listeners:
+            for key in writes:
+                table.notify(key)
 
 
 def _appended(table: PostgresTable, first: int, number: int) -> dict[str, int | None]:
@@ -319,16 +359,3 @@ def _appended(table: PostgresTable, first: int, number: int) -> dict[str, int | 
 def _columns(rows: Sequence[tuple[Any, ...]], *types: Callable[[Any], Array]) -> list[Array]:
     columns = zip(*rows, strict=True) if rows else [()] * len(types)
     return [pack(column) for pack, column in zip(types, columns, strict=True)]
-
-
-def take_batch(queue: list[Member]) -> list[Member]:
-    """Remove and return the first members, up to a size that keeps locks and messages small."""
-    size = 0
-    for number, member in enumerate(queue):
-        size += sum(len(write.content) + 512 for write in member.writes)
-        if number and size > limits.POSTGRES_BATCH_BYTES:
-            break
-    else:
-        number = len(queue)
-    taken, queue[:number] = queue[:number], []
-    return taken

@@ -23,7 +23,7 @@ _ROW_TYPES = "int4", "int8", "int8", "int8", "text", "text", "text"
 """The binary form of `text` is UTF-8, which is what the `bytea` columns hold."""
 _SUMMARY = f"""select count(*), coalesce(sum(version), 0) from soma.rows
     where table_id = %s and {VISIBLE}"""
-_STATE = """select (select coalesce(sum(rows), 0) from soma.counts where table_id = t.id), indexes,
+_STATE = """select (select coalesce(sum(rows), 0) from soma.counts where table_id = t.id),
     array(select id from soma.indexes where table_id = t.id and not retired order by id)
     from soma.tables t where id = %s"""
 
@@ -39,7 +39,7 @@ class PostgresLoader(BulkLoader):
         self._summaries: dict[PostgresTable, tuple[int, int]] = {}
 
     def accepts(self, table: object, indexes: Sequence[Index]) -> bool:
-        if not isinstance(table, PostgresTable) or table.layout.indexes:
+        if not isinstance(table, PostgresTable):
             return False
         return table.indexes.keys() >= {*indexes}
 
@@ -79,9 +79,9 @@ class PostgresLoader(BulkLoader):
             if connection.execute(_SUMMARY, (table.id,)).fetchone() != summary:
                 raise SomaError(f"the service has written to '{table.name}' meanwhile")
         for table in tables:
-            ((rows, legacy, indexes),) = connection.execute(_STATE, (table.id,))
+            ((rows, indexes),) = connection.execute(_STATE, (table.id,))
             own = {table.index_id(index.text) for index in staged.layouts[table].indexes}
-            if rows or legacy or own - {*indexes}:
+            if rows or own - {*indexes}:
                 raise SomaError(f"the service has written to '{table.name}' meanwhile")
             # The nodes of another version build their indexes again.
             rebuild = "update soma.indexes set next_key = '' where id = any(%s)"

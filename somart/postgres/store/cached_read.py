@@ -98,7 +98,8 @@ class CachedRead(RangeRead):
         for page in index.pages(request):
             use(page)
             positions = between(page.positions, request.low, request.high)
-            for position in positions[::-1] if request.backwards else positions:
+            in_order = positions[::-1] if request.backwards else positions
+            for position in in_order:
                 key = index.key_of(position)
                 known = None if index.table.rules.ttl is None else rows.get((index.table, key))
                 if known is not None and request.hides(known.entry):

@@ -16,10 +16,10 @@ from ...core.node.database_url import FIRST
 from ...core.storage.indexes import Index, index_of
 from ...core.storage.value_codec import decode
 from . import leadership
+from .commit_schema import DROP_LAYOUT_OF_0_2, NODES_OF_0_2, REVISION_5
 from .connection import Blocking
 from .index_maintenance import ADD_INDEX, missing_indexes
 from .index_schema import REVISION_3, TRIGGER, VALIDATION
-from .legacy_layout import LegacyLayout
 from .locks import LOCKING, table_lock
 from .meta import read_meta, write_meta
 from .schema import (
@@ -45,7 +45,9 @@ RECEIPTS = "#receipts"
 IDENTITY = "shard"
 """The name in soma.meta of the identity by which the placement knows a database."""
 
-LAYOUTS = r"""select name, id, layout, indexes,
+LAYOUTS = r"""select name, id,
+    exists (select from soma.indexes
+        where not retired and machine_id is not null and t.id in (table_id, machine_id)),
     (select coalesce(sum(rows), 0)::bigint from soma.counts where table_id = t.id),
     (select jsonb_agg(jsonb_build_array(encode(i.id, 'hex'), definition, next_key is null, (
         select substr(entry, 1, 9) = i.id || '\x00'::bytea from soma.entries
@@ -85,7 +87,8 @@ def upgrade_schema(connection: Blocking) -> None:
         connection.execute("select pg_advisory_xact_lock(%s)", (_SCHEMA_LOCK,))
         meta = read_meta(connection)
         if (revision := int(meta.get("revision", 1))) < REVISION:
-            steps = REVISION_2, REVISION_3, VALIDATION + LOCKING
+            _reject_nodes_of_0_2(connection)
+            steps = REVISION_2, REVISION_3, VALIDATION + LOCKING, REVISION_5
             connection.execute("".join(steps[revision - 1 :]).encode())
             write_meta(connection, "revision", str(REVISION))
         ((instance,),) = connection.execute("select soma.instance()")
@@ -94,6 +97,16 @@ def upgrade_schema(connection: Blocking) -> None:
             write_meta(connection, "sequences", instance)
         connection.execute(PRIMARY_KEYS)
         connection.execute(TRIGGER)
+
+
+def _reject_nodes_of_0_2(connection: Blocking) -> None:
+    """Raise SomaError if a node is alive whose indexes the upgrade would remove."""
+    if names := [f"'{name}'" for (name,) in connection.execute(NODES_OF_0_2)]:
+        raise SomaError(
+            f"the database is in use by Soma 0.2 (on {', '.join(names)}), which cannot run beside "
+            "this version: stop those nodes and start this one 5 s later, or upgrade them to "
+            "Soma 0.5 first"
+        )
 
 
 def is_read_only(connection: Blocking) -> bool:
@@ -105,13 +118,18 @@ def register_process(connection: Blocking, committer: int, pinned: bool) -> str:
     if not is_read_only(connection):
         insert = "insert into soma.committers values (%s, 0, 0, now(), %s) on conflict do nothing"
         connection.execute(insert, (committer, pinned))
-        # The guard gets a row of its own. Each commit rewrites the other, and an open snapshot
-        # keeps all those versions.
+        # The guard reads the row of the slow lane. Nearly each commit rewrites the other, and an
+        # open snapshot keeps all those versions.
         connection.execute(insert, (-committer, pinned))
     else:
         committer = 0
     ((instance,),) = connection.execute("select soma.instance()")
     return f"soma.require_instance('{instance}', {-committer})"
+
+
+def instance_of(guard: str) -> str:
+    """Return the instance that a guard from `register_process` requires."""
+    return guard.split("'")[1]
 
 
 def _check_meta(meta: Mapping[str, str], program: str) -> None:
@@ -174,7 +192,7 @@ def load_cipher(connection: Blocking, key_file: Path | None, table: str) -> Ciph
 
 
 def register_tables(connection: Blocking, tables: Mapping[str, PostgresTable]) -> None:
-    """Give the tables their ids and layouts, and add the indexes that they lack."""
+    """Give the tables their ids and indexes, and add the indexes that they lack."""
     if int(read_meta(connection).get("revision", 1)) < REVISION:
         raise SomaError(
             "the database is read-only and its schema needs an upgrade: make it writable"
@@ -190,10 +208,12 @@ def register_tables(connection: Blocking, tables: Mapping[str, PostgresTable]) -
                 (missing, [tables[name].log for name in missing]),
             )
         update_layouts(tables, connection.execute(LAYOUTS))
-    for arguments in () if is_read_only(connection) else missing_indexes(tables):
-        with connection.transaction():
-            if RawCursor(connection).execute(ADD_INDEX, arguments).fetchone() != (True,):
-                break  # the maintenance tries again
+    if not is_read_only(connection):
+        connection.execute(DROP_LAYOUT_OF_0_2)
+        for arguments in missing_indexes(tables):
+            with connection.transaction():
+                if RawCursor(connection).execute(ADD_INDEX, arguments).fetchone() != (True,):
+                    break  # the maintenance tries again
     for table in tables.values():
         if table.rules.evict is not None and not table.log:
             _rank_rows(connection, table)
@@ -202,12 +222,12 @@ def register_tables(connection: Blocking, tables: Mapping[str, PostgresTable]) -
 
 def update_layouts(tables: Mapping[str, PostgresTable], rows: Iterable[Sequence[Any]]) -> None:
     """Take over the result of `LAYOUTS`. It can be older than the last one, after a failover."""
-    for name, table_id, number, legacy, size, indexes in rows:
+    for name, table_id, has_states, size, indexes in rows:
         if (table := tables.get(name)) is not None:
             table.id, table.estimate = table_id, size
-            table.layout = LegacyLayout(table_id, number, legacy)
             # An entry would reveal the values of an encrypted table.
             table.indexes = {} if table.rules.encrypted else _known(tables, table, indexes or ())
+            table.has_server_entries = has_states or len(table.indexes) < len(indexes or ())
 
 
 def _known(

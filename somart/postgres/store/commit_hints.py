@@ -73,9 +73,10 @@ class CommitHints:
             if known is not None and version_of(known.entry) != version:
                 cache.forget((tables[name], key))
         for name, text, markers, moves in indexes:
-            for index in (None, *tables[name].indexes) if name in tables else ():
-                if text == ("" if index is None else index.text):
-                    self._move(cache.ranges.of(tables[name], index), markers, moves)
+            if name in tables:
+                for index in (None, *tables[name].indexes):
+                    if text == ("" if index is None else index.text):
+                        self._move(cache.ranges.of(tables[name], index), markers, moves)
 
     def _move(self, index: CachedIndex, markers: list[bytes], moves: _Moves) -> None:
         changes = {key: Change(old, new) for key, old, new in moves if _fits(index, key, new)}

@@ -1,13 +1,15 @@
-"""Sends this node's commits to the database, one batch at a time, and finds out what became of it.
+"""Sends this node's commits to the database in batches, and finds out what became of them.
 
-Transactions that finish while a batch is under way form the next one.
+Transactions that finish while a batch is under way form the next one. Those that are large or have
+to wait for a lock go one by one through a second lane, so that they hold up no others.
 """
 
 from __future__ import annotations
 
 import secrets
 from collections import Counter
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from time import monotonic
 
 import trio
 
@@ -16,60 +18,59 @@ from ...core.base import limits
 from ...core.errors import STORAGE, UNAVAILABLE, UNKNOWN, SomaError
 from ...core.node.database_url import FIRST
 from ...core.storage.interface import Conflict
-from .batch import Batch, Outdated, notify_changes, take_batch
-from .connection import BEGIN, COMMIT, REPLACED, Connection, DatabaseError, Pool, Statement
-from .fetcher import Fetcher
+from .batch import IDS_TAKEN, Batch, Outdated, notify_changes
+from .commit_lane import CommitLane, InDoubt
+from .connection import REPLACED, DatabaseError, Pool
+from .connection_limit import Use
 from .locks import table_lock
-from .member import ForeignConflict, Member, are_conflicting, at_front, split_queue
+from .member import (
+    ForeignConflict,
+    Member,
+    Outcome,
+    Route,
+    are_conflicting,
+    at_front,
+    first_batch,
+    sendable,
+)
 from .node_state import NodeState
+from .ranges import RangeRead
+from .stalled_sessions import LOCK_TIMEOUT, end_stalled_sessions
 from .turns import Turns
 from .write_log import WriteLog
 
 _LOCK_SECONDS = 4
-_STEPS_PER_HANDLER = 3
-"""The steps of the event loop in which a handler that waits for its cell's lock commits."""
-FENCE = "select soma.fence($1, $2)"
-OUT_OF_MEMORY, LOCK_TIMEOUT = "53200", "55P03"
+"""How long a commit waits for locks before it fails."""
+_BATCH_LOCK_SECONDS = 0.2
+_PROBE_LOCK_SECONDS = 0.02
+"""How long the quick lane waits for a lock: for a batch, and then for each of its members."""
+_INTENT_LOCK = 0
+"""The part of a footprint that stands for the node's one intent (`local_writes.py`)."""
+OUT_OF_MEMORY = "53200"
 _BAD_INPUT = ("22", "54")
-
-_END_STALLED = Statement("""
-select pg_terminate_backend(pid) from pg_stat_activity
-where datname = current_database() and usename = current_user and wait_event = 'ClientRead'
-    and state_change < now() - interval '3 s' and pid in (
-        select pid from pg_locks
-        where locktype = 'advisory' and classid::bigint >> 16 = x'534F'::int
-    )
-""")
-"""Ends the sessions of nodes that vanished with locks of `locks.py` held and a request half sent.
-The server's own timeout for idle transactions applies only between requests.
-"""
 
 _IN_DOUBT = (
     "this data in {} is locked by a cross-shard transaction, which cannot end while another "
     "database is unavailable"
 )
 
-Reload = Callable[[], Awaitable[None]]
-
-
-class _InDoubt(Exception):
-    """The connection was lost after a batch had been sent."""
-
 
 class Committer:
-    """Commits members in the order in which they are added, while `run` runs.
+    """Commits members while `run` runs. Those that conflict keep the order in which they are added.
 
-    `reload` reads the tables' layouts again, after another node has changed one. `blocked` has the
-    locks of prepared transactions that nobody can decide now, and whether each is exclusive.
+    `blocked` has the locks of prepared transactions that nobody can decide now, and whether each is
+    exclusive. `is_slow` tells whether the server will take long to repeat some reads.
     """
 
     def __init__(
-        self, name: str, pool: Pool, fetcher: Fetcher, node: NodeState, reload: Reload
+        self,
+        name: str,
+        pool: Pool,
+        node: NodeState,
+        is_slow: Callable[[Iterable[RangeRead]], bool],
     ) -> None:
         self.id = secrets.randbits(63)
         self.blocked: dict[int, bool] = {}
-        self.applied = 0
-        """The number of the last batch that the database has acknowledged."""
         self.writes = 0
         """Counts the commits that have written rows, including parts of cross-shard ones."""
         self.on_events: Callable[[], None] = lambda: None
@@ -77,24 +78,27 @@ class Committer:
         self._loop = "the commit loop" if name == FIRST else f"the commit loop of shard {name}"
         self._name = name
         self._pool = pool
-        self._fetcher = fetcher
         self._cache = node.cache
         self._local = node.local_writes
-        self._reload = reload
-        self._number = 0
-        self._last_seconds = 0.0
+        self._is_slow = is_slow
+        self._quick = CommitLane(self.id, pool, Use.BRIEF)
+        # This has the row of the guard, see `register_process`.
+        self._slow = CommitLane(-self.id, pool, Use.GROWING)
         self._queue: list[Member] = []
-        self._sending: Sequence[Member] = ()
-        self._has_held = False
+        self._may_overtake = False
+        """Whether a member may be held or in the slow lane, so that footprints are needed."""
         self._pending: WriteLog | None = None
         self.turns = Turns(pool)
-        self._wake = trio.Event()
 
     def add(self, member: Member, first: bool = False) -> None:
         """Queue a member, whose writes are pending from now on.
 
         One that goes `first` stays behind all parts: it could be waiting for their locks.
         """
+        member.size = member.measure()
+        is_large = member.size > limits.POSTGRES_LARGE_COMMIT_BYTES
+        if is_large or (member.ranges and self._is_slow(member.ranges)):
+            member.route = Route.SLOW
         parts = (n + 1 for n, one in enumerate(self._queue) if one.is_part)
         self._queue.insert(max(parts, default=0) if first else len(self._queue), member)
         for write in member.writes:
@@ -102,10 +106,19 @@ class Committer:
         if self._pending is not None:
             self._pending.extend(member.writes)
         self._local.hold(member)
-        self._has_held |= member.is_held
+        self._may_overtake |= member.is_held or member.route is Route.SLOW
         if member.on_front is not None:
             self._advance()
-        self._wake.set()
+        self._wake()
+
+    def _wake(self) -> None:
+        self._quick.wake.set()
+        if self._may_overtake:
+            self._slow.wake.set()
+
+    @property
+    def _sending(self) -> list[Member]:
+        return [*self._slow.sending, *self._quick.sending]
 
     def _unfinished(self) -> list[Member]:
         return [member for member in (*self._sending, *self._queue) if not member.outcome.done]
@@ -120,7 +133,7 @@ class Committer:
     def release(self, member: Member) -> None:
         """Let a held member be sent like any other."""
         member.is_held = False
-        self._wake.set()
+        self._wake()
 
     def settle(self, member: Member, failure: Exception | None) -> None:
         """Remove a held member, which has been committed in another way or has failed."""
@@ -138,18 +151,20 @@ class Committer:
             )
             self._without([], lost)
         self._advance()
-        self._wake.set()
+        self._wake()
 
     def _advance(self) -> None:
         """Tell the held members that have reached the front."""
+        if not (self._may_overtake and any(member.on_front for member in self._queue)):
+            return
         self._find_footprints()
-        for member in at_front(self._sending, self._queue) if self._has_held else ():
+        for member in at_front(self._sending, self._queue):
             notify, member.on_front = member.on_front, None
             assert notify is not None
             notify()
 
     def _find_footprints(self) -> None:
-        for member in self._unfinished() if self._has_held else ():
+        for member in (*self._sending, *self._queue):
             if not member.footprint:
                 member.footprint = self._footprint(member)
 
@@ -157,26 +172,38 @@ class Committer:
         """Return a member's locks, and negative ones that order it after the writes it has read."""
         locks = self._locks_of(member) | {-version: False for version in member.depends}
         locks[-member.version] = member.version > 0
+        if member.local_writes:
+            locks[_INTENT_LOCK] = True
+        keeps_locks = member.on_front is not None or member.route is Route.SLOW
         ranged = {read.tables[0] for read in member.ranges}
         for table in ranged.union(write.table for write in member.writes):
             # Appends may overtake each other. But a part that is to be prepared keeps the log's
-            # lock, and could wait in the next database for the one that it has overtaken.
+            # lock, and could wait in the next database for the one that it has overtaken. Behind a
+            # slow member, an append would wait with its whole batch.
             if table.log:
-                locks[table_lock(table)] = table in ranged or member.on_front is not None
+                locks[table_lock(table)] = table in ranged or keeps_locks
         return locks
 
     def _locks_of(self, member: Member) -> dict[int, bool]:
         return Batch([member], self._cache).locks(limits.POSTGRES_KEY_LOCKS).modes
 
-    def _take(self) -> list[Member]:
-        """Remove the next batch from the queue."""
-        if not self._has_held:
-            return take_batch(self._queue)
-        self._find_footprints()
-        ready, waiting = split_queue(self._queue)
-        taken = take_batch(ready)
-        self._queue, self._has_held = ready + waiting, bool(waiting)
-        return taken
+    def _sendable(self, lane: CommitLane) -> list[Member]:
+        """Return the members of the queue that a lane could send now."""
+        if not self._may_overtake:
+            return self._queue if lane is self._quick else []
+        other = self._slow if lane is self._quick else self._quick
+        if len(self._queue) + len(other.sending) > 1:  # a large footprint takes long to compute
+            self._find_footprints()
+        return sendable(other.sending, self._queue, lane is self._slow)
+
+    def _take(self, lane: CommitLane) -> list[Member]:
+        """Remove a lane's next batch from the queue."""
+        if self._may_overtake and not self._slow.sending:
+            self._may_overtake = any(x.is_held or x.route is Route.SLOW for x in self._queue)
+        members = first_batch(self._sendable(lane))
+        taken = set(members)
+        self._queue = [member for member in self._queue if member not in taken]
+        return members
 
     def check_unblocked(self, member: Member) -> None:
         """Raise SomaError if a member would wait for one of the `blocked` locks."""
@@ -195,42 +222,39 @@ class Committer:
         for member in (*self._sending, *self._queue)[::-1]:
             await member.outcome.wait()
 
+    async def has_lost_commits(self) -> bool:
+        """Return whether the database lacks commits that it has acknowledged. Raises SomaError."""
+        return await self._quick.has_lost_commits() or await self._slow.has_lost_commits()
+
     async def run(self) -> None:
         """Work until cancelled."""
         try:
-            while True:
-                await self._wake.wait()
-                self._wake = trio.Event()
-                while self._queue and await self._gather_and_commit():
-                    pass
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._run_lane, self._quick)
+                nursery.start_soon(self._run_lane, self._slow)
         finally:
             self._fail(self._sending, SomaError("the node stopped during the commit", UNKNOWN))
-            self._fail_queue(SomaError("the node has stopped", UNAVAILABLE))
+            self._fail_queue(SomaError("the node has stopped", UNAVAILABLE), self._quick)
 
-    async def _gather_and_commit(self) -> bool:
-        """Commit a batch if there is one, after a short wait for handlers that are still running.
-
-        A round trip costs the node and the server as much as several transactions. The wait is no
-        longer than the last one took, so it at most doubles the latency of a commit.
-        """
-        if not self.turns.wanted:
-            with trio.move_on_after(min(self._last_seconds, limits.POSTGRES_GATHER_SECONDS)):
-                await self._fetcher.wait_idle()
-                size = 1  # a single member shows no sign that others will follow
-                while size < (size := len(self._queue)):
-                    for _ in range(_STEPS_PER_HANDLER):
-                        await trio.lowlevel.checkpoint()
-        began = trio.current_time()
-        if members := self._take():
-            await self._commit(members)
-            self._last_seconds = trio.current_time() - began
-        return bool(members)
+    async def _run_lane(self, lane: CommitLane) -> None:
+        while True:
+            await lane.wake.wait()
+            while self._queue and (members := self._take(lane)):
+                lane.sending = members
+                if lane is self._slow:
+                    await self._commit_slow(*members)
+                else:
+                    await self._commit(lane, members)
+                lane.sending = ()
+                if self._may_overtake:
+                    self._advance()
+                    self._wake()
+            lane.wake = trio.Event()
 
     # --- one batch --------------------------------------------------------------------------------
 
-    async def _commit(self, members: list[Member]) -> None:
-        """Decide each member."""
-        self._sending = members
+    async def _commit(self, lane: CommitLane, members: list[Member]) -> None:
+        """Decide each member, or return it to the queue with another route."""
         key_locks, tries_flags = limits.POSTGRES_KEY_LOCKS, True
         deadline = trio.current_time() + limits.POSTGRES_SECONDS
         attempts: Counter[int] = Counter()  # by size: a batch that loses a member makes progress
@@ -238,16 +262,16 @@ class Committer:
             members = batch.members
             attempts[len(members)] += 1
             if attempts[len(members)] > limits.POSTGRES_COMMIT_ATTEMPTS:
-                self._reject(members, too_many_attempts(self._pool))
+                self._reject(members, _too_many_attempts(self._pool))
                 break
             try:
-                outdated = await self._send(batch, key_locks, tries_flags)
+                outdated = await self._send(lane, batch, key_locks, tries_flags)
                 if outdated is None:
                     members = self._without_losers(members, await self.turns.rivals(members))
                     tries_flags = False
                     continue
-            except _InDoubt:  # sending it again is safe only once the fence has ruled it out
-                if await self._settle(batch, applied=False, deadline=deadline):
+            except InDoubt:  # sending it again is safe only once the fence has ruled it out
+                if await self._settle(lane, batch, applied=False, deadline=deadline):
                     break
                 continue
             except SomaError as error:  # the server has rolled it back
@@ -255,30 +279,47 @@ class Committer:
                 if state == OUT_OF_MEMORY and key_locks:
                     key_locks = 0  # table locks cover everything that key locks would
                     continue
+                if state == LOCK_TIMEOUT and lane is self._quick:
+                    self._reroute(members, Route.ALONE if len(members) > 1 else Route.SLOW)
+                    break
                 if state == LOCK_TIMEOUT and await self._may_get_locks(deadline):
                     continue
-                await self._on_rejected(members, error)
+                self._on_rejected(lane, members, error)
                 break
             if not outdated:
-                await self._settle(batch, applied=True, deadline=deadline)
+                await self._settle(lane, batch, applied=True, deadline=deadline)
                 break
             # Nothing was written, and the remaining members are validated again.
-            members = await self._without_outdated(batch, outdated)
-        self._sending = ()
-        self._advance()
+            members = self._without_outdated(batch, outdated)
+
+    async def _commit_slow(self, member: Member) -> None:
+        """Commit a member, and before it its claims, so that it keeps no counter locked."""
+        if member.claims:
+            claimant = Member({}, (), Outcome(), claims=member.claims, route=Route.SLOW)
+            await self._commit(self._slow, [claimant])
+            failure = claimant.outcome.failure
+            if isinstance(failure, Conflict):
+                self._without_losers([], [(member, failure)])
+                return
+            if isinstance(failure, SomaError):  # whatever became of the ids, nothing else is stored
+                self._fail([member], SomaError(failure.message, UNAVAILABLE))
+                return
+            member.claims = {}
+        await self._commit(self._slow, [member])
+
+    def _reroute(self, members: list[Member], route: Route) -> None:
+        """Return members that were not applied to the front of the queue."""
+        for member in members:
+            member.route = route
+            member.footprint = {}
+        self._queue[:0] = members
+        self._may_overtake |= route is Route.SLOW
 
     async def _may_get_locks(self, deadline: float) -> bool:
         """Return whether a batch that has waited in vain for its locks should be sent again."""
         if self.blocked and trio.current_time() < deadline:
             return True  # without the members that are blocked
-        return await self._end_stalled_sessions()
-
-    async def _end_stalled_sessions(self) -> bool:
-        """Return whether there were any."""
-        try:
-            return bool((await self._pool.run(_END_STALLED))[0])
-        except SomaError:
-            return False
+        return await end_stalled_sessions(self._pool)
 
     def _batch_of(self, members: list[Member]) -> Batch:
         members = list(filter(self._is_unblocked, members)) if self.blocked else members
@@ -304,26 +345,26 @@ class Committer:
             return False
         return True
 
-    async def _send(self, batch: Batch, key_locks: int, tries_flags: bool) -> list[int] | None:
-        """Return the result of `Batch.call`. Raises SomaError if nothing was written."""
-        self._number += 1  # each attempt has its own, so a fenced one cannot arrive late
-        number = self._number if batch.has_effects else 0
+    async def _send(
+        self, lane: CommitLane, batch: Batch, key_locks: int, tries_flags: bool
+    ) -> list[int] | None:
+        """See `CommitLane.send`."""
+        lane.number += 1  # each attempt has its own, so a fenced one cannot arrive late
+        number = lane.number if batch.has_effects else 0
         # The intent is durable first, so after a crash the fence decides the local writes too.
-        await self._local.prepare(self._name, batch.members, self.id, number)
+        await self._local.prepare(self._name, batch.members, lane.id, number)
         flags = self.turns.flags_to_try(batch.writes) if tries_flags else ()
-        call = batch.call(self.id, number, batch.locks(key_locks), _LOCK_SECONDS, flags)
-        async with self._pool.connection() as connection:
-            return await _call(connection, call, batch.seconds)
+        seconds = _lock_seconds(batch.members[0])
+        return await lane.send(batch, batch.locks(key_locks), seconds, flags)
 
-    async def _without_outdated(self, batch: Batch, items: list[int]) -> list[Member]:
-        if items == [0]:
-            try:
-                await self._reload()
-            except SomaError as error:
-                self._fail(batch.members, error)
-                return []
-            return batch.members
-        return self._without(batch.members, batch.reads.outdated(items, self._cache))
+    def _without_outdated(self, batch: Batch, items: list[int]) -> list[Member]:
+        if items != IDS_TAKEN:
+            return self._without(batch.members, batch.reads.outdated(items, self._cache))
+        for counter in batch.claims:
+            counter.note_failed_claim()
+        guessers = [member for member in batch.members if member.claims]
+        losers = [(member, Conflict(next(iter(member.claims)).name)) for member in guessers]
+        return self._without_losers(batch.members, losers)
 
     def _without(self, members: list[Member], outdated: Outdated) -> list[Member]:
         """Fail what is outdated or depends on that, also in the queue. Return the other members."""
@@ -346,14 +387,13 @@ class Committer:
                 self._finish(member, conflict)
         return left
 
-    async def _on_rejected(self, members: list[Member], error: SomaError) -> None:
+    def _on_rejected(self, lane: CommitLane, members: list[Member], error: SomaError) -> None:
         if error.kind == STORAGE and len(members) > 1:  # one member's data must not fail the others
-            for member in members:
-                await self._commit([member])
+            self._reroute(members, Route.ALONE)
             return
         self._reject(members, error)
         if isinstance(error, DatabaseError) and error.state in ("", REPLACED):  # unreachable
-            self._fail_queue(error)
+            self._fail_queue(error, lane)
 
     def _reject(self, members: Sequence[Member], error: SomaError) -> None:
         # A client must not be able to make the node unready by sending data that is too large.
@@ -361,35 +401,35 @@ class Committer:
             self._node.loops.failed(self._loop, error)
         self._fail(members, error)
 
-    async def _settle(self, batch: Batch, applied: bool, deadline: float) -> bool:
+    async def _settle(self, lane: CommitLane, batch: Batch, applied: bool, deadline: float) -> bool:
         """Finish a batch that was `applied`, or may have been. False means: send it again.
 
-        No other batch can be sent before this is done, however long it takes. Its members wait for
-        a limited time only.
+        The lane can send no other batch before this is done, however long it takes. Its members
+        wait for a limited time only.
         """
         give_up = trio.current_time() + limits.POSTGRES_SECONDS
         while True:
             try:
                 if not applied and batch.has_effects:
-                    ((applied,),) = await self._pool.execute(FENCE, self.id, self._number)
+                    applied = await lane.fence()
                 if applied:
                     await self._local.finish(self._name, batch.members)
                 break
             except SomaError as error:
                 self._node.loops.failed(self._loop, error)
-                self._fail_queue(error)
+                self._fail_queue(error, lane)
                 if trio.current_time() >= give_up:
                     for member in batch.members:
                         reason = f"the outcome of the commit is unknown: {error.message}"
                         member.outcome.decide(SomaError(reason, UNKNOWN))
                 if batch.members[0].outcome.done:  # its own session may be in the fence's way
-                    await self._end_stalled_sessions()
+                    await end_stalled_sessions(self._pool)
             await trio.sleep(limits.POSTGRES_RETRY_SECONDS)
         if applied:
-            self.applied = self._number if batch.has_effects else self.applied
+            lane.applied = lane.number if batch.has_effects else lane.applied
             self._succeed(batch)
         elif batch.members[0].outcome.done or trio.current_time() >= deadline:
-            await self._end_stalled_sessions()  # it may have been waiting for one
+            await end_stalled_sessions(self._pool)  # it may have been waiting for one
             self._reject(batch.members, DatabaseError(self._pool.url, "the connection was lost"))
         else:
             return False
@@ -430,28 +470,29 @@ class Committer:
         for member in members:
             self._finish(member, SomaError(error.message, error.kind))
 
-    def _fail_queue(self, error: SomaError) -> None:
-        queued, self._queue = self._queue, []
+    def _fail_queue(self, error: SomaError, lane: CommitLane) -> None:
+        """Fail the members that a lane's trouble holds up. That of the slow one may be its own."""
+        spared = dict.fromkeys(self._sendable(self._quick) if lane is self._slow else ())
+        queued = [member for member in self._queue if member not in spared]
+        self._queue = list(spared)
         self._fail(queued, SomaError(error.message, UNAVAILABLE))
         for turn in self.turns.wanted:
             turn.end()
 
 
-def too_many_attempts(pool: Pool) -> DatabaseError:
+def _lock_seconds(first: Member) -> float:
+    """Return how long the batch that starts with a member waits for a lock."""
+    if first.route is Route.BATCHED:
+        return _BATCH_LOCK_SECONDS
+    if first.route is Route.ALONE:
+        return _PROBE_LOCK_SECONDS
+    if first.size > limits.POSTGRES_LARGE_COMMIT_BYTES:
+        return _LOCK_SECONDS
+    # The members that queue behind one lock must not each wait for the whole time in turn.
+    return max(_PROBE_LOCK_SECONDS, first.created + _LOCK_SECONDS - monotonic())
+
+
+def _too_many_attempts(pool: Pool) -> DatabaseError:
     """Return the error for a batch that the database keeps returning unapplied."""
-    reason = (
-        f"a commit was not applied in {limits.POSTGRES_COMMIT_ATTEMPTS} attempts; if soma.tables "
-        "was changed manually, restart the node"
-    )
+    reason = f"a commit was not applied in {limits.POSTGRES_COMMIT_ATTEMPTS} attempts"
     return DatabaseError(pool.url, reason, rejected=True)
-
-
-async def _call(connection: Connection, call: Statement, seconds: float) -> list[int] | None:
-    """Run `soma.commit` and commit."""
-    try:
-        rows = (await connection.run(BEGIN, call, COMMIT, seconds=seconds))[1]
-    except DatabaseError as error:
-        if error.rejected:
-            raise
-        raise _InDoubt from None
-    return list(rows[0][0]) if rows else None

@@ -7,11 +7,12 @@ become a `DatabaseError`, whose message never contains the password.
 from __future__ import annotations
 
 import os
-from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager, suppress
+import time
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager, nullcontext, suppress
 from functools import partial
 from io import BytesIO
-from itertools import chain, repeat, takewhile
+from itertools import takewhile
 from struct import Struct, pack
 from typing import Any, NamedTuple
 
@@ -25,6 +26,7 @@ from psycopg.pq.abc import PGresult
 from ...core.base import limits
 from ...core.errors import STORAGE, UNAVAILABLE, SomaError
 from ...core.node.database_url import EXAMPLE, DatabaseUrl
+from .connection_limit import ConnectionLimit, Use
 
 Rows = list[tuple[Any, ...]]
 Blocking = psycopg.Connection[tuple[Any, ...]]
@@ -41,12 +43,14 @@ _DEFAULTS = {
 
 _DATA_ERRORS = ("22", "23", "54", "XX")
 """The SQLSTATE classes that a retry of the same statement would meet again."""
-_WRITE_OUTAGES = ("25006", "53100", "55P03", "57014", "58030")
+CANCELED = "57014"
+_TOO_MANY_CONNECTIONS = "53300"
+_WRITE_OUTAGES = ("25006", "53100", "55P03", CANCELED, "58030")
 """Read-only, disk full, two timeouts and an I/O error: all nodes meet them alike."""
 _HINTS = {
     "25006": "point the URL at the primary, and make the database writable",
     "42501": "the role needs CREATE on the database, or must own the schemas soma and soma_views",
-    "53300": "raise max_connections, or put PgBouncer in front of the database",
+    _TOO_MANY_CONNECTIONS: "raise max_connections, lower --database-connections, or use PgBouncer",
 }
 
 _NOT_SERIALIZABLE = "40001"
@@ -78,16 +82,10 @@ class Array(NamedTuple):
     packed: bytes
 
 
-def _array(oid: int, count: int, items: Iterable[bytes]) -> Array:
-    buffer = BytesIO()  # `join` needs all parts at once, and 80 more bytes for each
-    buffer.write(_HEADER.pack(1, 1, oid, count, 1))
-    buffer.writelines(items)
-    return Array(buffer.getvalue())
-
-
 def _fixed(oid: int, code: str, size: int, values: Sequence[int]) -> Array:
-    items = chain.from_iterable(zip(repeat(size), values))
-    return _array(oid, len(values), [pack(">" + f"i{code}" * len(values), *items)])
+    items = [size] * (2 * len(values))
+    items[1::2] = values
+    return Array(pack(">5i" + f"i{code}" * len(values), 1, 1, oid, len(values), 1, *items))
 
 
 def bools(values: Sequence[bool]) -> Array:
@@ -103,9 +101,15 @@ def bigints(values: Sequence[int]) -> Array:
 
 
 def byteas(values: Sequence[bytes | None], oid: int = _BYTEA) -> Array:
-    # A value follows its length as a part of its own, since joining them would copy a large one.
-    items = ((_NULL,) if value is None else (_LENGTH.pack(len(value)), value) for value in values)
-    return _array(oid, len(values), chain.from_iterable(items))
+    buffer = BytesIO()  # `join` needs all parts at once, and 80 more bytes for each
+    buffer.write(_HEADER.pack(1, 1, oid, len(values), 1))
+    for value in values:
+        if value is None:
+            buffer.write(_NULL)
+        else:
+            buffer.write(_LENGTH.pack(len(value)))
+            buffer.write(value)
+    return Array(buffer.getvalue())
 
 
 def texts(values: Sequence[str | None]) -> Array:
@@ -201,14 +205,27 @@ def _open(url: DatabaseUrl) -> Blocking:
         lines = str(error).split("\n")
         attempts = [line[2:] for line in lines if line.startswith("- ")] or lines[:1]
         reason = "; ".join(line.rpartition("connection failed: ")[2] for line in attempts)
-        state = "53300" if "too many" in reason or "connection slots" in reason else ""
+        is_full = "too many" in reason or "connection slots" in reason
+        state = _TOO_MANY_CONNECTIONS if is_full else ""
         raise DatabaseError(url, reason, state, rejected=True) from None
+
+
+def _open_when_free(url: DatabaseUrl) -> Blocking:
+    """Like `_open`, but give the other clients of a full server time to release a connection."""
+    deadline = time.monotonic() + limits.POSTGRES_SECONDS + limits.POSTGRES_IDLE_SECONDS
+    while True:
+        try:
+            return _open(url)
+        except DatabaseError as error:
+            if error.state != _TOO_MANY_CONNECTIONS or time.monotonic() > deadline:
+                raise
+        time.sleep(limits.POSTGRES_RETRY_SECONDS)
 
 
 @contextmanager
 def connect(url: DatabaseUrl) -> Iterator[Blocking]:
     """Open a blocking connection in autocommit mode. Errors in the block become SomaError."""
-    connection = _open(url)
+    connection = _open_when_free(url)
     connection.isolation_level = psycopg.IsolationLevel.READ_COMMITTED
     try:
         yield connection
@@ -220,14 +237,53 @@ def connect(url: DatabaseUrl) -> Iterator[Blocking]:
 
 
 class ConnectionGroup:
-    """The open connections of a node to one database, in all its pools.
+    """The open connections of a node to one database, which all its pools share.
 
     After a failover behind a proxy, they all stay open and carry nothing. So once one is silent,
     the others are abandoned instead of each waiting for its own timeout.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, most: int) -> None:
+        self.limit = ConnectionLimit(most)
         self.members: set[Connection] = set()
+        self.idle: list[Connection] = []
+        """The connections that are not borrowed. The last one was used most recently."""
+
+    def take_idle(self, is_for_statements: bool, use: Use) -> Connection | None:
+        """Return a connection for a borrower that has been admitted, or None if it should open one.
+
+        A connection with the other kind of settings is the last resort, as it has to change them.
+        """
+        while self.idle:
+            may_open = self.limit.borrowed + len(self.idle) <= self.limit.allowed
+            # The server may refuse another connection, so brief uses must keep an open one.
+            is_last = use is not Use.BRIEF and len(self.members) <= self.limit.borrowed_for_long
+            suitable = [idle for idle in self.idle if idle.is_for_statements == is_for_statements]
+            if may_open and (is_last or not suitable):
+                return None
+            connection = (suitable or self.idle)[-1]
+            self.idle.remove(connection)
+            if connection.is_alive():
+                return connection
+            connection.close()
+        return None
+
+    async def adapt(self) -> None:
+        """Close unused connections, and try for more after a refusal, until cancelled."""
+        while True:
+            await trio.sleep(limits.POSTGRES_REFRESH_SECONDS)
+            # One of each kind stays, or a quiet service would connect for most of its requests.
+            latest = {connection.is_for_statements: connection for connection in self.idle}
+            cutoff = trio.current_time() - limits.POSTGRES_IDLE_SECONDS
+            for connection in set(self.idle).difference(latest.values()):
+                if connection.idle_since < cutoff:
+                    self.idle.remove(connection)
+                    connection.close()
+            self.limit.allow(self.limit.allowed + 1)
+
+    def close_idle(self) -> None:
+        while self.idle:
+            self.idle.pop().close()
 
     def abandon(self) -> None:
         members, self.members = self.members, set()
@@ -253,6 +309,14 @@ class Connection:
         self.is_direct: bool | None = None
         """Whether no pooler is in between, once that is known."""
         self.prepared: set[str] = set()
+        self.is_for_statements = False
+        self.reset: Statement | None = None
+        """Undoes the session settings for the statements of handlers, while it has them."""
+        self.idle_since = 0.0
+
+    @property
+    def is_closed(self) -> bool:
+        return self._opened.closed
 
     @property
     def in_transaction(self) -> bool:
@@ -300,19 +364,21 @@ class Connection:
                     self._rows(one) for n, one in enumerate(await self._receive()) if n != added
                 ]
             waited = self._timeout.deadline - began
-            await self._give_up(cancels=not commits)
-            raise DatabaseError(self._url, f"no response within {waited:.0f} s")
+            is_canceled = await self._give_up(cancels=not commits)
+            reason = f"no response within {waited:.0f} s"
+            raise DatabaseError(self._url, reason, CANCELED if is_canceled else "")
         except BaseException as error:
             self.close()
             if isinstance(error, psycopg.Error | OSError):
                 raise DatabaseError(self._url, "the connection was lost") from None
             raise
 
-    async def _give_up(self, cancels: bool) -> None:
+    async def _give_up(self, cancels: bool) -> bool:
         """Cancel a statement that has timed out, which the server would otherwise keep running.
 
         A commit has a lock timeout instead. Cancelling its wait for a synchronous standby would
-        show other nodes rows that a failover can still lose.
+        show other nodes rows that a failover can still lose. Return whether the server has
+        acknowledged a cancellation.
         """
         seconds = limits.POSTGRES_CANCEL_SECONDS
         with trio.move_on_after(seconds if cancels else seconds / 10) as silence:
@@ -324,6 +390,7 @@ class Connection:
             await trio.lowlevel.wait_readable(self._pg.socket)
         if silence.cancelled_caught and self in self._group.members:
             self._group.abandon()
+        return cancels and not silence.cancelled_caught
 
     def _guarded(self, statements: Sequence[Statement]) -> tuple[list[Statement], int | None]:
         """Return the statements with the guard, and its position if it is one of its own.
@@ -332,7 +399,7 @@ class Connection:
         restored in place. The guard goes with the first query, so it takes no snapshot early.
         """
         guarded = list(statements)
-        needs_guard = self._guard and type(statements[-1]) is not Execute
+        needs_guard = self._guard and Execute not in map(type, statements)
         for number, (sql, params) in enumerate(statements if needs_guard else ()):
             if GUARD in sql:
                 guarded[number] = Statement(sql.replace(GUARD, self._guard), params)
@@ -404,59 +471,102 @@ class Connection:
 
 
 class Pool:
-    """Up to `size` connections, which are opened when they are needed.
+    """Lends up to `size` connections of a `group`, which are opened when they are needed.
 
-    `guard` is an SQL condition that raises an error in any database but the expected one.
+    They count for `use`, unless a borrower names another. Only a pool that `is_for_statements` may
+    leave session settings behind. `guard` is an SQL condition that raises an error in any database
+    but the expected one.
     """
 
-    def __init__(self, url: DatabaseUrl, size: int, group: ConnectionGroup | None = None) -> None:
-        self.group = group or ConnectionGroup()
+    def __init__(
+        self,
+        url: DatabaseUrl,
+        size: int,
+        group: ConnectionGroup | None = None,
+        use: Use = Use.BRIEF,
+        is_for_statements: bool = False,
+    ) -> None:
+        self.group = group or ConnectionGroup(size)
         self.url = url
         self.guard = ""
-        self._free = trio.Semaphore(size)
-        self._idle: list[Connection] = []
+        self._use = use
+        self._is_for_statements = is_for_statements
+        self._free = trio.Semaphore(size) if size < self.group.limit.most else None
         self._is_closed = False
 
     @asynccontextmanager
-    async def connection(self) -> AsyncIterator[Connection]:
-        """Borrow a connection. A transaction that the block leaves open is rolled back."""
-        try:
-            self._free.acquire_nowait()
-        except trio.WouldBlock:
-            await self._free.acquire()
-        try:
-            connection = self._reuse() or await self._connect()
+    async def connection(self, use: Use | None = None) -> AsyncIterator[Connection]:
+        """Borrow a connection. A transaction that the block leaves open is rolled back.
+
+        Raises DatabaseError, also if none becomes free in time.
+        """
+        use = self._use if use is None else use
+        async with self._free or nullcontext():
+            connection = await self._borrow(use)
             try:
+                if connection.is_for_statements != self._is_for_statements:
+                    await self._convert(connection)
                 yield connection
             finally:
                 if connection.in_transaction or self._is_closed:
                     connection.close()
-                else:
-                    self._idle.append(connection)
-        finally:
-            self._free.release()
+                elif not connection.is_closed:
+                    connection.idle_since = trio.current_time()
+                    self.group.idle.append(connection)
+                self.group.limit.release(use)
 
-    def _reuse(self) -> Connection | None:
-        while self._idle:
-            if (connection := self._idle.pop()).is_alive():
-                return connection
-            connection.close()
-        return None
+    async def _borrow(self, use: Use) -> Connection:
+        """Return a connection that counts against the limit from now on."""
+        group, limit = self.group, self.group.limit
+        began = trio.current_time()
+        is_scan = use in (Use.GROWING, Use.SLOW)
+        patience = limits.POSTGRES_SCAN_SECONDS if is_scan else limits.POSTGRES_SECONDS
+        refusal: DatabaseError | None = None
+        while await limit.acquire(use, began + patience):
+            try:
+                return group.take_idle(self._is_for_statements, use) or await self._connect()
+            except BaseException as error:
+                if not isinstance(error, DatabaseError) or error.state != _TOO_MANY_CONNECTIONS:
+                    limit.release(use)
+                    raise
+                refusal = error
+            limit.allow(len(group.members))
+            limit.release(use)
+            if not group.members:  # nothing will be returned, so only the server can help
+                if trio.current_time() > began + limits.POSTGRES_SECONDS:
+                    break
+                await trio.sleep(limits.POSTGRES_RETRY_SECONDS)
+        reason = f"none of this node's {limit.allowed} connections became free in {patience:.0f} s"
+        raise refusal or DatabaseError(self.url, reason, rejected=True)
 
     async def _connect(self) -> Connection:
         opened = await trio.to_thread.run_sync(_open, self.url)  # name resolution blocks
-        return Connection(self.url, opened, self.guard, self.group)
+        group = self.group
+        connection = Connection(self.url, opened, self.guard, group)
+        # Another attempt may have been refused while this one was still under way.
+        group.limit.allow(max(group.limit.allowed, len(group.members)))
+        return connection
+
+    async def _convert(self, connection: Connection) -> None:
+        """Take over a connection that is new, or that the other kind of pool has used."""
+        if connection.reset is not None:
+            await connection.run(connection.reset)
+        connection.reset = None
+        connection.is_for_statements = self._is_for_statements
 
     async def run(
-        self, *statements: Statement, seconds: float = limits.POSTGRES_SECONDS
+        self,
+        *statements: Statement,
+        seconds: float = limits.POSTGRES_SECONDS,
+        use: Use | None = None,
     ) -> list[Rows]:
         """See `Connection.run`."""
-        async with self.connection() as connection:
+        async with self.connection(use) as connection:
             try:
                 return await connection.run(*statements, seconds=seconds)
             except DatabaseError as error:
-                if not error.rejected:  # the idle ones lead to the same server
-                    self._close_idle()
+                if not error.rejected and error.state != CANCELED:
+                    self.group.close_idle()  # they lead to the same server
                 raise
 
     async def execute(self, sql: str, *params: Any) -> Rows:
@@ -478,8 +588,4 @@ class Pool:
     def close(self) -> None:
         """Close the idle connections now, and all others when they are returned."""
         self._is_closed = True
-        self._close_idle()
-
-    def _close_idle(self) -> None:
-        while self._idle:
-            self._idle.pop().close()
+        self.group.close_idle()

@@ -26,6 +26,7 @@ from .catalog import (
 )
 from .committer import Committer
 from .connection import GUARD, Blocking, Pool, Statement, connect
+from .connection_limit import Use
 from .feed import Feed
 from .fetcher import Fetcher
 from .index_maintenance import IndexMaintenance
@@ -33,7 +34,6 @@ from .maintenance import Maintenance
 from .node_state import DatabaseClock, NodeState
 from .snapshots import Snapshots
 from .statements.handlers import HandlerStatements
-from .statements.sender import CONNECTIONS
 from .table import PostgresTable
 from .views import publish_program
 
@@ -59,13 +59,13 @@ class Database:
         self.tables = {RECEIPTS: PostgresTable(RECEIPTS, _RECEIPT_RULES, False)}
         node.hints.databases[name] = self.tables
         self.guards: list[RowId] = []
-        self.pool = Pool(url, limits.POSTGRES_CONNECTIONS)
-        self.snapshot_pool = Pool(url, limits.POSTGRES_SNAPSHOTS, self.pool.group)
-        statement_pool = Pool(url, CONNECTIONS, self.pool.group)
+        self.pool = Pool(url, node.connections)
+        self.snapshot_pool = Pool(url, node.connections, self.pool.group, Use.SNAPSHOT)
+        statement_pool = Pool(url, node.connections, self.pool.group, is_for_statements=True)
         self.pools = [self.pool, self.snapshot_pool, statement_pool]
         self._reloading = trio.Lock()
         self.fetcher = Fetcher(self.pool.run, node.cache)
-        self.committer = Committer(name, self.pool, self.fetcher, node, self.reload)
+        self.committer = Committer(name, self.pool, node, self.fetcher.is_slow)
         self.snapshots = Snapshots([self.snapshot_pool])
         self.node = node
         self._clock = node.clock if name == FIRST else DatabaseClock()
@@ -77,8 +77,8 @@ class Database:
         """Register the tables in a database whose schema is installed. Raises SomaError."""
         register_tables(connection, self._stored())
         sent = time.monotonic()
-        start = "select soma.now(), pg_current_snapshot()::text"
-        ((now, self.feed.position),) = connection.execute(start)
+        start = "select soma.now(), pg_current_snapshot()::text, pg_postmaster_start_time()"
+        ((now, self.feed.position, self.feed.server),) = connection.execute(start)
         self._clock.observe(sent, now)
         # With intents, the next process needs the committer, and may come much later.
         guard = register_process(connection, self.committer.id, self.node.local_writes.has_intents)
@@ -111,7 +111,9 @@ class Database:
                 publish_program(connection, spec, self._stored(), lines.append)
 
         try:
-            await trio.to_thread.run_sync(replace_views, abandon_on_cancel=True)
+            async with self.pool.connection(Use.LOCKS) as placeholder:
+                placeholder.close()  # the blocking connection takes its place within the limit
+                await trio.to_thread.run_sync(replace_views, abandon_on_cancel=True)
         except SomaError as error:
             lines.append(f"warning: the SQL views were not updated: {error}")
         for line in lines:
@@ -155,11 +157,12 @@ class Database:
     def start(self, nursery: trio.Nursery, events: EventHub, notify: Callable[[str], None]) -> None:
         """Start the tasks that read, commit and follow the other nodes."""
         self.snapshots.nursery = self.committer.turns.nursery = nursery
-        self.fetcher.start(nursery)
+        self.fetcher.start(nursery, self.pool.group.limit)
         self.statements.start(nursery, notify)
         nursery.start_soon(self.committer.run)
         nursery.start_soon(self.feed.run, events, notify, self.name == FIRST)
         nursery.start_soon(self._refresh)
+        nursery.start_soon(self.pool.group.adapt)
 
     async def reload(self) -> None:
         """Read the tables' sizes and indexes again. Raises SomaError."""

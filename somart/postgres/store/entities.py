@@ -180,7 +180,7 @@ def _entities(
     )
     return (
         f"(select substr(owner, 9) as key, ({written}) from soma.entries where entry >= '\\x{low}' "
-        f"and entry < '\\x{high}' order by entry {'desc' * newest} limit {limit}) e"
+        f"and entry < '\\x{high}' order by entry {'desc' if newest else ''} limit {limit}) e"
     )
 
 

@@ -62,13 +62,12 @@ where relation = 'soma.feed_id_seq'::regclass and pid is not null and mode = 'Ro
 """)
 """Drawing an id locks the sequence until the commit. Prepared transactions have no events."""
 
-_APPLIED = "select from soma.committers where id = $1 and applied < $2"
-
 
 class Feed:
     """Follows a database's commits from the snapshot `position`.
 
-    `problem` is why the database could not be read last time, or "".
+    `server` is the start time of the server that took it. `problem` is why the database could not
+    be read last time, or "". `data_loss` reports that it has lost commits of this process.
     """
 
     def __init__(
@@ -89,9 +88,10 @@ class Feed:
         self._polled = time.monotonic()
         self._tick = 0
         self._busy = 0.0
-        self._server: object = None
+        self.server: object = None
         self.position = ""
         self.problem = ""
+        self.data_loss = ""
 
     def _wake(self) -> None:
         self._woken.set()
@@ -146,7 +146,7 @@ class Feed:
         (rows,) = await self._pool.run(Statement(_POLL, params))
         now, position, server, *_ = rows[0]
         self._clock.observe(sent, now)
-        if has_restarted := self._server not in (None, server):
+        if has_restarted := self.server != server:
             await self._on_restart(notify)
         is_late = time.monotonic() - self._polled > limits.POSTGRES_FEED_SECONDS / 2
         is_incomplete = has_restarted or is_late or len(rows) == limits.POSTGRES_FEED_ROWS
@@ -158,25 +158,30 @@ class Feed:
             if is_incomplete or is_skipped or not events.source:
                 found = await self._restart_events(hub, position)
             events.receive(found, tick)
-        self.position, self._server, self._polled, self._tick = position, server, sent, tick
-        for table in self._tables.values() if is_incomplete or self.problem else ():
-            table.notify(None)
+        self.position, self.server, self._polled, self._tick = position, server, sent, tick
+        if is_incomplete or self.problem:
+            for table in self._tables.values():
+                table.notify(None)
         for changes in filter(None, (row[3] for row in rows)):
             self._busy = sent + limits.POSTGRES_REFRESH_SECONDS
             for name, keys in json.loads(changes).items():
-                for key in keys if name in self._tables else ():
-                    self._tables[name].notify(key)
+                if name in self._tables:
+                    for key in keys:
+                        self._tables[name].notify(key)
 
     async def _on_restart(self, notify: Callable[[str], None]) -> None:
         """Allow for a restarted, promoted or recovered server, which may lack recent commits."""
-        for table in self._tables.values():
-            if table.ids is not None:
-                table.ids.discard()
-        if await self._pool.execute(_APPLIED, self._committer.id, self._committer.applied):
-            notify(
-                f"error: the database {self._pool.url} has lost acknowledged commits: it was "
-                "restored to an earlier time, or a lagging standby was promoted"
+        counters = [table.ids for table in self._tables.values() if table.ids is not None]
+        for counter in counters:
+            counter.discard()
+        for counter in counters:
+            await counter.restore_counter()
+        if await self._committer.has_lost_commits():
+            self.data_loss = (
+                f"the database {self._pool.url} has lost acknowledged commits: it was restored to "
+                "an earlier time, or a lagging standby was promoted"
             )
+            notify(f"error: {self.data_loss}")
 
     async def _restart_events(self, hub: EventHub, position: str) -> list[FeedRow]:
         """Follow the events from the oldest retained row. Return the rows up to a snapshot."""

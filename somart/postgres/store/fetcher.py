@@ -1,12 +1,12 @@
-"""Batches the reads and validations of concurrent handlers into single round trips."""
+"""Batches the reads and validations of concurrent handlers into round trips (`lanes.py`)."""
 
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import trio
 
@@ -16,14 +16,16 @@ from ...core.errors import SomaError
 from ...core.storage.rows import HeaderKey, RowHeader, TableEntry, distinct_rows
 from .batch import Reads
 from .cache import Cache, observe, version_of
+from .cached_read import CachedRead
 from .connection import GUARD, DatabaseError, Rows, Statement, byteas, ints, texts
+from .connection_limit import ConnectionLimit, Use, share_of
+from .lanes import ELAPSED, Lanes, Timings, is_timeout
 from .member import Member, Outcome
 from .range_cache import Applied, CachedIndex, Page, between
 from .ranges import PageRead, RangeRead
 from .table import RowId
 from .write_log import WriteLog
 
-T = TypeVar("T")
 Run = Callable[..., Awaitable[list[Rows]]]
 """`Pool.run` or `Connection.run`."""
 
@@ -32,64 +34,11 @@ _READ = (  # the rows after the first $4 come without values of more than $5 byt
     "case when item <= $4::int or octet_length(value) <= $5::int then value end, written, expires "
     f"from soma.read($1, $2, $3) where {GUARD}"
 )
-_VALIDATE = f"select soma.outdated($1, $2, $3, $4, $5) where {GUARD}"
-_LONGEST_WAIT_SECONDS = 0.05
+_TIMED_READ = (  # its last row has the microseconds in place of a version
+    f"{_READ} union all select 0, null, (1e6 * {ELAPSED})::bigint, null, null, null, null"
+)
+_VALIDATE = f"select soma.outdated($1, $2, $3, $4, $5), {ELAPSED} where {GUARD}"
 _ABSENT = 0, None, 0, "", b"", 0, 0
-
-
-class Batcher(Generic[T]):
-    """Passes everything that has been added since the last call to `process`, in `run`.
-
-    A batch waits while more than twice as many items are under way, for at most `patience` seconds
-    for each of those. Otherwise a few fast clients would have a round trip for each of their calls.
-    """
-
-    def __init__(
-        self, process: Callable[[list[T]], Awaitable[None]], patience: float = 0.0
-    ) -> None:
-        self._process, self._patience = process, patience
-        self._waiting: list[T] = []
-        self._under_way = 0
-        self._workers = trio.lowlevel.ParkingLot()
-        self._idlers = trio.lowlevel.ParkingLot()
-
-    def add(self, item: T) -> None:
-        self._waiting.append(item)
-        if len(self._waiting) in (1, (self._under_way + 1) // 2):
-            self._workers.unpark()
-
-    async def wait_idle(self) -> None:
-        """Wait until a worker has nothing to do."""
-        if not self._workers:
-            await self._idlers.park()
-
-    async def run(self) -> None:
-        """Work until cancelled. Several tasks may do so."""
-        while True:
-            while not self._waiting:
-                self._idlers.unpark_all()
-                await self._workers.park()
-            if self._patience and self._is_small():
-                await self._wait_for_more()
-            if not self._waiting:  # another worker has taken them
-                continue
-            taken, self._waiting = self._waiting, []
-            self._under_way += len(taken)
-            try:
-                await self._process(taken)
-            finally:
-                self._under_way -= len(taken)
-            # Let the handlers that this has woken add their next reads to those that are waiting.
-            await trio.lowlevel.checkpoint()
-            await trio.lowlevel.checkpoint()
-
-    def _is_small(self) -> bool:
-        return 0 < 2 * len(self._waiting) < self._under_way
-
-    async def _wait_for_more(self) -> None:
-        with trio.move_on_after(min(self._patience * self._under_way, _LONGEST_WAIT_SECONDS)):
-            while self._is_small():
-                await self._workers.park()
 
 
 class Fetch:
@@ -113,26 +62,33 @@ class Fetch:
 class Fetcher:
     """Reads through `run`, and fills `cache` if there is one.
 
-    Ranges may take long, so with a `cache` they have workers of their own. Without one, this reads
-    a snapshot on a single connection.
+    Without a cache, this reads a snapshot on a single connection, and so has a single lane.
     """
 
     def __init__(self, run: Run, cache: Cache | None) -> None:
         self._run = run
         self._cache = cache
-        self._points = Batcher(self._read)
-        self._ranges = self._points if cache is None else Batcher(self._read)
-        self._point_checks, self._range_checks = Batcher(self._validate), Batcher(self._validate)
+        self._timings = Timings()
+        self._reads = Lanes(self._read, _fail_fetch, _identity)
+        self._validations = Lanes(self._validate, _fail_validation)
 
-    def start(self, nursery: trio.Nursery) -> None:
-        nursery.start_soon(self._points.run)
-        if self._cache is not None:
-            for batcher in (self._ranges, self._ranges, self._point_checks, self._range_checks):
-                nursery.start_soon(batcher.run)
+    def start(self, nursery: trio.Nursery, limit: ConnectionLimit | None = None) -> None:
+        """Start the tasks of a node that has a `limit` on its connections, or of a snapshot."""
+        if limit is None:
+            self._reads.start(nursery, {Use.BRIEF: 1})
+            return
+        workers = {Use.BRIEF: 1, Use.GROWING: 2, Use.SLOW: share_of(Use.SLOW, limit.most)}
+        self._reads.start(nursery, workers, limit)
+        self._validations.start(nursery, workers, limit)
 
     def submit(self, request: Fetch) -> None:
-        """Add a request to the next batch."""
-        (self._ranges if request.ranges else self._points).add(request)
+        """Add a request to the next round trip of its lane."""
+        subjects = () if self._cache is None else _growing(len(request.rows), request.ranges)
+        self._reads.add(request, *self._timings.forecast(subjects))
+
+    def is_slow(self, ranges: Iterable[RangeRead]) -> bool:
+        """Return whether some ranges are expected to take the server long."""
+        return self._timings.use_for(_growing(0, ranges)) is Use.SLOW
 
     async def fetch(self, rows: Sequence[RowId], ranges: Sequence[RangeRead] = ()) -> Fetch:
         """Read rows, and fill in ranges. Raises SomaError."""
@@ -143,22 +99,29 @@ class Fetcher:
             raise SomaError(request.failure.message, request.failure.kind)
         return request
 
-    async def wait_idle(self) -> None:
-        """Wait until no handler is waiting for a single row."""
-        await self._points.wait_idle()
-
-    async def _call(self, sql: str, params: Sequence[Any], has_ranges: bool) -> Rows:
+    async def _call(
+        self, statement: Statement, has_ranges: bool, use: Use, subjects: set[Hashable]
+    ) -> Rows:
         seconds = limits.POSTGRES_SCAN_SECONDS if has_ranges else limits.POSTGRES_SECONDS
+        if self._cache is None:
+            return (await self._run(statement, seconds=seconds))[0]
         began = trio.current_time()
         try:
-            return (await self._run(Statement(sql, params), seconds=seconds))[0]
+            return (await self._run(statement, seconds=seconds, use=use))[0]
         except DatabaseError as error:
-            is_quick = trio.current_time() - began < limits.POSTGRES_SECONDS / 2
-            if error.rejected or self._cache is None or not is_quick:
+            elapsed = trio.current_time() - began
+            if is_timeout(error):
+                self._record(subjects, elapsed)
+            if error.rejected or is_timeout(error) or elapsed > limits.POSTGRES_SECONDS / 2:
                 raise
-        return (await self._run(Statement(sql, params), seconds=seconds))[0]  # on a new connection
+        return (await self._run(statement, seconds=seconds, use=use))[0]  # on a new connection
 
-    async def _read(self, requests: list[Fetch]) -> None:
+    def _record(self, subjects: set[Hashable], seconds: float) -> None:
+        """Note the time of one statement. If it was slow, its reads next run one by one."""
+        for subject in subjects:
+            self._timings.record(subject, seconds)
+
+    async def _read(self, requests: list[Fetch], use: Use) -> None:
         rows = distinct_rows(row for request in requests for row in request.rows)
         rows.sort(key=_is_header_key)
         queries = list({read.query: None for request in requests for read in request.ranges})
@@ -169,16 +132,15 @@ class Fetcher:
         recording: AbstractContextManager[Applied] = (
             self._cache.ranges.recording() if self._cache else nullcontext([])
         )
-        try:
-            with recording as missed:
-                response = await self._call(
-                    _READ, (*params, whole, limits.POSTGRES_SMALL_VALUE_BYTES), bool(queries)
-                )
-        except SomaError as error:
-            for request in requests:
-                request.failure = error
-                request.done()
-            return
+        subjects: set[Hashable] = set()
+        if use is not Use.BRIEF:
+            subjects.update(*(_growing(len(fetch.rows), fetch.ranges) for fetch in requests))
+        sql = _TIMED_READ if subjects else _READ
+        statement = Statement(sql, (*params, whole, limits.POSTGRES_SMALL_VALUE_BYTES))
+        with recording as missed:
+            response = await self._call(statement, bool(queries), use, subjects)
+        if subjects:
+            self._record(subjects, response.pop()[2] / 1e6)
         stored: dict[RowId, tuple[Any, ...]] = {}
         results: dict[str, Rows] = {query: [] for query in queries}
         for result in response:
@@ -275,23 +237,60 @@ class Fetcher:
 
     def validate(self, member: Member) -> Outcome:
         """Check that the reads of a transaction without effects are all still current."""
-        (self._range_checks if member.ranges else self._point_checks).add(member)
+        subjects = _growing(len(member.reads), member.ranges)
+        self._validations.add(member, *self._timings.forecast(subjects))
         return member.outcome
 
-    async def _validate(self, members: list[Member]) -> None:
+    async def _validate(self, members: list[Member], use: Use) -> None:
         assert self._cache is not None
         reads, no_writes = Reads(), WriteLog(self._cache)
+        subjects: set[Hashable] = set()
         for member in members:
             reads.add(member, no_writes)
-        try:
-            ((items,),) = await self._call(_VALIDATE, reads.arguments(), bool(reads.ranges))
-        except SomaError as error:
-            for member in members:
-                member.outcome.decide(SomaError(error.message, error.kind))
-            return
+            subjects |= _growing(len(member.reads), member.ranges)
+        statement = Statement(_VALIDATE, reads.arguments())
+        ((items, seconds),) = await self._call(statement, bool(reads.ranges), use, subjects)
+        self._record(subjects, seconds)
         outdated = reads.outdated(items, self._cache)
         for member in members:
             member.outcome.decide(outdated.conflict_of(member) if items else None)
+
+
+def _growing(rows: int, ranges: Iterable[RangeRead]) -> set[Hashable]:
+    """Return the subjects (`Timings`) of the reads that are not bounded by a small number."""
+    subjects: set[Hashable] = set()
+    for read in ranges:
+        if not isinstance(read, PageRead | CachedRead):
+            subjects.add(read.tables)
+            continue
+        request = read.request
+        if isinstance(read, CachedRead) and read.covered.form != "count":
+            # Its size is known, and no fetch may ever time it, like the empty range of a `unique`.
+            rows += len(read.positions)
+        elif request.is_narrowed:  # even a short page may take the server through all rows
+            subjects.add((request.table, request.index_id, bool(request.substrings)))
+        elif request.form in ("rows", "keys") and request.limit is not None:
+            rows += request.limit
+        # The database stores the size of a table, but has to count its expired rows.
+        elif request.form != "count" or request.index_id or request.table.rules.ttl is not None:
+            subjects.add((request.table, request.index_id, request.form))
+    if rows >= limits.ROWS_PER_PAGE:
+        subjects.add(("rows", rows.bit_length()))
+    return subjects
+
+
+def _identity(request: Fetch) -> Hashable:
+    """Return what fetches have in common if one execution of their ranges serves them all."""
+    return frozenset(read.query for read in request.ranges) or id(request)
+
+
+def _fail_fetch(request: Fetch, error: SomaError) -> None:
+    request.failure = error
+    request.done()
+
+
+def _fail_validation(member: Member, error: SomaError) -> None:
+    member.outcome.decide(SomaError(error.message, error.kind))
 
 
 def _is_header_key(row: RowId) -> bool:

@@ -77,7 +77,9 @@ def _totals(wanted: IndexRange, cells: str, first: int) -> str:
     arguments = ""
     for position, cell in enumerate(wanted.index.packing.measures, first):
         function = cell.function if cell.function in ("min", "max") else "sum"
-        cast = "::bigint" if cell.type == "Int" else "::numeric" * cell.is_numeric
+        cast = "::numeric" if cell.is_numeric else ""
+        if cell.type == "Int":
+            cast = "::bigint"
         arguments += f", {function}(nullif(split_part({cells}, '|', {position}), ''){cast}), '|'"
     return arguments
 

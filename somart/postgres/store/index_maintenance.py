@@ -12,13 +12,10 @@ from ...core.storage.indexes import Index
 from .batch import EntryWrites
 from .connection import BEGIN, BY_INDEX, COMMIT, Pool, Statement, byteas
 from .index_schema import TRIGGER
-from .legacy_layout import GENERATION
 from .locks import table_lock
 from .table import PostgresTable, StoredIndex
 
 ADD_INDEX = "select soma.add_index($1::bigint[], $2, $3, $4, $5, $6)"
-LEGACY_NODES = """select from soma.nodes where expires > soma.now() and report !~ '"reaches"'"""
-"""The live nodes of Soma 0.2, whose reports lack this field."""
 
 _PAGE = 500
 _LOCK = "select soma.lock($1::bigint[], array_fill(true, array[cardinality($1::bigint[])]))"
@@ -43,8 +40,6 @@ _DROP = rf"""with deleted as (
         order by entry limit {10 * _PAGE}
     )) returning 1
 ) delete from soma.indexes where id = $1 and not exists (select from deleted)"""
-_DROP_LEGACY = f"""update soma.tables set indexes = '[]', complete = 0, built_to = null,
-    layout = (layout / {GENERATION} + 1) * {GENERATION} where indexes <> '[]'"""
 
 
 def missing_indexes(tables: Mapping[str, PostgresTable]) -> Iterator[tuple[Any, ...]]:
@@ -69,7 +64,7 @@ class IndexMaintenance:
         self._pool = pool
         self._tables = tables
         self._reload = reload
-        self._legacy_needed_at = self._reachable_since = self._swept_at = trio.current_time()
+        self._reachable_since = self._swept_at = trio.current_time()
         self.rows = 0
         """How many rows it has indexed."""
 
@@ -101,18 +96,16 @@ class IndexMaintenance:
                 key = table.decode_key(encoded)
                 writes.add(stored.id, encoded, index.entries(key, table.decode(key, *row)))
             advance = Statement(_ADVANCE, (stored.id, rows[-1][0] + b"\0" if rows else None))
-            await connection.run(Statement(_WRITE, writes.arguments()), *[advance] * builds, COMMIT)
+            statements = [Statement(_WRITE, writes.arguments())]
+            if builds:
+                statements.append(advance)
+            await connection.run(*statements, COMMIT)
         self.rows += len(rows)
         return bool(rows)
 
     async def drop_unused(self) -> bool:
         """Delete a page of an index that no node has declared for a while."""
         tables, grace = self._tables.values(), limits.POSTGRES_UNUSED_INDEX_SECONDS
-        has_legacy = any(table.layout.indexes for table in tables)
-        if not has_legacy or await self._pool.execute(LEGACY_NODES):
-            self._legacy_needed_at = trio.current_time()
-        elif trio.current_time() > self._legacy_needed_at + grace:
-            await self._pool.execute(_DROP_LEGACY)
         used = byteas([table.index_id(one.text) for table in tables for one in table.declared])
         unused = await self._pool.execute(_UNUSED, used, grace)
         now, renewal = trio.current_time(), limits.POSTGRES_INDEX_RENEWAL_SECONDS

@@ -1,7 +1,7 @@
 """Revisions 3 and 4 of the schema: index entries, and ranges as parameters (design/storage.md).
 
 A node sends the entries of the indexes that it knows with its commit. For any other write, such as
-one of Soma 0.2, the server replaces the row's entries by a *pending* entry. Reads return the
+a manual one, the server replaces the row's entries by a *pending* entry. Reads return the
 pending rows too, until a node has indexed them.
 """
 
@@ -265,8 +265,7 @@ begin
     end if;
 end $$;
 
--- A query is a soma.range or, for rare reads and from Soma 0.2, SQL. Values are omitted unless
--- it `sends` them.
+-- A query is a soma.range or, for rare reads, SQL. Values are omitted unless it `sends` them.
 create function soma.query(request text, sends boolean) returns table ({_RESULT})
 language plpgsql stable as $$
 begin

@@ -100,7 +100,9 @@ class LocalWrites:
 
     def recover(self, fence: Callable[[str, int, int], bool]) -> None:
         """Finish or drop the previous process's intents. `fence` tells if a batch was applied."""
-        for key, entry in [] if self._intents is None else self._local.hints().scan(self._intents):
+        if self._intents is None:
+            return
+        for key, entry in self._local.hints().scan(self._intents):
             committer, number, rows = entry.value
             database = key.removeprefix(_KEY) or FIRST
             is_applied = fence(database, committer, number)

@@ -6,7 +6,7 @@
   that it adds, shared. It also locks the empty prefix if it removes one, which protects counts.
 * A table is locked shared with any of these, and exclusively in place of them.
 
-Writers that lock no prefixes, such as Soma 0.2, are kept out by the view `soma.gate`.
+Writers that lock no prefixes, such as manual SQL, are kept out by the view `soma.gate`.
 """
 
 from __future__ import annotations
@@ -101,9 +101,10 @@ def table_lock(table: PostgresTable | None) -> int:
 def prefix_of(request: Request, wanted: IndexRange | None) -> bytes | None:
     """Return the index's id and the prefix that protect a range. None: its tables must be locked.
 
-    The server puts the states into entries, so writers cannot lock those.
+    The server puts the states into entries, so writers cannot lock those. A narrowed range also
+    depends on rows that it has skipped.
     """
-    if wanted is not None and wanted.machine is not None:
+    if request.is_narrowed or (wanted is not None and wanted.machine is not None):
         return None
     if request.form not in ("rows", "keys"):
         return request.index_id
@@ -151,7 +152,7 @@ class Locks:
         self.modes.update((table_lock(table), True) for table in self._whole)
 
     def _add(self, table: PostgresTable, kind: int, name: bytes, exclusive: bool) -> None:
-        # Keys are numbered as in Soma 0.2, where similar ones of two tables often coincide.
+        # Keys are numbered as in earlier releases, so similar ones of two tables often coincide.
         name = name if kind == _KEY else table.name.encode() + name
         locks, lock = self._within[table], kind | crc32(name, table.id)
         locks[lock] = exclusive or locks.get(lock, False)
@@ -180,6 +181,11 @@ class Locks:
         added = (position for change in changes.by_key.values() for position in change.new)
         for prefix in {b"", *(one for position in added for one in _prefixes(index, position))}:
             self._add(table, _PREFIX, index_id + prefix, False)
+
+    @property
+    def has_markers(self) -> bool:
+        """Whether the server decides if a table's lock becomes exclusive."""
+        return bool(self._markers)
 
     def arguments(self) -> list[Array]:
         """Return the arguments of `soma.lock_batch` up to `markers`."""

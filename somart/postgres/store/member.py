@@ -1,18 +1,23 @@
 """A finished transaction on its way to the database, as a member of a batch. No I/O.
 
-A member is held while it is one part of a transaction on several databases. Later members wait for
-it only if their locks would conflict with its own, or with those of another member that waits.
+A member is held while it is one part of a transaction on several databases. A later member may
+overtake a held member, or a member in the other lane. It waits only if its locks conflict with
+theirs, or with those of another waiting member.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from enum import Enum, auto
+from time import monotonic
 from typing import TYPE_CHECKING, NamedTuple
 
+from ...core.base import limits
 from ...core.storage.interface import DURABLE, Busy, Conflict
 from ...core.storage.table_writes import TableWrites
 from .cached_read import CachedRead
+from .ids import Claim, IdCounter
 from .ranges import RangeRead
 from .table import PostgresTable, RowId, Write
 from .write_log import WriteLog
@@ -60,6 +65,17 @@ class Rivalry(NamedTuple):
     low: bytes
 
 
+class Route(Enum):
+    """How a member is sent."""
+
+    BATCHED = auto()
+    """In the quick lane, together with others."""
+    ALONE = auto()
+    """In the quick lane, to find out whether it is the one that its batch has waited for."""
+    SLOW = auto()
+    """In the slow lane, because it is large, repeats a slow read or has to wait for a lock."""
+
+
 @dataclass(eq=False, slots=True)
 class Member:
     """A transaction's reads, by version, and its effects.
@@ -70,6 +86,7 @@ class Member:
     while it `is_held`, and `on_front` is called when no earlier one is in its way. `footprint` has
     the locks that decide this. `depends` are the versions of the pending writes that it has read,
     which it can do if it `speculates`. It has not read the `assumed` rows, only taken as absent.
+    Its `claims` are for the ids that it has guessed. The committer sets its `size` and `route`.
     """
 
     reads: dict[RowId, int]
@@ -88,6 +105,15 @@ class Member:
     assumed: Collection[RowId] = ()
     speculates: bool = False
     footprint: dict[int, bool] = field(default_factory=dict)
+    claims: Mapping[IdCounter, Claim] = field(default_factory=dict)
+    size: int = 0
+    route: Route = Route.BATCHED
+    created: float = field(default_factory=monotonic)
+
+    def measure(self) -> int:
+        """Return the bytes that it writes, with an overhead for each row that it uses."""
+        written = sum([len(write.content) + limits.POSTGRES_ROW_OVERHEAD for write in self.writes])
+        return written + self.rows_read * limits.POSTGRES_ENTRY_OVERHEAD
 
     @property
     def rows_read(self) -> int:
@@ -161,18 +187,30 @@ def are_conflicting(wanted: Mapping[int, bool], held: Mapping[int, bool]) -> boo
     return any(wanted[lock] or held[lock] for lock in wanted.keys() & held.keys())
 
 
-def split_queue(queue: Sequence[Member]) -> tuple[list[Member], list[Member]]:
-    """Return the members that can be sent now, and those that have to wait."""
+def sendable(sending: Sequence[Member], queue: Sequence[Member], is_slow: bool) -> list[Member]:
+    """Return the members that a lane can send now, while the other one is `sending` some."""
     ready: list[Member] = []
-    waiting: list[Member] = []
-    footprint = _Footprint()
+    footprint = _Footprint(sending)
     for member in queue:
-        if member.is_held or (waiting and footprint.conflicts_with(member)):
-            waiting.append(member)
-            footprint.add(member)
-        else:
+        is_own = (member.route is Route.SLOW) == is_slow
+        if is_own and not member.is_held and not footprint.conflicts_with(member):
             ready.append(member)
-    return ready, waiting
+        else:
+            footprint.add(member)
+    return ready
+
+
+def first_batch(ready: Sequence[Member]) -> list[Member]:
+    """Return the first members, up to a size that keeps locks and messages small."""
+    batch = list(ready[:1])
+    if batch and batch[0].route is Route.BATCHED:
+        size = batch[0].size
+        for member in ready[1:]:
+            size += member.size
+            if member.route is not Route.BATCHED or size > limits.POSTGRES_BATCH_BYTES:
+                break
+            batch.append(member)
+    return batch
 
 
 def at_front(sending: Sequence[Member], queue: Sequence[Member]) -> list[Member]:

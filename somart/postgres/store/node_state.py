@@ -14,6 +14,7 @@ from ...core.backends.tables.read_set import ReadSet
 from ...core.backends.tables.reader import TableReader
 from ...core.base.loop_health import LoopHealth
 from ...core.errors import SomaError
+from ...core.node.database_url import connections_from_environment
 from ...core.storage.interface import DURABLE
 from .cache import Cache
 from .commit_hints import CommitHints
@@ -42,9 +43,11 @@ class NodeState:
     """A node's own tables, its row cache and its tickets. Those of a database are negative.
 
     `data` is the directory of persistent local tables, and `cache` bounds the memory for rows.
+    `connections` is the limit for each database; by default, the environment decides it.
     """
 
-    def __init__(self, data: Path | None, cache: int) -> None:
+    def __init__(self, data: Path | None, cache: int, connections: int | None = None) -> None:
+        self.connections = connections or connections_from_environment()
         self.clock = DatabaseClock()
         self.size_limit = SizeLimit()
         self.events = EventOrder()

@@ -96,7 +96,8 @@ class CachedIndex:
         """Yield the pages of a range in its direction, up to the first gap."""
         numbers = self._overlapping(request.low, request.high)
         low, high = request.low, request.high
-        for number in numbers[::-1] if request.backwards else numbers:
+        in_order = numbers[::-1] if request.backwards else numbers
+        for number in in_order:
             page = self._pages[number]
             if page.high < high if request.backwards else page.low > low:
                 return
@@ -240,21 +241,23 @@ class RangeCache:
     def replay(self, applied: Applied, filled: set[CachedIndex]) -> None:
         """Bring the indexes up to date that a fetch has added pages to."""
         for index, changes in applied:
-            for key, change in changes.items() if index in filled else ():
-                index.move(key, change.new)
+            if index in filled:
+                for key, change in changes.items():
+                    index.move(key, change.new)
         self._shrink()
 
     def apply(self, index: CachedIndex, changes: Mapping[Key, Change], is_own: bool) -> None:
         """Follow a commit. A count may already include that of another node, so it is dropped."""
         for applied in self._recordings.values():
             applied.append((index, changes))
-        for key, change in () if index.is_empty else changes.items():
-            index.move(key, change.new)
-            for positions, step in ((change.old, -1), (change.new, 1)):
-                for page in index.counts_of(positions):
-                    page.count = (page.count or 0) + step
-                    if not is_own and page in self.used:
-                        index.remove(page)
+        if not index.is_empty:
+            for key, change in changes.items():
+                index.move(key, change.new)
+                for positions, step in ((change.old, -1), (change.new, 1)):
+                    for page in index.counts_of(positions):
+                        page.count = (page.count or 0) + step
+                        if not is_own and page in self.used:
+                            index.remove(page)
         self._shrink()
 
     def _shrink(self) -> None:

@@ -14,9 +14,11 @@ from ...core.base import limits
 from ...core.storage.index_ranges import Form, IndexPage, IndexRange, Match
 from ...core.storage.indexes import FIRST, MARKER, Index, flags_of, index_key_of, key_of
 from ...core.storage.interface import KeyRange
+from ...core.storage.narrowing import Intersection, Substrings
 from ...core.storage.rows import Item, Key, TableEntry, is_reserved_key
 from .folds import fold_query
 from .index_schema import NO_VALUE
+from .narrowed_ranges import Page, index_query, key_query
 from .schema import VISIBLE
 from .table import PostgresTable, RowId, Write
 
@@ -29,7 +31,8 @@ Decode = Callable[[RowId, tuple[Any, ...]], TableEntry]
 class Request(NamedTuple):
     """A `soma.range` of an index or, without `index_id`, of a table's keys. See `IndexRange`.
 
-    Rows that have expired by `now` are left out.
+    Rows that have expired by `now` are left out. So are those that fail an `intersection` in its
+    `index`, or that lack `substrings`.
     """
 
     form: str
@@ -40,14 +43,32 @@ class Request(NamedTuple):
     limit: int | None = None
     backwards: bool = False
     index_id: bytes = b""
+    substrings: Substrings = ()
+    index: Index | None = None  # type: ignore[assignment]
+    intersection: Intersection | None = None
+
+    @property
+    def is_narrowed(self) -> bool:
+        """Whether it skips rows for more than their positions, so that any write may change it."""
+        return bool(self.substrings or self.intersection)
 
     def __str__(self) -> str:
         now = 0 if self.table.rules.ttl is None else self.now
+        if self.is_narrowed:
+            return self._narrowed_query(now)
         limit = "" if self.limit is None else min(self.limit, 1 << 62)
         return (
             rf"({self.form},{self.table.id},{now},\\x{self.low.hex()},\\x{self.high.hex()},{limit},"
             rf"{self.backwards},\\x{self.index_id.hex()},{limits.POSTGRES_PENDING_ROWS})"
         )
+
+    def _narrowed_query(self, now: int) -> str:
+        bounds = self.low, self.high, self.limit, self.backwards
+        page = Page(self.table, now, *bounds, self.form == "rows", self.substrings)
+        if self.index is None:
+            return key_query(page)
+        empty = Request("rows", self.table, now, self.low, self.low, index_id=self.index_id)
+        return index_query(page, self.index, self.intersection, str(empty))
 
     def through(self, last: bytes) -> Request:
         return self._replace(low=last) if self.backwards else self._replace(high=last + b"\0")
@@ -62,12 +83,19 @@ class Request(NamedTuple):
 def key_request(table: PostgresTable, wanted: KeyRange, values: bool, now: int) -> Request:
     low = b"" if wanted.after is None else table.encode_key(wanted.after) + b"\0"
     high = b"\xff" if wanted.before is None else table.encode_key(wanted.before)
-    return Request("rows" if values else "keys", table, now, low, high, wanted.limit, wanted.last)
+    bounds = low, high, wanted.limit, wanted.last
+    return Request("rows" if values else "keys", table, now, *bounds, substrings=wanted.substrings)
 
 
 def index_request(table: PostgresTable, wanted: IndexRange, now: int) -> Request:
     bounds = wanted.low, wanted.high, wanted.limit, wanted.backwards
-    return Request(wanted.form, table, now, *bounds, table.indexes[wanted.index].id)
+    request = Request(wanted.form, table, now, *bounds, table.indexes[wanted.index].id)
+    # The server sends the states of a page only for an ordinary range.
+    if (wanted.intersection or wanted.substrings) and wanted.lists_entries and not wanted.machine:
+        return request._replace(
+            substrings=wanted.substrings, index=wanted.index, intersection=wanted.intersection
+        )
+    return request
 
 
 def digest_of(found: Sequence[tuple[bytes, int]]) -> bytes:
@@ -196,7 +224,9 @@ class IndexRead(PageRead):
         self._decode(rows, decode)
         self.page, wanted = None, self._wanted
         pending = [key_of(entry) for entry, _ in self.found if entry[:1] == _PENDING]
-        if self.found == [(_INCOMPLETE, 0)] or len(pending) >= limits.POSTGRES_PENDING_ROWS:
+        if self.found[:1] == [(_INCOMPLETE, 0)] or len(pending) >= limits.POSTGRES_PENDING_ROWS:
+            return
+        if pending and wanted.intersects_links:  # the server has skipped their partners
             return
         found = list(self.found)
         for key in pending:
@@ -266,7 +296,7 @@ class IndexRead(PageRead):
 
     def is_changed_by(self, write: Write) -> bool:
         wanted, state = self._wanted, None
-        if write.key in self.seen or self.page is None:
+        if write.key in self.seen or self.page is None or wanted.intersects_links:
             return True
         if wanted.machine is not None:
             if not (wanted.fixed and wanted.lists_entries):

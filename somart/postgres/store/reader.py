@@ -25,6 +25,7 @@ from ...core.txn.transaction import CURRENT, ReadOnlyTransaction
 from .cache import Cache, is_enough, observe, version_of
 from .cached_read import CachedRead
 from .fetcher import Fetch, Fetcher
+from .ids import Draw, IdCounter
 from .locks import prefix_of
 from .range_cache import CachedIndex
 from .ranges import (
@@ -128,7 +129,7 @@ class PostgresReader:
         self.fetched_ranges: Ranges = {}
         self.sources: set[object] = set()
         self.uses: list[RowId] = []
-        self.ids: dict[PostgresTable, list[int]] = {}
+        self.draws: dict[IdCounter, Draw] = {}
         self._fetched: dict[RowId, TableEntry | None] = {}
         self._now = self._buffered = self._listed = 0
         self._pages: deque[RangeRead] = deque()
@@ -155,12 +156,17 @@ class PostgresReader:
 
     def id_after(self, table: PostgresTable, last: int) -> int:
         """See `Store.id_after`."""
-        ids = table.ids
-        assert ids is not None
-        found = ids.after(self.ids.setdefault(table, []), last)
-        if found is None:
-            raise NotFetched(lambda: self._wait(ids.reserve()))
-        return found
+        counter, plan = table.ids, self.plan
+        assert counter is not None
+        if (draw := self.draws.get(counter)) is None:
+            draw = self.draws[counter] = Draw()
+        # A long run would lose its guess, and a rerun must not lose again.
+        may_guess = self.assumes and plan is not None and not (plan.sliced or plan.conflicts)
+        number = counter.after(draw, last, may_guess)
+        if number is None:
+            drawn = len(draw.ids)
+            raise NotFetched(lambda: self._wait(counter.reserve(draw, drawn)))
+        return number
 
     async def fetch(self, rows: Sequence[RowId], ranges: Sequence[RangeRead] = ()) -> None:
         """Get rows and ranges for later reads. Raises SomaError."""
@@ -274,7 +280,10 @@ class PostgresReader:
             del self.ranges[name]
         for row in rows:
             self.reads.pop(row, None)
-        return bool(rows or ranges)
+        guessed = [counter for counter, draw in self.draws.items() if draw.bound is not None]
+        for counter in guessed:
+            counter.put_back(self.draws.pop(counter))
+        return bool(rows or ranges or guessed)
 
     # --- single rows ------------------------------------------------------------------------------
 
@@ -406,7 +415,7 @@ class PostgresReader:
             is_cached = rules.ttl is None and rules.evict is None and rules.keep_newest is None
         else:
             is_cached = request.form in ("rows", "keys") and request.limit != 0 and not table.log
-        if self.cache is None or not is_cached:
+        if self.cache is None or not is_cached or request.is_narrowed:
             return None
         return self.cache.ranges.of(table, None if wanted is None else wanted.index)
 
@@ -653,9 +662,8 @@ class PostgresReader:
 
     def put_back_ids(self) -> None:
         """Return the ids that it has drawn, which no commit uses."""
-        for table, drawn in self.ids.items():
-            assert table.ids is not None
-            table.ids.put_back(drawn)
+        for counter, draw in self.draws.items():
+            counter.put_back(draw)
 
 
 class PostgresPreview(PostgresReader):

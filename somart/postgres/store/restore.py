@@ -1,6 +1,7 @@
 """Loads a backup into an unused database, with COPY and in one transaction.
 
-The format is in `standalone/backup.py`. The nodes build the indexes, as they know the queries.
+The format is in `core/backends/backup_file.py`. The nodes build the indexes, as they know the
+queries.
 """
 
 from __future__ import annotations

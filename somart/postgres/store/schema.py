@@ -7,11 +7,8 @@ of different versions share them, so a changed signature or meaning needs a new 
 from __future__ import annotations
 
 FORMAT = 1
-REVISION = 4
+REVISION = 5
 """Counts the additions within a format. Nodes of an earlier revision ignore them."""
-
-MAX_INDEXES = 16
-"""The indexes that Soma 0.2 can give one table. Each position in `places` has its own B-tree."""
 
 VISIBLE = r"(key < '\x5f5f' or key >= '\x5f60')"
 """The SQL condition for a key that is not reserved, that is, does not begin with `__`."""
@@ -20,23 +17,19 @@ TABLES = """
 -- `format`, `program`, and `proof`: the base64 of the ciphertext that verifies the encryption key.
 create table soma.meta (name text primary key, value text not null);
 
--- The indexes here are those of Soma 0.2 (`legacy_layout.py`).
--- Every writer maintains the column lists in `indexes`, and `layout` changes when they do. The
--- first `complete` of them cover all rows, and the others those up to the key `built_to`.
+-- Nodes of Soma 0.3 to 0.5 still select `layout` and `indexes`, which are constant.
 create table soma.tables (
     id int generated always as identity primary key,
     name text not null unique,
     log boolean not null,
     last_record bigint not null default 0,
     layout int not null default 0,
-    indexes jsonb not null default '[]',
-    complete int not null default 0,
-    built_to bytea
+    indexes jsonb not null default '[]'
 );
 
 -- `key` is UTF-8, or for a log a record number in 8 bytes. `version` is random and never 0. `kind`
 -- and `value` are a type tag and its string in UTF-8. Times are Unix milliseconds, or 0. `uses` and
--- `rank` give the eviction order, `places` the index keys, and `shape` their type flags.
+-- `rank` give the eviction order.
 create table soma.rows (
     table_id int not null,
     version bigint not null,
@@ -47,20 +40,17 @@ create table soma.rows (
     key bytea not null,
     kind text not null,
     value bytea not null,
-    shape bytea,
-    places bytea[],
     primary key (table_id, key)
 ) with (fillfactor = 80, autovacuum_vacuum_scale_factor = 0.02);
 create index on soma.rows (table_id, expires) where expires > 0;
 create index on soma.rows (table_id, uses, rank) where rank is not null;
-create index on soma.rows (shape) where shape is not null;
 
 -- A table's rows, without reserved keys, are the sum of its stripes.
 create table soma.counts (
     table_id int, stripe int, rows bigint not null, primary key (table_id, stripe)
 ) with (fillfactor = 50);
 
--- The highest id of each `next_id` counter that a node has reserved.
+-- The highest id of each `next_id` counter that a node has reserved or claimed.
 create table soma.counters (name text primary key, last bigint not null);
 
 -- A process's last applied batch. No batch up to `fenced` can be applied any more.
@@ -84,10 +74,7 @@ create table soma.feed (
 create index on soma.feed (xid);
 
 create sequence soma.ranks increment 16777216;
-""" + "".join(
-    f"create index on soma.rows ((places[{n}]), key) where places[{n}] is not null;\n"
-    for n in range(1, MAX_INDEXES + 1)
-)
+"""
 
 PLANS = """set plan_cache_mode = force_generic_plan set enable_seqscan = off
     set enable_bitmapscan = off set jit = off set max_parallel_workers_per_gather = 0"""
@@ -125,22 +112,6 @@ begin
     end if;
 end $$;
 
--- Skips through the index of shapes. Only Soma 0.2 calls this.
-create function soma.shapes(of_table int, generation int, most int)
-returns table (latest bytea, of_generation bigint) language plpgsql stable as $$
-begin
-    latest := int4send(of_table);
-    of_generation := (select layout / generation from soma.tables where id = of_table);
-    for n in 1 .. most loop
-        exit when latest is null;
-        return next;
-        latest := (
-            select shape from soma.rows
-            where shape > latest and shape < int4send(of_table + 1) order by shape limit 1
-        );
-    end loop;
-end $$;
-
 -- Takes locks in the given order. The server ends the transaction of a node that stalls with them.
 create function soma.lock(locks bigint[], exclusive boolean[]) returns void
 language plpgsql as $$
@@ -154,102 +125,6 @@ begin
 end $$;
 
 {COUNT}
--- Applies a batch if none of its reads is outdated. Otherwise changes nothing and returns those
--- reads, or a 0 if the layout of a table has changed. `batch.py` describes the arguments.
-create function soma.commit(
-    committer bigint, number bigint, locks bigint[], exclusive boolean[],
-    read_tables int[], read_keys bytea[], read_versions bigint[], queries text[], digests bytea[],
-    layout_tables int[], layouts int[],
-    table_ids int[], keys bytea[], versions bigint[], kinds text[], contents bytea[],
-    write_times bigint[], expiries bigint[], shapes bytea[], index_keys text[],
-    deleted_tables int[], deleted_keys bytea[],
-    logs jsonb, ranks jsonb, feed_changes bytea, feed_events bytea
-) returns int[] language plpgsql {PLANS} as $$
-declare
-    outdated int[];
-    grown int[];
-    shrunk int[] := '{{}}';
-    one record;
-    base bigint;
-begin
-    -- The locks cover all reads and writes until the commit, so what is validated stays true.
-    perform soma.lock(locks, exclusive);
-    -- Index keys that were computed for another layout would leave an index incomplete.
-    if exists (
-        select from unnest(layout_tables, layouts) w(t, l)
-        where w.l is distinct from (select layout from soma.tables where id = w.t)
-    ) then
-        return array[0];
-    end if;
-    outdated := soma.outdated(read_tables, read_keys, read_versions, queries, digests);
-    if cardinality(outdated) > 0 or number = 0 then
-        return outdated;
-    end if;
-
-    -- soma.fence locks the same row, so it either sees this batch or prevents it.
-    insert into soma.committers as c (id, fenced, applied) values (committer, number, number)
-        on conflict (id) do update set fenced = number, applied = number, used = now()
-        where c.fenced < number;
-    if not found then
-        raise 'batch % arrived after it had been given up', number;
-    end if;
-
-    for one in select * from jsonb_to_recordset(logs) w(t int, first int, count int, keep int) loop
-        update soma.tables set last_record = last_record + one.count where id = one.t
-            returning last_record - one.count into base;
-        for n in 1 .. one.count loop
-            keys[one.first + n] := int8send(base + n);
-        end loop;
-        for n in greatest(1, base + 1 - one.keep) .. coalesce(base + one.count - one.keep, 0) loop
-            deleted_tables := deleted_tables || one.t;
-            deleted_keys := deleted_keys || int8send(n::bigint);
-        end loop;
-    end loop;
-
-    with stored as (
-        insert into soma.rows (table_id, key, version, kind, value, written, expires, shape, places)
-        select t, k, v, tag, content, w, e, s, p::bytea[] from unnest(
-            table_ids, keys, versions, kinds, contents, write_times, expiries, shapes, index_keys
-        ) w(t, k, v, tag, content, w, e, s, p)
-        on conflict (table_id, key) do update set version = excluded.version, kind = excluded.kind,
-            value = excluded.value, written = excluded.written, expires = excluded.expires,
-            shape = excluded.shape, places = excluded.places
-        returning table_id, xmax = 0 and {VISIBLE} as counts
-    ) select array(select table_id from stored where counts) into grown;
-
-    if cardinality(deleted_keys) > 0 then
-        with deleted as (
-            delete from soma.rows where ctid = any(array(
-                select (select ctid from soma.rows where table_id = w.t and key = w.k)
-                from unnest(deleted_tables, deleted_keys) w(t, k)
-            )) returning table_id, {VISIBLE} as counts
-        ) select array(select table_id from deleted where counts) into shrunk;
-    end if;
-
-    if ranks is not null then
-        base := nextval('soma.ranks');
-        for one in select * from jsonb_to_recordset(ranks)
-            w(t int, key bytea, place int, reset boolean, uses int)
-        loop
-            update soma.rows set
-                rank = case when one.reset or rank is null then base + one.place else rank end,
-                uses = case when one.reset then 0 else coalesce(uses, 0) end + one.uses
-            where table_id = one.t and key = one.key;
-        end loop;
-    end if;
-
-    if cardinality(grown) + cardinality(shrunk) > 0 then
-        perform soma.count(grown || shrunk,
-            array_fill(1, array[cardinality(grown)]) || array_fill(-1, array[cardinality(shrunk)]));
-    end if;
-    -- The id is drawn under the locks, so conflicting commits have ids in their commit order.
-    if feed_changes is not null or feed_events is not null then
-        insert into soma.feed (origin, changes, events)
-            values (committer, feed_changes, feed_events);
-    end if;
-    return outdated;
-end $$;
-
 -- Returns whether a batch was applied, and makes sure that it will not be if it was not. This is a
 -- write even then, so that the result is as durable as a commit.
 create function soma.fence(committer bigint, number bigint) returns boolean language sql
@@ -261,14 +136,16 @@ begin atomic
 end;
 """
 
-REVISION_2 = """
+INSTANCE = "(select md5(concat(value, xmin, '/', tableoid)) from soma.meta where name = 'instance')"
+
+REVISION_2 = f"""
 insert into soma.meta values ('instance', gen_random_uuid()) on conflict do nothing;
 
 -- Identifies this copy of the data. A standby has the same result. A dump or a logical replica has
 -- another, because another transaction has written the row there.
 create or replace function soma.instance() returns text language plpgsql stable as $$
 begin
-    return (select md5(concat(value, xmin, '/', tableoid)) from soma.meta where name = 'instance');
+    return {INSTANCE};
 end $$;
 
 -- A process adds its committer after its tables. A physical backup that lacks the committer may

@@ -1,6 +1,7 @@
 """Snapshots for handlers that only read: transactions that stay open, so nothing is validated.
 
 A snapshot is taken by its first read. Every call that joined before then can therefore share it.
+Those that read much share theirs only with each other, as it has one connection for all reads.
 One of several databases is taken while their commits pause, so that it is a state of them all.
 """
 
@@ -24,7 +25,8 @@ _FIRST_READ = Statement("select 1")
 class Snapshot:
     """An open transaction in each database, which ends when all its users have released it."""
 
-    def __init__(self) -> None:
+    def __init__(self, is_expensive: bool) -> None:
+        self.is_expensive = is_expensive
         self.fetchers: dict[Pool, Fetcher] = {}
         self.is_open = False
         self.users = 0
@@ -52,14 +54,16 @@ class Snapshots:
         self._pools = pools
         self.pause: Callable[[], AbstractAsyncContextManager[None]] | None = None
         self.nursery: trio.Nursery
-        self._next: Snapshot | None = None
+        self._next: dict[bool, Snapshot] = {}
+        """The snapshot that calls can still join, by whether they are expensive."""
+        self._expensive = trio.Semaphore(limits.POSTGRES_SNAPSHOTS)
 
-    async def share(self) -> Snapshot | None:
+    async def share(self, is_expensive: bool = False) -> Snapshot | None:
         """Return a snapshot to release later, or None if none becomes available soon."""
-        if self._next is None:
-            self._next = Snapshot()
-            self.nursery.start_soon(self._hold, self._next)
-        snapshot, is_taken = self._next, False
+        if is_expensive not in self._next:
+            self._next[is_expensive] = Snapshot(is_expensive)
+            self.nursery.start_soon(self._hold, self._next[is_expensive])
+        snapshot, is_taken = self._next[is_expensive], False
         snapshot.users += 1
         try:
             with trio.move_on_after(limits.POSTGRES_SNAPSHOT_WAIT_SECONDS):
@@ -73,13 +77,15 @@ class Snapshots:
     async def _hold(self, snapshot: Snapshot) -> None:
         try:
             async with AsyncExitStack() as stack:
+                if snapshot.is_expensive:
+                    await stack.enter_async_context(self._expensive)
                 connections = []
                 for pool in self._pools:
                     connection = await stack.enter_async_context(pool.connection())
                     connections.append(connection)
                     await connection.run(BEGIN_SNAPSHOT, _IDLE_TIMEOUT)
                     snapshot.fetchers[pool] = Fetcher(connection.run, None)
-                self._next = None
+                del self._next[snapshot.is_expensive]
                 if self.pause is not None:
                     async with self.pause():
                         for connection in connections:
@@ -88,8 +94,8 @@ class Snapshots:
                 for connection in connections:
                     await connection.run(COMMIT)
         except SomaError:  # its users read without it, and report the failure themselves
-            if self._next is snapshot:
-                self._next = None
+            if self._next.get(snapshot.is_expensive) is snapshot:
+                del self._next[snapshot.is_expensive]
             snapshot.ready.set()
 
 

@@ -41,7 +41,7 @@ from .connection import Pool, connect
 from .database import Database
 from .entities import PostgresEntities
 from .event_order import encode_event
-from .ids import IdBlocks
+from .ids import IdCounter
 from .member import Member, Outcome
 from .node_state import NodeState
 from .reader import NodeTable, PostgresReader
@@ -77,11 +77,12 @@ class DatabaseStore(StoreOf[S | NodeTable, R]):
         data: Path | None,
         key_file: Path | None,
         cache: int,
+        connections: int | None,
     ) -> None:
         self.url = url
         self.notify: Callable[[str], None] = lambda _line: None
         self.tables: dict[str, S | PostgresTable] = {}
-        self.node = node = NodeState(data, cache)
+        self.node = node = NodeState(data, cache, connections)
         self.clock: Callable[[], int] = node.clock
         self.local = node.local
         self._spec = spec
@@ -114,7 +115,7 @@ class DatabaseStore(StoreOf[S | NodeTable, R]):
         if name not in self._names and not is_homeless:
             return self.local.table(name, rules, log)
         if name not in self.tables and is_counter:
-            counter = PostgresTable(name, rules, log, IdBlocks(name, self.pool))
+            counter = PostgresTable(name, rules, log, IdCounter(name, self.pool))
             self.tables[name] = self.first.tables[name] = counter
         elif name not in self.tables:
             self.tables[name] = table = self._new_table(name, rules, log)
@@ -152,6 +153,10 @@ class DatabaseStore(StoreOf[S | NodeTable, R]):
             table.listeners.append(lambda _part, key: listener(table, key))
         else:
             self.local.watch(table, listener)
+
+    def is_disk_full(self) -> bool:
+        """A node has no disk. A full database shows as loops that keep failing."""
+        return False
 
     def id_after(self, table: S | NodeTable, last: int) -> int:
         """See `Store.id_after`."""
@@ -231,8 +236,9 @@ class PostgresStore(DatabaseStore[PostgresTable, PostgresReader]):
         data: Path | None = None,
         key_file: Path | None = None,
         cache: int = limits.CACHE_BYTES,
+        connections: int | None = None,
     ) -> None:
-        super().__init__(spec, url, data, key_file, cache)
+        super().__init__(spec, url, data, key_file, cache, connections)
         self.first = Database(url, self.node)
         self.admission = self.first.admission
         self._runs = Transactions(self.first)

@@ -21,10 +21,9 @@ from ...core.storage.value_codec import (
     encode_stored,
     tagged,
 )
-from .legacy_layout import LegacyLayout
 
 if TYPE_CHECKING:
-    from .ids import IdBlocks
+    from .ids import IdCounter
 
 NEW_RECORDS = 1 << 62
 """Record keys from here on are provisional: the database numbers records at their commit."""
@@ -41,7 +40,9 @@ class RemoteTable:
     merges_increments = False
     backend = "postgresql"
 
-    def __init__(self, name: str, rules: SlotRules, log: bool, ids: IdBlocks | None = None) -> None:
+    def __init__(
+        self, name: str, rules: SlotRules, log: bool, ids: IdCounter | None = None
+    ) -> None:
         self.name = name
         self.rules = rules
         self.log = log
@@ -62,20 +63,24 @@ class StoredIndex(NamedTuple):
 
 
 class PostgresTable(RemoteTable):
-    """A table in one database. `id`, `layout` and `cipher` are set when the store is opened.
+    """A table in one database. `id` and `cipher` are set when the store is opened.
 
     * `indexes`: those in the database that this node maintains, as of a short while ago.
+    * `has_server_entries`: the server computes entries for its writes, because an index has
+      states or is unknown to this node.
     * `pending`: the latest write of each key among this node's unfinished commits.
     * `staleness`: the moving share of its cached rows that have turned out to be outdated.
     * `doubts`: how many more new keys are looked up, because one was wrongly assumed absent.
     * `estimate`: its number of rows a short while ago.
     """
 
-    def __init__(self, name: str, rules: SlotRules, log: bool, ids: IdBlocks | None = None) -> None:
+    def __init__(
+        self, name: str, rules: SlotRules, log: bool, ids: IdCounter | None = None
+    ) -> None:
         super().__init__(name, rules, log, ids)
         self.id = 0
-        self.layout = LegacyLayout(0, 0, ())
         self.indexes: dict[Index, StoredIndex] = {}
+        self.has_server_entries = False
         self.cipher: Cipher | None = None
         self.pending: dict[Key, Write] = {}
         self.staleness = 0.0

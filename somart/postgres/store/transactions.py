@@ -18,6 +18,7 @@ from .cache import version_of
 from .cached_read import CachedRead
 from .event_order import encode_event
 from .fetcher import Fetch
+from .ids import Claim, IdCounter
 from .member import Member, Outcome, Overtaken
 from .reader import NodeTable, PostgresReader
 from .receipts import add_receipt
@@ -46,21 +47,23 @@ class Transactions:
         node, reader = self._node, transaction.base
         if reader.outage is not None:
             raise reader.outage
+        claims = claims_of(reader, transaction.writes)
         stored, local_writes = divide_writes(reader, transaction.writes, PostgresTable)
         version, meter = node.new_version(), SizeMeter(node.size_limit, transaction)
         writes: list[Write] = []
         for table, pending in stored:
             writes += map(meter.counted, writes_of(reader, table, pending.data.items(), version))
-        if not (writes or reader.uses or local_writes):
+        if not (writes or reader.uses or local_writes or claims):
             return self.confirm(reader)
         if isinstance(reader, StatementReader):  # it has recorded no reads
             reader.abandon()
         # Nothing yields from here until the member holds its local rows, so this stays true.
         local_ticket = node.check_local(reader.local, local_writes)
-        if not (writes or reader.uses or reader.reads or reader.ranges):
+        if not (writes or reader.uses or reader.reads or reader.ranges or claims):
             return node.local.commit(LocalCommit(reader.local, local_writes))
         member = member_of(reader, local_ticket)
         member.writes, member.version = writes, version
+        member.claims = claims
         add_node_effects(node, member, transaction, local_writes, has_writes=bool(writes))
         add_receipt(self._database, member)
         return self._enqueue(reader, member)
@@ -79,6 +82,10 @@ class Transactions:
             reader.confirm(may_be_torn(node, reader))
         plan = reader.plan
         local_ticket = node.check_local(reader.local, {})
+        if claims := claims_of(reader, {}):  # the run may have failed because of a wrong guess
+            member = member_of(reader, local_ticket)
+            member.claims = claims
+            return self._enqueue(reader, member)
         if plan is None or not (reader.reads or reader.ranges):
             return local_ticket
         if may_be_torn(node, reader):
@@ -98,6 +105,28 @@ class Transactions:
         return node.ticket(database.admission.validate(plan, member))
 
 
+def claims_of(
+    reader: PostgresReader, writes: Mapping[NodeTable, TableWrites]
+) -> dict[IdCounter, Claim]:
+    """Return a claim for each counter at which a run has guessed, even if it uses no id."""
+    last_ids = _last_ids(writes)
+    return {
+        counter: Claim(draw.bound, last_ids.get(counter, 0))
+        for counter, draw in reader.draws.items()
+        if draw.bound is not None
+    }
+
+
+def _last_ids(writes: Mapping[T, TableWrites]) -> dict[IdCounter, int]:
+    """Return the last id that a transaction uses of each counter."""
+    return {
+        table.ids: entry.value
+        for table, pending in writes.items()
+        if isinstance(table, PostgresTable) and table.ids is not None
+        if (entry := pending.data.get("next_id"))
+    }
+
+
 def divide_writes(
     reader: PostgresReader, writes: Mapping[T, TableWrites], kind: type[S]
 ) -> tuple[list[tuple[S, TableWrites]], Writes]:
@@ -106,14 +135,15 @@ def divide_writes(
     local: dict[Table, TableWrites] = {}
     for table, pending in writes.items():
         if isinstance(table, PostgresTable) and table.ids is not None:
-            if last := pending.data.get("next_id"):
-                table.ids.put_back(reader.ids.pop(table, []), last.value)
-        elif isinstance(table, kind):
+            continue
+        if isinstance(table, kind):
             stored.append((table, pending))
         else:
             assert isinstance(table, Table)
             local[table] = pending
-    reader.put_back_ids()
+    last_ids = _last_ids(writes)
+    for counter, draw in reader.draws.items():
+        counter.put_back(draw, last_ids.get(counter, 0))
     return stored, local
 
 

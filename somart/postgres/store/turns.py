@@ -16,6 +16,7 @@ from ...core.base import limits
 from ...core.errors import SomaError
 from ...core.storage.interface import Busy
 from .connection import BEGIN, COMMIT, Pool, Statement
+from .connection_limit import Use
 from .locks import turn_flag, turn_lock
 from .member import Member
 from .table import PostgresTable, RowId
@@ -78,7 +79,7 @@ class Turns:
         locks = sorted(turn.flags | turn.locks)
         try:
             with suppress(SomaError):  # the call runs anyway, and reports the failure itself
-                async with self._holding, self._pool.connection() as connection:
+                async with self._holding, self._pool.connection(Use.LOCKS) as connection:
                     await connection.run(BEGIN, Statement(_LOCK, (locks, [True] * len(locks))))
                     self._held.append(turn)
                     turn.begun.set()
@@ -94,7 +95,8 @@ class Turns:
         """Wait for the end of the turn that was in a call's way."""
         with suppress(SomaError):
             async with self._waiting:  # so that waiting calls use only one connection
-                await self._pool.execute(_LOCK, [conflict.flag], [False])
+                lock = Statement(_LOCK, ([conflict.flag], [False]))
+                await self._pool.run(BEGIN, lock, COMMIT, use=Use.LOCKS)
 
     def flags_to_try(self, tables: Iterable[PostgresTable]) -> list[int]:
         """Return the flags of some tables, except those of turns that have come to their commit."""

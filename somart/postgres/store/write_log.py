@@ -111,10 +111,12 @@ class IndexChanges:
         self.by_key[key] = Change(old, new, write.version, old_row, row)
         if self._sorted is not None:
             all_old, all_new = self._sorted
-            for position in () if earlier else old:
-                insort(all_old, position)
-            for position in earlier.new if earlier else ():
-                del all_new[bisect_left(all_new, position)]
+            if not earlier:
+                for position in old:
+                    insort(all_old, position)
+            if earlier:
+                for position in earlier.new:
+                    del all_new[bisect_left(all_new, position)]
             for position in new:
                 insort(all_new, position)
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 
 import trio
 
-HTTP, WEBSOCKET = b"h", b"w"
+HTTP, WEBSOCKET, METRICS = b"h", b"w", b"m"
 
 ACCEPTING, RETIRING = b"a", b"r"
 """From a worker: it takes connections, or a signal has asked it to stop."""

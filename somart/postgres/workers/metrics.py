@@ -13,7 +13,7 @@ from contextlib import suppress
 
 import trio
 
-from ...core.http.prometheus import GAUGE, MetricFamily, MetricSample
+from ...core.base.metrics import GAUGE, MetricFamily, MetricSample
 from .channel import HTTP, next_streams, send_socket, socket_pair, stream_of
 
 RESPONSE_SECONDS = 2.0

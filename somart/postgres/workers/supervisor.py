@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, NoReturn
 
 from ...core.http.listener_drain import block_new_connections
 from ...core.node.backend_interface import StartupError, advertised_address
-from ...core.node.listeners import BACKLOG, listen, websocket_port
+from ...core.node.listeners import BACKLOG, listen, listen_for_metrics, websocket_port
 from ...core.node.options import MAX_PORT
 from ...core.node.shutdown_signals import ShutdownController, SignalHandlers, wakeup_socketpair
 from ...core.txn.program import served_cell
@@ -31,6 +31,7 @@ from .channel import (
     ACCEPTING,
     FAILED,
     HTTP,
+    METRICS,
     RETIRING,
     WEBSOCKET,
     Connection,
@@ -42,8 +43,8 @@ from .metrics import MetricsExchange
 from .worker import Worker
 
 if TYPE_CHECKING:
-    from ...core.http.access_log import ServerLog
     from ...core.node.options import ServeOptions
+    from ...core.operations.access_log import ServerLog
     from ...core.txn.program import ProgramSpec
 
 FIRST_BACKOFF, LAST_BACKOFF = 0.1, 10.0
@@ -123,6 +124,8 @@ class Supervisor:
         cell = served_cell(spec)
         if cell and (port := websocket_port(cell, options)) is not None and port <= MAX_PORT:
             self._listeners.update(dict.fromkeys(listen(options.host, port), WEBSOCKET))
+        if options.metrics_port is not None:
+            self._listeners.update(dict.fromkeys(listen_for_metrics(options), METRICS))
         self._ports = {tag: sock.getsockname()[1] for sock, tag in self._listeners.items()}
         log.node = options.node_id or advertised_address(options, self._ports[HTTP])
         self._slots = [_Slot(number) for number in range(1, options.workers + 1)]

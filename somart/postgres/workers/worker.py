@@ -10,10 +10,10 @@ from contextlib import suppress
 
 import trio
 
-from ...core.http.application import Site
 from ...core.http.batch_listener import BATCH
-from ...core.node.backend_interface import SupervisedWorker
-from .channel import ACCEPTING, FAILED, HTTP, RETIRING, WEBSOCKET, next_streams
+from ...core.node.backend_interface import PortKind, SupervisedWorker
+from ...core.operations.site import Site
+from .channel import ACCEPTING, FAILED, HTTP, METRICS, RETIRING, WEBSOCKET, next_streams
 from .metrics import MetricsExchange, Source
 
 _REASON_BYTES = 4_096
@@ -51,11 +51,15 @@ class Worker(SupervisedWorker):
         self.first = first
         # Unbuffered, so that the server has every connection before it stops. WebSocket clients
         # are accepted only after `on init`, and must not hold up the others until then.
-        self._listeners = {HTTP: _PassedConnections(0), WEBSOCKET: _PassedConnections(math.inf)}
+        self._listeners = {
+            HTTP: _PassedConnections(0),
+            WEBSOCKET: _PassedConnections(math.inf),
+            METRICS: _PassedConnections(0),
+        }
         self._channel = channel
 
-    def port(self, websocket: bool) -> tuple[list[_PassedConnections], int]:
-        tag = WEBSOCKET if websocket else HTTP
+    def port(self, kind: PortKind) -> tuple[list[_PassedConnections], int]:
+        tag = {"http": HTTP, "websocket": WEBSOCKET, "metrics": METRICS}[kind]
         return [self._listeners[tag]], self._ports[tag]
 
     def attach(self, site: Site, nursery: trio.Nursery) -> None:

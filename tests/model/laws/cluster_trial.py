@@ -58,7 +58,7 @@ def _add_timer(program):
         program.last_calls.append(Call(method, target, None, USERS[0]))
     program.pending.append("is_beating()")
     program.routes = [route for route in program.routes if route.name != "pending"]
-    access = "public, scan" + ", bypass_policies" * ("policies" in program.traits)
+    access = "public, scan" + (", bypass_policies" if "policies" in program.traits else "")
     program.add_route("GET pending", {}, " || ".join(program.pending), access=access, weight=0)
 
 

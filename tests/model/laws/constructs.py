@@ -41,7 +41,7 @@ def generate_service(seed):
             program.traits.add(name)
             add(program, program.rng)
     if program.pending:
-        access = "public, scan" + ", bypass_policies" * ("policies" in program.traits)
+        access = "public, scan" + (", bypass_policies" if "policies" in program.traits else "")
         program.add_route("GET pending", {}, " || ".join(program.pending), access=access, weight=0)
     return program
 
@@ -133,10 +133,13 @@ def queries(program, rng):
         condition = f"r.{tested.name} {rng.choice(['==', '!=', '<', '>='])} «bound»"
         if tested.presence == "optional":
             condition = f"r.{tested.name} {rng.choice(['!= () &&', '== () ||'])} {condition}"
+        name = f'"{order.name}"'
+        if number == 1:  # a name that is computed at run time
+            name = f'if bound == () {{ "edits" }} else {{ {name} }}'
         endings = [
             f'sort_by("{order.name}", "{rng.choice(["asc", "desc"])}") |> take(2)',
-            f'sort_by("{order.name}") |> drop(1) |> first()',
-            f'{rng.choice(["min_by", "max_by", "distinct"])}("{order.name}")',
+            f"sort_by({name}) |> drop(1) |> first()",
+            f'{rng.choice(["min_by", "max_by", "distinct"])}({name})',
             f'agg("{order.name}", "count")',
             rng.choice(["len()", "last()", "any(r => r.edits > 0)"]),
         ]
@@ -480,7 +483,27 @@ def reports(program, rng):
         f'sort_by("{key.name}", if least > 0 {{ "asc" }} else {{ "desc" }}) |> take(2)',
     ]
     listed = ", ".join(f"««items.values» |> {read}»" for read in rng.sample(reads, 3))
+    listed += ', ««items.values» |> agg("owner", "edits:distinct", "edits:median")»'
     program.add_route("GET report", {"least": "Int"}, f"return [{listed}]", weight=2)
+
+
+@construct()
+def searches(program, rng):
+    """Text search, prefixes of words, intersections and substrings."""
+    words = 'split(lowercase(r.owner), " ")'
+    reads = [
+        'text_search(«text», "owner", "edits") |> map(r => r.owner)',
+        'text_search(«text», r => r.owner) |> sort_by("edits") |> take(2)',
+        f"count(r => {words} |> any(w => starts_with(w, «text»)))",
+        f'count(r => split(«text», " ") |> all(w => contains({words}, w)))',
+        "count(r => contains(lowercase(r.owner), «text»))",
+        'sort_by(r => collation_key(r.owner), "edits") |> take(2)',
+    ]
+    listed = ", ".join(f"««items.values» |> {read}»" for read in rng.sample(reads, 3))
+    # An expression that a law moves into a helper can use only the route's parameters.
+    text = '«["", "a", "A", "b", "0"][abs(choice) % 5]»'
+    body = f"return [{listed.replace('«text»', text)}]"
+    program.add_route("GET searched", {"choice": "Int"}, body, weight=2)
 
 
 @construct(share=0.3)
@@ -524,9 +547,10 @@ def downloads(program, rng):
     rows = rng.choice([rows, "items.values |> filter(r => r.edits >= least)"])
     program.add_route("GET download", {"least": "Int"}, f'{rows} |> stream_csv("items.csv")')
     program.add_slot("attachments", "Map<Int, File>")
+    program.excluded_laws.add("weak_scale")  # it cannot store a streamed file
     body = """if attachments.has(1) { attachments.set(2, attachments[1] ?? file) }
         attachments.set(1, { ...file, name: "a.txt" })
-        return [len(file.content), sha256(file.content), file.content.text]"""
+        return [file.size, len(file.content), sha256(file.content), file.content.text]"""
     access = 'user, max_body("1MiB")'
     program.add_route("POST attach", {"file": "File"}, body, access=access, weight=0)
     body = 'send_file(attachments[2] ?? fail(404, "no such file"))'

@@ -13,10 +13,10 @@ import trio
 
 from somac.cli.serve import serve_parser
 from somart.core.executor.app import configured
-from somart.core.http.access_log import ServerLog
 from somart.core.node.options import options_of
 from somart.core.node.process import ServerNode
 from somart.core.node.shutdown_signals import ShutdownController
+from somart.core.operations.access_log import ServerLog
 
 TIMEOUT_SECONDS = 30
 PACKAGE = "generated"

@@ -127,7 +127,7 @@ class ServiceProgram:
 
     def _draw_field(self, name):
         type_name = self.draw_type()
-        presences = ["required", "optional"] + ["default"] * bool(TYPES[type_name].default)
+        presences = ["required", "optional"] + (["default"] if TYPES[type_name].default else [])
         presence = self.rng.choice(presences)
         self.traits.add(f"{presence} field")
         return Field(name, type_name, presence)
@@ -186,16 +186,19 @@ class ServiceProgram:
         self.rng.shuffle(mixed)
         first = [route for route in self.routes[::-1] if route.method == "PUT" for _ in range(3)]
         last = [route for route in self.routes if route.method == "GET" and route.weight]
-        return [self._draw_call(route) for route in first + mixed + last] + self.last_calls
+        calls = [self._draw_call(route) for route in first + mixed]
+        calls += [self._draw_call(route, is_valid=True) for route in last]
+        return calls + self.last_calls
 
-    def _draw_call(self, route):
+    def _draw_call(self, route, is_valid=False):
         arguments = {
             name: self._draw_value(name, type_name)
             for name, type_name in route.parameters.items()
             if type_name != "Request"
         }
         if arguments and self.rng.random() < 0.04:
-            arguments[self.rng.choice(list(arguments))] = [["invalid"]]
+            spoiled = self.rng.choice(list(arguments))
+            arguments |= {} if is_valid else {spoiled: [["invalid"]]}
         (user,) = self.rng.choices([*USERS, None], [24, 6, 1])
         if route.method != "GET":
             return Call(route.method, f"/{route.name}", json.dumps(arguments), user)
@@ -207,7 +210,7 @@ class ServiceProgram:
         if type_name not in ("Draft", "Patch<Draft>"):
             return rng.choice(self.samples.get(name) or self.samples[type_name])
         return {
-            name: rng.choice(self.samples[kind] + [None] * (presence == "optional"))
+            name: rng.choice(self.samples[kind] + ([None] if presence == "optional" else []))
             for name, kind, presence in self.fields
             if (type_name, presence) == ("Draft", "required") or rng.random() < 0.6
         }

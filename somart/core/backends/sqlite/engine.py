@@ -344,6 +344,9 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
         """Return why this node's data should not be used, or ""."""
         return "" if self.database is None else self.database.condition.unready
 
+    def is_disk_full(self) -> bool:
+        return self.database is not None and bool(self.database.condition.full)
+
     def _report_disk_health(self) -> None:
         """Log each new disk problem once."""
         if self.database is not None:
@@ -421,9 +424,10 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
         """
         assert self.database is not None
         beside = table.beside
-        for one in (table,) if beside is None else (table, beside.buckets, beside.pages):
-            if one.name in self.database.condition.damaged:
-                raise damaged_error(one.name)
+        parts = (table,) if beside is None else (table, beside.buckets, beside.pages)
+        for part in parts:
+            if part.name in self.database.condition.damaged:
+                raise damaged_error(part.name)
 
     def apply(
         self, transaction: Commit[Table, TableReader], replicated: Container[Table] = ()

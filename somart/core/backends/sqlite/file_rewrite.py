@@ -31,8 +31,9 @@ async def rewrite_files(engine: StandaloneEngine) -> None:
     await engine.wait_durable(engine.last_ticket)
     async with disk.paused():
         for table in engine.stored():
-            for _ in () if table.beside is None else table.beside.purge(database.write):
-                await trio.lowlevel.checkpoint()
+            if table.beside is not None:
+                for _ in table.beside.purge(database.write):
+                    await trio.lowlevel.checkpoint()
         while database.purge_replaced_rows():
             await trio.lowlevel.checkpoint()
         await trio.to_thread.run_sync(database.vacuum)

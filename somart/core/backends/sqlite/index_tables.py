@@ -83,7 +83,8 @@ class SqlIndex:
 
     def entries(self, wanted: IndexRange) -> list[bytes]:
         with self.file.reading(self) as source:
-            sql = f"SELECT entry FROM {source} ORDER BY entry {'DESC' * wanted.backwards} LIMIT ?"
+            direction = "DESC" if wanted.backwards else ""
+            sql = f"SELECT entry FROM {source} ORDER BY entry {direction} LIMIT ?"
             found = self.file.run(sql, (wanted.low, wanted.high, wanted.limit or -1))
             return [entry for (entry,) in found]
 

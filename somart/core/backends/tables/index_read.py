@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from decimal import Decimal
 
 from ...base import limits
@@ -15,6 +15,7 @@ from ...storage.indexes import IndexColumn, index_key_of, key_of, keys_of
 from ...storage.range_reads import RangeBound, RangeRead
 from ...values import Value
 from .indexes import DiskEntries
+from .intersection import IntersectedEntries
 from .table import Table
 
 
@@ -23,19 +24,22 @@ def read_page(table: Table, wanted: IndexRange, hide: int = 0) -> IndexPage:
     if table.indexes is None or (index := table.indexes.get(wanted.index.text)) is None:
         raise IndexUnusable
     source = index.source()
+    entries_in = source.entries
+    if wanted.intersection is not None:
+        entries_in = IntersectedEntries(source, wanted, index.entries_of).entries
     matches: list[Match]
     if wanted.form == "rows":
         if table.resident and not (hide or table.behind):  # each entry has a visible row
-            entries = source.entries(wanted)
+            entries = entries_in(wanted)
             matches = list(zip(entries, map(table.entry, keys_of(entries)), strict=True))
         else:
-            matches = _rows(table, source, wanted, hide)
+            matches = _rows(table, entries_in, wanted, hide)
     elif table.behind or (hide and table.overdue(hide, 1)):  # only a row shows that it has expired
         listed = wanted if wanted.lists_entries else wanted.reading("keys")
-        found = _rows(table, source, listed, hide)
-        return wanted.page((wanted.match(*one) for one in found), source.flags())
+        live = _rows(table, entries_in, listed, hide)
+        return wanted.page((wanted.match(*match) for match in live), source.flags())
     elif wanted.form == "keys":
-        matches = [(entry, None) for entry in source.entries(wanted)]
+        matches = [(entry, None) for entry in entries_in(wanted)]
     elif wanted.form == "count":
         matches = [(b"", source.count(wanted))]
     elif wanted.form == "fold":
@@ -46,12 +50,12 @@ def read_page(table: Table, wanted: IndexRange, hide: int = 0) -> IndexPage:
 
 
 def _rows(
-    table: Table, source: SortedEntries | DiskEntries, wanted: IndexRange, hide: int
+    table: Table, entries_in: Callable[[IndexRange], list[bytes]], wanted: IndexRange, hide: int
 ) -> list[Match]:
     found: list[Match] = []
     rest = wanted if wanted.limit else wanted._replace(limit=limits.ROWS_PER_PAGE)
     while True:
-        entries = source.entries(rest)
+        entries = entries_in(rest)
         keys = keys_of(entries)
         rows = dict(table.entries(keys))
         found += [

@@ -180,7 +180,7 @@ class TableReader:
 
 def read_range(table: Table, wanted: KeyRange, values: bool, hide: int = 0) -> list[Any]:
     """Return the keys of a range, or with `values` its items, without those expired by `hide`."""
-    after, before, limit, backwards = wanted
+    after, before, limit, backwards, _ = wanted
     if backwards:
         after, before = before, after
     precedes = gt if backwards else lt

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ...base import limits
 from ...txn.call_metrics import HandlerName, to_wall
+from .waiting_work import Delay, node_delays
 
 if TYPE_CHECKING:
     from ...txn.cell import Cell
@@ -48,7 +49,7 @@ class NodeReport(NamedTuple):
     it has seen, as (owning cell, `Cell.handler`). A `sharded` node follows the placement of rows on
     PostgreSQL, so `soma reshard` may move them to the databases whose identities it `reaches`.
     `contact` tells its peers there how to connect (`postgres/peers/network.py`).
-    `version` names its schema in a deploy.
+    `version` names its schema in a deploy. `delays` say what keeps its callers waiting.
     """
 
     build: str
@@ -60,6 +61,7 @@ class NodeReport(NamedTuple):
     reaches: Sequence[str] = ()
     contact: str = ""
     version: str = ""
+    delays: Sequence[Delay] = ()
 
 
 def report_of(app: App, build: str, unready: str | None) -> NodeReport:
@@ -76,6 +78,7 @@ def report_of(app: App, build: str, unready: str | None) -> NodeReport:
         well,
         tuple(app.operator_actions.queues()),
         version=app.deploy.version,
+        delays=tuple(node_delays(app)),
     )
 
 
@@ -112,6 +115,10 @@ def decode_report(text: str) -> NodeReport | None:
             well,
             queues,
             version=str(sent.get("version", "")),
+            delays=tuple(
+                Delay(str(level), str(message), int(since))
+                for level, message, since in sent.get("delays", ())
+            ),
         )
     except (ValueError, TypeError, KeyError, AttributeError, OverflowError):
         return None
@@ -153,8 +160,11 @@ def _error_stats(app: App) -> Iterator[ErrorStat]:
     for (name, at), errors in app.call_metrics.errors.items():
         timer, seen = is_timer(app, name), recent[name]
         often = seen.refused >= max(limits.REFUSALS_LEAST, seen.calls * limits.REFUSALS_SHARE)
-        fresh = now - errors.last <= limits.ATTENTION_MS and (often or not errors.is_rejection)
-        pressing = app.call_metrics.handlers[name].ill if timer else fresh
+        is_ill = app.call_metrics.handlers[name].ill
+        has_recovered = errors.is_job and not is_ill  # Retries are what a job is for.
+        shown_ms = limits.RECENT_SECONDS * 1000 if has_recovered else limits.ATTENTION_MS
+        fresh = now - errors.last <= shown_ms and (often or not errors.is_rejection)
+        pressing = is_ill if timer else fresh
         fields = errors.message, errors.count, errors.first, errors.last, errors.callers
         yield ErrorStat(name.cell, name.handler, at, timer, errors.is_rejection, pressing, *fields)
 

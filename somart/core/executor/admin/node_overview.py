@@ -25,6 +25,7 @@ from ..job_binding import missing_for
 from ..operator_actions import PAUSED, OperatorAction
 from ..workflow_jobs import pause_switch, run_of, workflow_named
 from .error_stats import NodeReport, faults, is_timer, report_of, urgent_errors
+from .waiting_work import BAD, OK, WARN, Delay, late_jobs
 
 if TYPE_CHECKING:
     from ...txn.cell import Cell
@@ -34,7 +35,6 @@ if TYPE_CHECKING:
 Json = dict[str, Any]
 T = TypeVar("T")
 
-BAD, WARN, OK = "bad", "warn", "ok"
 _FAR = ("suspect", "dead")
 _SHARD_KEYS = ("shards", "commits", "cross_shard_commits")
 
@@ -73,6 +73,9 @@ def state_of(
         *map(_failing_loop, app.loops.failing()),
         *_overdue(lifecycles),
         *failing,
+        *map(_waiting, _readable(late_jobs(app, hints)) if stored else ()),
+        *_node_delays(reports),
+        *map(_data_warning, cluster.get("warnings", ())),
         *_errors(failing, reports, len(members) > 1),
         *map(_pause_warning, paused),
         *(_failed_migration(one) for one in migrations if one["phase"] == "failed"),
@@ -142,12 +145,26 @@ def _failing_loop(failure: LoopFailure) -> Json:
     return {"kind": "loop", "level": BAD, "since": None, "count": failure.count, "message": message}
 
 
+def _waiting(delay: Delay) -> Json:
+    return {"kind": "waiting", "count": 1, **delay._asdict()}
+
+
+def _node_delays(reports: Mapping[str, NodeReport]) -> Iterator[Json]:
+    for node, report in reports.items():
+        prefix = f"on {node}, " if len(reports) > 1 else ""
+        for delay in report.delays:
+            yield _waiting(delay._replace(message=prefix + delay.message))
+
+
 def _failed_migration(status: Json) -> Json:
     return {"kind": "migration", "level": BAD, "since": None, "count": 1, "message": status["text"]}
 
 
 def _violated_rule(rule: Json) -> Json:
-    message = f"{rule['title']}: {rule['text']}"
+    return _data_warning(f"{rule['title']}: {rule['text']}")
+
+
+def _data_warning(message: str) -> Json:
     return {"kind": "rule", "level": WARN, "since": None, "count": 1, "message": message}
 
 
@@ -299,9 +316,10 @@ def _failing_jobs(app: App, hints: Reader, stopped: bool) -> Iterator[Json]:
             newest, message = rows[-1][0], rows[-1][1]["error"]
             if newest not in dict(stranded):  # whose message only says what this version lacks
                 message = shown_error(table, message)
+            keeps_failing = any(row["tried"] >= limits.LOOP_FAILURES for _, row in rows)
             yield {
                 "kind": "call",
-                "level": BAD if stopped else WARN,
+                "level": BAD if stopped or keeps_failing else WARN,
                 "cell": cell,
                 "handler": handler,
                 "stored_by": owner.soma_path,
@@ -408,9 +426,10 @@ def deploy_status(app: App) -> dict[str, Any]:
     """Return the state of the deploy, with a line for each migration or validation that remains."""
     migrations = app.migrations.status.values() if app.migrations else ()
     work = [f"migration {step['number']} of {step['cell']}: {step['text']}" for step in migrations]
-    for rule in app.rules.summaries() if app.rules else ():
-        if rule["state"] == "validating" and app.deploy.is_open:
-            work.append(f"{rule['title']}: stored rows are validated after completion")
-        elif rule["state"] in ("validating", "violated"):
-            work.append(f"{rule['title']}: {rule['text']}")
+    if app.rules:
+        for rule in app.rules.summaries():
+            if rule["state"] == "validating" and app.deploy.is_open:
+                work.append(f"{rule['title']}: stored rows are validated after completion")
+            elif rule["state"] in ("validating", "violated"):
+                work.append(f"{rule['title']}: {rule['text']}")
     return {**app.deploy.status, "work": work}

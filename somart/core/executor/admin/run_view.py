@@ -37,10 +37,15 @@ async def describe_run(
     is_hidden = is_encrypted or bool(workflow.secret)
     public = partial(shown_error, app.outboxes[cell])
     names = [name for name in step.variables if not name.startswith("_")] if step else []
+    actions = []
+    if is_parked:
+        actions.append("retry")
+    if step and not is_aborting:
+        actions.append("abort")
     run = {
         "parked": is_parked,
         "aborting": is_aborting,
-        "actions": ["retry"] * is_parked + ["abort"] * bool(step and not is_aborting),
+        "actions": actions,
         "ends": [*workflow.ends] if is_parked or (step and is_aborting) else [],
         "failures": [_failure(job, public(job.error)) for job in jobs[: limits.LATE_SHOWN]],
         "variables": {name: _shown(name, row.get(name), is_hidden) for name in names},
@@ -50,6 +55,8 @@ async def describe_run(
     if flow and (record := await app.run(cell, False, flow.table.record, [entity["id"]])):
         is_concealed = flow.table.handle.rules.encrypted  # its reasons have no message
         _add_failures(workflow, record, history, str if is_concealed else public)
+        if flow.has_users and record.caller:
+            run["user"] = record.caller["user"] or ""
     return {**entity, "history": history, "may_go": [], "run": run}
 
 

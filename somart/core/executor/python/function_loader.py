@@ -24,6 +24,7 @@ from queue import SimpleQueue
 from typing import Any, NamedTuple
 
 from ...base import limits
+from ...base.exception_summary import message_of, summarize
 from ...errors import SomaError
 from ...validation.declared_types import ANYTHING
 from ...validation.python_values import as_declared
@@ -91,13 +92,17 @@ def _loop_of(process: int) -> asyncio.AbstractEventLoop:
 
 
 class PythonFailure(NamedTuple):
-    """An exception from the function. `classes` names its class and all base classes."""
+    """An exception from the function. `classes` names its class and all base classes.
+
+    `chain` has the fields of an `ExceptionSummary` for it and for each of its causes.
+    """
 
     kind: str
     text: str
     location: str
     loading: bool = False
     classes: Sequence[str] = ()
+    chain: Sequence[Sequence[Any]] = ()
 
 
 class InvalidResult(NamedTuple):
@@ -229,9 +234,8 @@ def _failure(error: BaseException, folder: str, loading: bool = False) -> Python
     own = [frame for frame in frames if frame.filename.startswith(f"{folder}{os.sep}")]
     last = (own or frames)[-1]
     location = f"{os.path.basename(last.filename)}:{last.lineno}: {last.line or ''}".rstrip(" :")
-    try:
-        message = str(error)
-    except BaseException as other:
-        message = f"its message raises {type(other).__name__}"
     classes = [] if loading else [cls.__name__ for cls in type(error).__mro__]
-    return PythonFailure(type(error).__name__, message, location, loading, classes)
+    # As lists, which a worker process can send. The first frame is that of this module.
+    chain = [[kind, text, list(map(list, stack))] for kind, text, stack in summarize(error)]
+    chain[0][2] = [frame for frame in chain[0][2] if frame[0] != __file__]
+    return PythonFailure(type(error).__name__, message_of(error), location, loading, classes, chain)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from itertools import zip_longest
@@ -12,6 +11,7 @@ from weakref import WeakKeyDictionary
 import trio
 
 from ...base import limits
+from ...base.exception_summary import stand_in
 from ...base.log_escaping import printable
 from ...context.external_effects import begin_effect, end_call, rule_out_effect
 from ...errors import invalid_value, type_error
@@ -78,6 +78,8 @@ async def call_python(
     on_yield = partial(cell.soma_progress, stream) if isinstance(stream, str) else None
     seconds = None if limit is None else limit / 1000
 
+    causes: list[Exception] = []
+
     async def request() -> Value:
         share = border.share(cell, info)
         async with cell.app.waiting():
@@ -85,6 +87,9 @@ async def call_python(
         failure = outcome.pop(_EXCEPTION, None)  # an undeclared one's message is never recorded
         if failure is not None and not set(info.raises).isdisjoint(failure.classes):
             return {_REJECTED: failure.text[:MAX_MESSAGE] or failure.kind}
+        if failure is not None and failure.chain:
+            _log_failure(app, target, failure)
+            causes.append(stand_in(failure.chain))
         return outcome
 
     begin_effect()
@@ -96,7 +101,7 @@ async def call_python(
     if _REJECTED in outcome:
         raise invalid_value(outcome[_REJECTED])
     if _FAILED in outcome:
-        raise type_error(outcome[_FAILED])
+        raise type_error(outcome[_FAILED]) from next(iter(causes), None)
     if _ALL_VALUES not in outcome:
         return border.result(info, target, outcome[_YIELDED])
     values = outcome[_ALL_VALUES]
@@ -149,11 +154,11 @@ class PythonBridge:
                 lambda given: [kind.accept(*given)], [kind], [as_declared(kind, value)]
             )
         except TypeMismatch as error:
-            messages = (
-                f"{target} has yielded {got}{' at ' * bool(path)}"
-                f"{''.join(f'[{part!r}]' for part in path)}, and {info.name}() declares {wanted}"
-                for wanted, got, path in error.problems
-            )
+            messages = []
+            for wanted, got, path in error.problems:
+                if path:
+                    got += " at " + "".join(f"[{part!r}]" for part in path)
+                messages.append(f"{target} has yielded {got}, and {info.name}() declares {wanted}")
             raise type_error("; ".join(messages)) from None
         return as_data(found) if type(found) is dict else found
 
@@ -196,22 +201,28 @@ asking: Callable[..., Awaitable[Outcome]] = _invoke
 """The function that performs Python calls. The simulator replaces it."""
 
 
-def encode_outcome(target: str, found: Any) -> Outcome:
+def encode_outcome(target: str, result: Any) -> Outcome:
     """Convert the result of `call_function` to an `Outcome`."""
-    if isinstance(found, InvalidResult):
-        return {_FAILED: f"{target} has yielded no value of Soma: {found.reason}"}
-    if isinstance(found, PythonFailure):
-        return {_FAILED: _log_failure(target, found), _EXCEPTION: found}
-    if isinstance(found, Stopped):
+    if isinstance(result, InvalidResult):
+        return {_FAILED: f"{target} has yielded no value of Soma: {result.reason}"}
+    if isinstance(result, PythonFailure):
+        # The program's error omits the exception's message and location.
+        return {_FAILED: f"{_headline(target, result)}: {result.kind}", _EXCEPTION: result}
+    if isinstance(result, Stopped):
         return {_FAILED: f"{target} was stopped"}
-    return {_ALL_VALUES: found.values} if isinstance(found, AllValues) else {_YIELDED: found}
+    return {_ALL_VALUES: result.values} if isinstance(result, AllValues) else {_YIELDED: result}
 
 
-def _log_failure(target: str, failure: PythonFailure) -> str:
-    """Log an exception and return the program's error, which omits its message and location."""
-    what = "cannot be loaded" if failure.loading else "has failed"
-    sys.stderr.write(
-        f"[python] {target} {what}: {printable(f'{failure.kind}: {failure.text}')}\n"
-        f"  at {printable(failure.location)}\n"
-    )
-    return f"{target} {what}: {failure.kind}"
+def _headline(target: str, failure: PythonFailure) -> str:
+    return f"{target} {'cannot be loaded' if failure.loading else 'has failed'}"
+
+
+def _log_failure(app: App, target: str, failure: PythonFailure) -> None:
+    """Log an exception with its frames and its causes, each innermost first."""
+    lines = [f"[python] {_headline(target, failure)}: {failure.kind}: {failure.text}"]
+    lines.append(f"  at {failure.location}")
+    for number, (kind, text, frames) in enumerate(failure.chain):
+        if number:
+            lines.append(f"  caused by {kind}: {text}")
+        lines += (f"    {file}:{line} in {name}" for file, line, name in reversed(frames))
+    app.log_failure("\n".join(map(printable, lines)))

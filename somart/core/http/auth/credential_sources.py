@@ -48,7 +48,9 @@ class AuthenticatingHandler(NamedTuple):
             sent = cookies.get(self.name, "")
         elif self.source == SCHEME:
             scheme, _, token = sent.partition(" ")
-            accepted = [self.name.lower(), *["bearer"] * self.takes_bearer]
+            accepted = [self.name.lower()]
+            if self.takes_bearer:
+                accepted.append("bearer")
             sent = token.strip() if scheme.lower() in accepted else ""
         if sent and self.is_basic:
             user, password = _basic_text(b64decode(sent, validate=True)).split(":", 1)

@@ -40,11 +40,12 @@ def environment_of(spec: ProgramSpec) -> Mapping[str, str]:
 
 def variables_in(sections: Iterable[Mapping[str, object]]) -> list[str]:
     """Return the variables that sections of soma.toml refer to."""
-    values = (value for section in sections for value in section.values())
-    words = (
-        one for value in values for one in (value if isinstance(value, list | tuple) else [value])
-    )
-    return [one.removeprefix(ENVIRONMENT) for one in map(str, words) if one.startswith(ENVIRONMENT)]
+    words: list[str] = []
+    for section in sections:
+        for value in section.values():
+            items = value if isinstance(value, list | tuple) else [value]
+            words += map(str, items)
+    return [word.removeprefix(ENVIRONMENT) for word in words if word.startswith(ENVIRONMENT)]
 
 
 def is_reference(text: str) -> bool:

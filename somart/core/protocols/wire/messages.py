@@ -11,7 +11,7 @@ from typing import Annotated, Literal
 
 from msgspec import Meta, MsgspecError, Struct, msgpack
 
-from .raft_messages import Here, ServiceMessage
+from .raft_messages import RaftAnnouncement, ServiceMessage
 
 Name = Annotated[str, Meta(max_length=256)]
 Text = Annotated[str, Meta(max_length=4096)]
@@ -587,7 +587,7 @@ Message = (
     | Chunk
     | Done
     | Fragment
-    | Here
+    | RaftAnnouncement
     | ServiceMessage
 )
 

@@ -208,7 +208,7 @@ class NotLeader(Struct, frozen=True, array_like=True, tag="RAFT NOT LEADER"):
     numbers: tuple[int, ...]
 
 
-class Here(Struct, frozen=True, array_like=True, tag="RAFT HERE"):
+class RaftAnnouncement(Struct, frozen=True, array_like=True, tag="RAFT HERE"):
     """An announcement that the sender takes part in Raft. `sender` identifies its data directory.
 
     * `remains_voter`: False if it is about to leave and should be demoted. None if it runs an older
@@ -226,6 +226,8 @@ class Here(Struct, frozen=True, array_like=True, tag="RAFT HERE"):
     spans: bool = False
     scoped_keys: bool = False
     """Whether it scopes idempotency keys to their callers, as all versions after 0.1.0 do."""
+    ordered_ids: bool = False
+    """Whether it can take the ids of strong cells from the log, as all versions after 0.5 do."""
 
 
 ServiceMessage = RaftMessage | Forward | NotLeader

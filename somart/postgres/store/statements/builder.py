@@ -205,8 +205,10 @@ class StatementBuilder:
             return self._follows(scope, detail == r.SLICED, *inputs) if outcome else True
         if (op, detail) == (r.CALL, "=="):
             left, right = (self._sql(one, scope) for one in inputs)
-            return f"{left} is {'not ' * outcome}distinct from {right}"
-        return f"coalesce({self._sql(at, scope)}, '') {'not ' * outcome}in ('', 'false', '0')"
+            return f"{left} is {'not ' if outcome else ''}distinct from {right}"
+        return (
+            f"coalesce({self._sql(at, scope)}, '') {'not ' if outcome else ''}in ('', 'false', '0')"
+        )
 
     def _is_never_unit(self, left: int, right: int) -> bool:
         """Return whether `right` is `()`, and `left` ends in `??` and another constant."""
@@ -291,24 +293,28 @@ class StatementBuilder:
         return key.text
 
     def _query(self, at: int, scope: Scope) -> Array:
-        _, (path, name, part, shape), (guard, own, policies, hides, needed) = self._terms[at]
+        _, detail, (guard, own, policies, hides, needed) = self._terms[at]
+        path, name, part, shape, *marks = detail
         is_log = part == "list" and self._app.cells[path].soma_slots[name].declared.name != "Map"
         test = self._may(guard, scope)
         if not test or (bound := self._slot(path, name, is_log)) is None:
             return Array(_NO_ITEMS)
-        self._logs.update([at] * is_log)
+        if is_log:
+            self._logs.add(at)
         steps, count = tuple(q.Step(*step) for step in shape or ()), self._terms[needed]
         items = None if count == r.Term(r.CONSTANT) else Given(needed)
-        demand = Demand(items, bool(self._call.values[hides]))
-        readable = self._cases(policies, scope) if demand.hides_rows else [(True, q.ALWAYS)]
+        hides_rows = bool(self._call.values[hides])
+        readable = self._cases(policies, scope) if hides_rows else [(True, q.ALWAYS)]
         keys: list[Keys] = []
         for (first, clauses), (second, allowed) in product(self._cases(own, scope), readable):
             holds = _joined([test, first, second])
             where = holds if isinstance(holds, str) else ""
             fetch = QueryFetch(bound, scope, self.parameters, where, self._most_rows(scope))
-            for other in (bound.slot.table, bound.slot.log) if part == "list" else ():
-                fetch.first_key(self._tables[other.name])
+            if part == "list":
+                for other in (bound.slot.table, bound.slot.log):
+                    fetch.first_key(self._tables[other.name])
             selected = q.countable(q.within(clauses, allowed), steps)
+            demand = Demand(items, hides_rows, not q.covers(clauses, allowed), r.NARROWED in marks)
             keys += [fetch.scan()] if shape is None else fetch.keys(steps, selected, demand)
         is_exact = len(keys) == 1 and keys[0].is_exact
         array = scope.bind(" || ".join(one.array for one in keys) or _NO_ITEMS)

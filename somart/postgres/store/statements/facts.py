@@ -121,8 +121,10 @@ class RangeFacts:
         at, key, order = "substr(entry, 9)", "substr(owner, 9)", "entry"
         if self._index is None:
             at = key = order = "key"
+        if backwards:
+            order += " desc"
         page = f"""select array_agg({at}) as positions, array_agg({key}) as keys from (
-            select * {self._within(ranges)} order by {order}{" desc" * backwards} limit {limit}
+            select * {self._within(ranges)} order by {order} limit {limit}
         ) page"""
         if not ranges.source:
             positions, keys = self._scope.join(page, 2)

@@ -74,7 +74,8 @@ class Variant:
 
 
 class _Handler:
-    def __init__(self, app: Any, text: str, builtins: Mapping[str, Any]) -> None:
+    def __init__(self, app: Any, grows: bool, text: str, builtins: Mapping[str, Any]) -> None:
+        self.grows = grows
         self.terms = r.parse_terms(text)
         self.given = GivenTerms(self.terms, builtins, lambda name: app.settings.read(name))
         self.variants: dict[tuple[int, ...], Variant | None] = {}
@@ -106,7 +107,9 @@ class HandlerStatements:
             cell = self.app.cells.get(name[0])
             info = cell.soma_handlers.get(name[1]) if cell else None
             planned = info.read_plan if info else None
-            self._handlers[name] = _Handler(self.app, *planned) if planned else None
+            self._handlers[name] = (
+                _Handler(self.app, info.grows, *planned) if info and planned else None
+            )
         return self._handlers[name]
 
     def _variant(self, handler: _Handler, call: Call) -> Variant | None:
@@ -156,7 +159,9 @@ class HandlerStatements:
                 then(StatementReader(self._fetcher, local_commits, result, note_miss))
 
         parameters = variant.parameters(call)
-        self._sender.submit(Request(variant.forms, parameters, handler.seconds, done))
+        self._sender.submit(
+            Request(variant.forms, parameters, handler.grows, handler.seconds, done)
+        )
         return True
 
     async def fetch(self, plan: RunPlan, caller: CallerIdentity | None) -> Fetched:

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from ....core.base import limits
 from ....core.model import query as q
-from ....core.model.query_plan import Access, Plan, Route, shape_of
+from ....core.model.query_plan import Access, Plan, Route, intersected_column, shape_of
 from ..table import PostgresTable
 from .bounds import Bounds, BoundSlot, Given
 from .facts import RangeFacts, Ranges
@@ -16,6 +16,7 @@ from .scopes import Parameters, Scope
 
 _WHOLE = Access(None)
 _SPARE_ROWS = 8
+_NARROWED_ROWS = 64
 
 
 class Keys(NamedTuple):
@@ -30,10 +31,15 @@ class Keys(NamedTuple):
 
 
 class Demand(NamedTuple):
-    """What a query needs: a number of items or else all, and whether policies test each row."""
+    """What a query needs: a number of items or else all, and whether policies test each row.
+
+    If the clauses leave them anything to decide, a count or a total `needs_rows` too.
+    """
 
     items: Given | None
     hides_rows: bool
+    needs_rows: bool
+    is_narrowed: bool
 
 
 class QueryFetch:
@@ -68,13 +74,13 @@ class QueryFetch:
         """Fetch what the plan reads, and yield the keys of the rows that it needs."""
         plan = self._bound.slot.queries.plan(steps, shape_of(clauses))
         routes = [plan.log_route] if self._bound.table.log else plan.routes
-        uses_entries = not (demand.hides_rows or self._bound.table.log)
+        uses_entries = not (demand.needs_rows or self._bound.table.log)
         if plan.groups is not None and uses_entries:
             yield from self._groups(plan, plan.groups, clauses[0])
         elif plan.fold is not None and uses_entries:
             access = plan.fold.access
             self._facts(access).totals(self._ranges(access, clauses[0]), len(access.equal))
-        elif plan.counts_entries(routes[0]) and not demand.hides_rows:
+        elif plan.counts_entries(routes[0]) and not demand.needs_rows:
             for access, clause in _accesses(routes[0], clauses):
                 if access.index is None:
                     self._facts(access).size()
@@ -83,8 +89,9 @@ class QueryFetch:
         else:
             for access, clause in _accesses(routes[0], clauses):
                 yield self._page(plan, routes[0], access, clause, demand)
-            for access, clause in _accesses(routes[1], clauses) if routes[0].races else ():
-                yield self._whole(access, clause, self._limit(demand, limits.QUERY_PROBE_KEYS))
+            if routes[0].races:
+                for access, clause in _accesses(routes[1], clauses):
+                    yield self._whole(access, clause, self._limit(demand, limits.QUERY_PROBE_KEYS))
 
     def _page(
         self,
@@ -96,34 +103,42 @@ class QueryFetch:
     ) -> Keys:
         is_ordered = route.order is not None and (route.sorts or plan.order == ())
         has_end = plan.goal in ("page", "exists") and demand.items is not None
+        # A statement skips no rows of a range, so a long page costs more than a narrowed read.
+        is_intersected = intersected_column(access, shape_of([clause])[0]) is not None
+        is_narrowed = is_intersected or (demand.is_narrowed and not route.exact)
         if not (has_end and (is_ordered or plan.any_order)):
-            return self._whole(access, clause, str(self._most))
+            most = min(self._most, _NARROWED_ROWS) if is_narrowed else self._most
+            return self._whole(access, clause, str(most))
         backwards = route.backwards or (plan.backwards and access.index is None)
         rejects = demand.hides_rows or any(step.name in ("filter", "flatten") for step in plan.tail)
         # A range of keys may start just before its first one, so the query tests them too.
         is_exact = route.exact and not rejects and not (access.index is None and access.used)
         is_exact = is_exact and not route.backwards  # which leaves ties in the other order
         ranges = self._ranges(access, clause)
-        limit = self._limit(demand, 0 if is_exact else _SPARE_ROWS)
+        limit = self._limit(demand, 0 if is_exact else _SPARE_ROWS, grows=not is_narrowed)
         is_listed = is_exact and access.index is not None
         if ranges.source and not backwards and _is_one_merge(plan, route, access):
             return Keys(self._facts(access).merged(ranges, limit), is_exact, is_listed)
         keys = self._facts(access).page(ranges, limit, backwards)
         return Keys(f"{keys}[:{self._most}]") if ranges.source else Keys(keys, is_exact, is_listed)
 
-    def _limit(self, demand: Demand, spare: int) -> str:
-        """Return the length of a page. With `spare` rows, it allows for rejected ones."""
+    def _limit(self, demand: Demand, spare: int, grows: bool = True) -> str:
+        """Return the length of a page. With `spare` rows, it allows for rejected ones.
+
+        If it `grows`, it does so after each miss.
+        """
 
         def length(call: Call) -> int:
             items = demand.items and demand.items.of(call)
             if type(items) is not int or not 0 <= items < self._most:
                 return self._most
-            return (
-                min(int((items + items // 4 + spare) * call.reach), self._most) if spare else items
-            )
+            if not spare:
+                return items
+            reach = call.reach if grows else 1
+            return min(int((items + items // 4 + spare) * reach), self._most)
 
-        self._parameters.has_reach |= bool(spare)
-        return self._parameters.number((demand.items, spare, self._most), length)
+        self._parameters.has_reach |= bool(spare) and grows
+        return self._parameters.number((demand.items, spare, grows, self._most), length)
 
     def _groups(
         self, plan: Plan, access: Access, clause: tuple[q.Comparison, ...]

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class _ChatBase(Cell):
-    """What the compiler derived from cell Chat."""
+    """The specifications and helper methods of cell Chat."""
 
     soma_name = "Chat"
     soma_loops = ("history", "_every_1")
@@ -45,19 +45,19 @@ class _ChatBase(Cell):
         },
     }
     soma_handler_facts = {
-        "post": {"answers": ("404",), "memory_only": True},
+        "post": {"responses": ("404",), "memory_only": True},
         "deliver": {
-            "answers": ("404", "409"),
+            "responses": ("404", "409"),
             "memory_only": True,
             "affinity": {"#states": "id", "messages": "id"},
         },
         "seen": {
-            "answers": ("404", "409"),
+            "responses": ("404", "409"),
             "memory_only": True,
             "affinity": {"#states": "id", "messages": "id"},
         },
         "history": {
-            "answers": ("404",),
+            "responses": ("404",),
             "memory_only": True,
             "affinity": {"messages": "room", "#states": ""},
             "changes": False,
@@ -67,11 +67,11 @@ class _ChatBase(Cell):
         "events": {
             "returns": "Map",
             "inferred": True,
-            "answers": ("200 text/event-stream",),
+            "responses": ("200 text/event-stream",),
             "changes": False,
         },
         "view": {
-            "answers": ("404",),
+            "responses": ("404",),
             "memory_only": True,
             "inner": True,
             "affinity": {"messages": "id", "#states": "id"},

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from ._chat_base import _ChatBase
 from ._somart import (
-    Arrow,
     Lambda,
     MachineDecl,
     Prop,
     SlotDecl,
+    TransitionSpec,
     Value,
     every,
     handler,
@@ -71,7 +71,9 @@ class Chat(_ChatBase):
             await _value.filter(
                 Lambda("m", _step, batched=True),
                 condition=("&&", (".room:String", "==", room), None),
-            ).run_async(),
+            )
+            .requiring(("&&", (".room:String", "has substring", room), None))
+            .run_async(),
             std.Order({}),
             (Lambda("m", lambda m: m["sent_ms"]), "asc"),
         )
@@ -102,7 +104,7 @@ class Chat(_ChatBase):
         read_ahead.expect(self.soma_keys_view, id_)
         found = await self.messages.get(id_)
         if found is None:
-            raise ops.refused(404, f"unknown message {id_}")
+            raise ops.rejected(404, f"unknown message {id_}")
         return ops.typed(
             self.app.codecs.typed(
                 std.with_(found, "status", await self.get_status_async(id_)),
@@ -164,7 +166,11 @@ class Chat(_ChatBase):
     message_lifecycle = MachineDecl(
         "message_lifecycle",
         "sent",
-        (Arrow("sent", "delivered"), Arrow("delivered", "read"), Arrow("*", "expired")),
+        (
+            TransitionSpec("sent", "delivered"),
+            TransitionSpec("delivered", "read"),
+            TransitionSpec("*", "expired"),
+        ),
         any_id=True,
         shared=True,
     )

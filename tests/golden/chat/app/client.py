@@ -67,44 +67,44 @@ class Room(TypedDict):
 
 
 class Client(BaseClient):
-    """Cell Chat of the service; without a URL that on port 8080 here."""
+    """A client for cell Chat. The default URL is port 8080 on this host."""
 
     _object_types = _OBJECT_TYPES
     _field_types = _FIELD_TYPES
 
     def post(self, draft: Draft) -> MessageView:
         """on post(draft: Draft)"""
-        answer: MessageView = self._ask(
+        result: MessageView = self._request(
             "POST /post", {"draft": draft}, "MessageView", {"draft": ("body", "draft")}
         )
-        return answer
+        return result
 
     def deliver(self, id_: str) -> MessageView:
         """on deliver(id: String)"""
-        answer: MessageView = self._ask("POST /deliver/{id}", {"id": id_}, "MessageView")
-        return answer
+        result: MessageView = self._request("POST /deliver/{id}", {"id": id_}, "MessageView")
+        return result
 
     def seen(self, id_: str) -> MessageView:
         """on seen(id: String)"""
-        answer: MessageView = self._ask("POST /seen/{id}", {"id": id_}, "MessageView")
-        return answer
+        result: MessageView = self._request("POST /seen/{id}", {"id": id_}, "MessageView")
+        return result
 
     def history(self, room: str) -> list[MessageView]:
         """on history(room: String)"""
-        answer: list[MessageView] = self._ask(
+        result: list[MessageView] = self._request(
             "GET /history/{room}", {"room": room}, "List<MessageView>"
         )
-        return answer
+        return result
 
     def room_list(self) -> list[Room]:
         """on room_list()"""
-        answer: list[Room] = self._ask("GET /room_list", {}, "List<Room>")
-        return answer
+        result: list[Room] = self._request("GET /room_list", {}, "List<Room>")
+        return result
 
     def people(self) -> list[str]:
         """on people()"""
-        answer: list[str] = self._ask("GET /people", {}, "List<String>")
-        return answer
+        result: list[str] = self._request("GET /people", {}, "List<String>")
+        return result
 
 
 class AsyncClient(BaseAsyncClient):
@@ -115,36 +115,38 @@ class AsyncClient(BaseAsyncClient):
 
     async def post(self, draft: Draft) -> MessageView:
         """on post(draft: Draft)"""
-        answer: MessageView = await self._ask_async(
+        result: MessageView = await self._request_async(
             "POST /post", {"draft": draft}, "MessageView", {"draft": ("body", "draft")}
         )
-        return answer
+        return result
 
     async def deliver(self, id_: str) -> MessageView:
         """on deliver(id: String)"""
-        answer: MessageView = await self._ask_async(
+        result: MessageView = await self._request_async(
             "POST /deliver/{id}", {"id": id_}, "MessageView"
         )
-        return answer
+        return result
 
     async def seen(self, id_: str) -> MessageView:
         """on seen(id: String)"""
-        answer: MessageView = await self._ask_async("POST /seen/{id}", {"id": id_}, "MessageView")
-        return answer
+        result: MessageView = await self._request_async(
+            "POST /seen/{id}", {"id": id_}, "MessageView"
+        )
+        return result
 
     async def history(self, room: str) -> list[MessageView]:
         """on history(room: String)"""
-        answer: list[MessageView] = await self._ask_async(
+        result: list[MessageView] = await self._request_async(
             "GET /history/{room}", {"room": room}, "List<MessageView>"
         )
-        return answer
+        return result
 
     async def room_list(self) -> list[Room]:
         """on room_list()"""
-        answer: list[Room] = await self._ask_async("GET /room_list", {}, "List<Room>")
-        return answer
+        result: list[Room] = await self._request_async("GET /room_list", {}, "List<Room>")
+        return result
 
     async def people(self) -> list[str]:
         """on people()"""
-        answer: list[str] = await self._ask_async("GET /people", {}, "List<String>")
-        return answer
+        result: list[str] = await self._request_async("GET /people", {}, "List<String>")
+        return result

@@ -1,4 +1,4 @@
-"""For tests of chat: `pytest_plugins = ["app.testing"]` in conftest.py."""
+"""Fixtures for chat: `pytest_plugins = ["app.testing"]` in conftest.py."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,7 +13,9 @@ __all__ = ["TestApp", "TestClock", "soma_app"]
 
 @pytest.fixture
 def soma_app(tmp_path: Path) -> Iterator[TestApp]:
-    """The running program with an empty data folder of its own, and with a clock that stands still
-    until the test moves it: `soma_app.clock.move(hours=1)`."""
+    """Yield the running program, with an empty data directory and a frozen clock.
+
+    `soma_app.clock.move(hours=1)` advances the clock.
+    """
     with TestApp(PROGRAM, tmp_path / "soma_data") as app:
         yield app

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class _InventoryBase(Cell):
-    """What the compiler derived from cell Inventory."""
+    """The specifications and helper methods of cell Inventory."""
 
     soma_name = "Inventory"
     soma_loops = ("report",)
@@ -59,11 +59,11 @@ class _InventoryBase(Cell):
         },
     }
     soma_handler_facts = {
-        "receive": {"answers": ("409",)},
-        "reserve": {"answers": ("404", "409")},
-        "ship": {"answers": ("404", "409")},
-        "release": {"answers": ("404", "409")},
-        "order_of": {"returns": "Map", "inferred": True, "answers": ("404",), "changes": False},
+        "receive": {"responses": ("409",)},
+        "reserve": {"responses": ("404", "409")},
+        "ship": {"responses": ("404", "409")},
+        "release": {"responses": ("404", "409")},
+        "order_of": {"returns": "Map", "inferred": True, "responses": ("404",), "changes": False},
         "stock_of": {"changes": False},
         "report": {"returns": "List", "inferred": True, "changes": False},
     }

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class _InventoryTestsBase(Cell):
-    """What the compiler derived from cell InventoryTests."""
+    """The specifications and helper methods of cell InventoryTests."""
 
     soma_name = "InventoryTests"
     soma_kind = "test"

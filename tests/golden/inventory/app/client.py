@@ -8,44 +8,46 @@ __all__ = ["AsyncClient", "Client", "ServiceError"]
 
 
 class Client(BaseClient):
-    """Cell Inventory of the service; without a URL that on port 8080 here."""
+    """A client for cell Inventory. The default URL is port 8080 on this host."""
 
     def receive(self, item: str, quantity: int) -> dict[str, Value]:
         """on receive(item: String, quantity: Int)"""
-        answer: dict[str, Value] = self._ask("receive", {"item": item, "quantity": quantity}, "Map")
-        return answer
+        result: dict[str, Value] = self._request(
+            "receive", {"item": item, "quantity": quantity}, "Map"
+        )
+        return result
 
     def reserve(self, order: str, item: str, quantity: int) -> dict[str, Value]:
         """on reserve(order: String, item: String, quantity: Int)"""
-        answer: dict[str, Value] = self._ask(
+        result: dict[str, Value] = self._request(
             "reserve", {"order": order, "item": item, "quantity": quantity}, "Map"
         )
-        return answer
+        return result
 
     def ship(self, order: str) -> dict[str, Value]:
         """on ship(order: String)"""
-        answer: dict[str, Value] = self._ask("ship", {"order": order}, "Map")
-        return answer
+        result: dict[str, Value] = self._request("ship", {"order": order}, "Map")
+        return result
 
     def release(self, order: str) -> dict[str, Value]:
         """on release(order: String)"""
-        answer: dict[str, Value] = self._ask("release", {"order": order}, "Map")
-        return answer
+        result: dict[str, Value] = self._request("release", {"order": order}, "Map")
+        return result
 
     def order_of(self, order: str) -> dict[str, Value]:
         """on order_of(order: String)"""
-        answer: dict[str, Value] = self._ask("order_of", {"order": order}, "Map")
-        return answer
+        result: dict[str, Value] = self._request("order_of", {"order": order}, "Map")
+        return result
 
     def stock_of(self, item: str) -> dict[str, Value]:
         """on stock_of(item: String)"""
-        answer: dict[str, Value] = self._ask("stock_of", {"item": item}, "Map")
-        return answer
+        result: dict[str, Value] = self._request("stock_of", {"item": item}, "Map")
+        return result
 
     def report(self) -> list[Value]:
         """on report()"""
-        answer: list[Value] = self._ask("report", {}, "List")
-        return answer
+        result: list[Value] = self._request("report", {}, "List")
+        return result
 
 
 class AsyncClient(BaseAsyncClient):
@@ -53,39 +55,39 @@ class AsyncClient(BaseAsyncClient):
 
     async def receive(self, item: str, quantity: int) -> dict[str, Value]:
         """on receive(item: String, quantity: Int)"""
-        answer: dict[str, Value] = await self._ask_async(
+        result: dict[str, Value] = await self._request_async(
             "receive", {"item": item, "quantity": quantity}, "Map"
         )
-        return answer
+        return result
 
     async def reserve(self, order: str, item: str, quantity: int) -> dict[str, Value]:
         """on reserve(order: String, item: String, quantity: Int)"""
-        answer: dict[str, Value] = await self._ask_async(
+        result: dict[str, Value] = await self._request_async(
             "reserve", {"order": order, "item": item, "quantity": quantity}, "Map"
         )
-        return answer
+        return result
 
     async def ship(self, order: str) -> dict[str, Value]:
         """on ship(order: String)"""
-        answer: dict[str, Value] = await self._ask_async("ship", {"order": order}, "Map")
-        return answer
+        result: dict[str, Value] = await self._request_async("ship", {"order": order}, "Map")
+        return result
 
     async def release(self, order: str) -> dict[str, Value]:
         """on release(order: String)"""
-        answer: dict[str, Value] = await self._ask_async("release", {"order": order}, "Map")
-        return answer
+        result: dict[str, Value] = await self._request_async("release", {"order": order}, "Map")
+        return result
 
     async def order_of(self, order: str) -> dict[str, Value]:
         """on order_of(order: String)"""
-        answer: dict[str, Value] = await self._ask_async("order_of", {"order": order}, "Map")
-        return answer
+        result: dict[str, Value] = await self._request_async("order_of", {"order": order}, "Map")
+        return result
 
     async def stock_of(self, item: str) -> dict[str, Value]:
         """on stock_of(item: String)"""
-        answer: dict[str, Value] = await self._ask_async("stock_of", {"item": item}, "Map")
-        return answer
+        result: dict[str, Value] = await self._request_async("stock_of", {"item": item}, "Map")
+        return result
 
     async def report(self) -> list[Value]:
         """on report()"""
-        answer: list[Value] = await self._ask_async("report", {}, "List")
-        return answer
+        result: list[Value] = await self._request_async("report", {}, "List")
+        return result

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from ._inventory_base import _InventoryBase
 from ._somart import (
-    Arrow,
     Lambda,
     MachineDecl,
     Prop,
     SlotDecl,
+    TransitionSpec,
     Value,
     handler,
     invariant,
@@ -102,7 +102,11 @@ class Inventory(_InventoryBase):
     order = MachineDecl(
         "order",
         "new",
-        (Arrow("new", "reserved"), Arrow("reserved", "shipped"), Arrow("reserved", "released")),
+        (
+            TransitionSpec("new", "reserved"),
+            TransitionSpec("reserved", "shipped"),
+            TransitionSpec("reserved", "released"),
+        ),
     )
 
     @invariant("stock", source="(stock.get(_key) ?? 0) >= 0")

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class _JobQueueBase(Cell):
-    """What the compiler derived from cell JobQueue."""
+    """The specifications and helper methods of cell JobQueue."""
 
     soma_name = "JobQueue"
     soma_loops = ("claim", "sweep", "_every_1")
@@ -51,29 +51,29 @@ class _JobQueueBase(Cell):
     }
     soma_handler_facts = {
         "submit": {
-            "answers": ("404", "409"),
+            "responses": ("404", "409"),
             "memory_only": True,
             "affinity": {"jobs": "new.id", "#states": ""},
         },
         "claim": {
             "returns": "JobView",
             "inferred": True,
-            "answers": ("204", "404", "409"),
+            "responses": ("204", "404", "409"),
             "memory_only": True,
         },
         "complete": {
-            "answers": ("404", "409"),
+            "responses": ("404", "409"),
             "memory_only": True,
             "affinity": {"#states": "id", "jobs": "id"},
         },
-        "report_failure": {"answers": ("404", "409"), "memory_only": True},
+        "report_failure": {"responses": ("404", "409"), "memory_only": True},
         "cancel": {
-            "answers": ("404", "409"),
+            "responses": ("404", "409"),
             "memory_only": True,
             "affinity": {"#states": "id", "jobs": "id"},
         },
         "job": {
-            "answers": ("404",),
+            "responses": ("404",),
             "memory_only": True,
             "affinity": {"jobs": "id", "#states": "id"},
             "read_plan": (
@@ -94,20 +94,20 @@ class _JobQueueBase(Cell):
             "changes": False,
         },
         "stored": {
-            "answers": ("404",),
+            "responses": ("404",),
             "memory_only": True,
             "inner": True,
             "affinity": {"jobs": "id"},
             "changes": False,
         },
         "save": {
-            "answers": ("404",),
+            "responses": ("404",),
             "memory_only": True,
             "inner": True,
             "affinity": {"jobs": "row.id", "#states": "row.id"},
         },
         "sweep": {
-            "answers": ("409",),
+            "responses": ("409",),
             "memory_only": True,
             "inner": True,
             "affinity": {"jobs": "", "#states": ""},
@@ -141,7 +141,7 @@ class _JobQueueBase(Cell):
         _subject_2: Value = soma_rows[self.jobs].get(id_)
         the_value = _subject_2
         if the_value is None:
-            raise ops.refused(404, f"unknown job {id_}")
+            raise ops.rejected(404, f"unknown job {id_}")
         return the_value
 
     def soma_keys_complete(

@@ -1,4 +1,4 @@
-"""The Python API of jobqueue, which `__init__.py` offers."""
+"""The Python API of jobqueue, which `__init__.py` exports."""
 
 from collections.abc import Mapping
 from pathlib import Path

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class _TestsBase(Cell):
-    """What the compiler derived from cell Tests."""
+    """The specifications and helper methods of cell Tests."""
 
     soma_name = "Tests"
     soma_kind = "test"

@@ -75,51 +75,51 @@ class Stats(TypedDict):
 
 
 class Client(BaseClient):
-    """Cell JobQueue of the service; without a URL that on port 8080 here."""
+    """A client for cell JobQueue. The default URL is port 8080 on this host."""
 
     _object_types = _OBJECT_TYPES
     _field_types = _FIELD_TYPES
 
     def submit(self, new: NewJob) -> JobView:
         """on submit(new: NewJob)"""
-        answer: JobView = self._ask(
+        result: JobView = self._request(
             "POST /submit", {"new": new}, "JobView", {"new": ("body", "new")}
         )
-        return answer
+        return result
 
     def claim(self, worker: str) -> JobView:
         """on claim(worker: String)"""
-        answer: JobView = self._ask("POST /claim/{worker}", {"worker": worker}, "JobView")
-        return answer
+        result: JobView = self._request("POST /claim/{worker}", {"worker": worker}, "JobView")
+        return result
 
     def complete(self, id_: str, result: str) -> JobView:
         """on complete(id: String, result: String)"""
-        answer: JobView = self._ask(
+        result_2: JobView = self._request(
             "POST /complete/{id}/{result}", {"id": id_, "result": result}, "JobView"
         )
-        return answer
+        return result_2
 
     def report_failure(self, id_: str, reason: str) -> JobView:
         """on report_failure(id: String, reason: String)"""
-        answer: JobView = self._ask(
+        result: JobView = self._request(
             "POST /fail/{id}/{reason}", {"id": id_, "reason": reason}, "JobView"
         )
-        return answer
+        return result
 
     def cancel(self, id_: str) -> JobView:
         """on cancel(id: String)"""
-        answer: JobView = self._ask("POST /cancel/{id}", {"id": id_}, "JobView")
-        return answer
+        result: JobView = self._request("POST /cancel/{id}", {"id": id_}, "JobView")
+        return result
 
     def job(self, id_: str) -> JobView:
         """on job(id: String)"""
-        answer: JobView = self._ask("GET /job/{id}", {"id": id_}, "JobView")
-        return answer
+        result: JobView = self._request("GET /job/{id}", {"id": id_}, "JobView")
+        return result
 
     def stats(self) -> Stats:
         """on stats()"""
-        answer: Stats = self._ask("GET /stats", {}, "Stats")
-        return answer
+        result: Stats = self._request("GET /stats", {}, "Stats")
+        return result
 
 
 class AsyncClient(BaseAsyncClient):
@@ -130,43 +130,43 @@ class AsyncClient(BaseAsyncClient):
 
     async def submit(self, new: NewJob) -> JobView:
         """on submit(new: NewJob)"""
-        answer: JobView = await self._ask_async(
+        result: JobView = await self._request_async(
             "POST /submit", {"new": new}, "JobView", {"new": ("body", "new")}
         )
-        return answer
+        return result
 
     async def claim(self, worker: str) -> JobView:
         """on claim(worker: String)"""
-        answer: JobView = await self._ask_async(
+        result: JobView = await self._request_async(
             "POST /claim/{worker}", {"worker": worker}, "JobView"
         )
-        return answer
+        return result
 
     async def complete(self, id_: str, result: str) -> JobView:
         """on complete(id: String, result: String)"""
-        answer: JobView = await self._ask_async(
+        result_2: JobView = await self._request_async(
             "POST /complete/{id}/{result}", {"id": id_, "result": result}, "JobView"
         )
-        return answer
+        return result_2
 
     async def report_failure(self, id_: str, reason: str) -> JobView:
         """on report_failure(id: String, reason: String)"""
-        answer: JobView = await self._ask_async(
+        result: JobView = await self._request_async(
             "POST /fail/{id}/{reason}", {"id": id_, "reason": reason}, "JobView"
         )
-        return answer
+        return result
 
     async def cancel(self, id_: str) -> JobView:
         """on cancel(id: String)"""
-        answer: JobView = await self._ask_async("POST /cancel/{id}", {"id": id_}, "JobView")
-        return answer
+        result: JobView = await self._request_async("POST /cancel/{id}", {"id": id_}, "JobView")
+        return result
 
     async def job(self, id_: str) -> JobView:
         """on job(id: String)"""
-        answer: JobView = await self._ask_async("GET /job/{id}", {"id": id_}, "JobView")
-        return answer
+        result: JobView = await self._request_async("GET /job/{id}", {"id": id_}, "JobView")
+        return result
 
     async def stats(self) -> Stats:
         """on stats()"""
-        answer: Stats = await self._ask_async("GET /stats", {}, "Stats")
-        return answer
+        result: Stats = await self._request_async("GET /stats", {}, "Stats")
+        return result

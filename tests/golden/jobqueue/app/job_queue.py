@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from ._job_queue_base import _JobQueueBase
 from ._somart import (
-    Arrow,
     Lambda,
     MachineDecl,
     Prop,
     SlotDecl,
+    TransitionSpec,
     Value,
     every,
     handler,
@@ -32,7 +32,7 @@ class JobQueue(_JobQueueBase):
             else f"J{await self.next_id_async()}"
         )
         if await self.jobs.has(id_):
-            raise ops.refused(409, f"job {id_} already exists")
+            raise ops.rejected(409, f"job {id_} already exists")
         return await self.save(
             self.app.codecs.typed(
                 {
@@ -134,7 +134,7 @@ class JobQueue(_JobQueueBase):
         _subject: Value = await self.jobs.get(id_)
         the_value = _subject
         if the_value is None:
-            raise ops.refused(404, f"unknown job {id_}")
+            raise ops.rejected(404, f"unknown job {id_}")
         return ops.typed(the_value)
 
     @handler("save", "row: Job", returns="JobView")
@@ -188,14 +188,14 @@ class JobQueue(_JobQueueBase):
         "job_lifecycle",
         "queued",
         (
-            Arrow("queued", "claimed"),
-            Arrow("claimed", "running"),
-            Arrow("running", "completed"),
-            Arrow("running", "failed"),
-            Arrow("failed", "queued"),
-            Arrow("queued", "cancelled"),
-            Arrow("claimed", "cancelled"),
-            Arrow("*", "expired"),
+            TransitionSpec("queued", "claimed"),
+            TransitionSpec("claimed", "running"),
+            TransitionSpec("running", "completed"),
+            TransitionSpec("running", "failed"),
+            TransitionSpec("failed", "queued"),
+            TransitionSpec("queued", "cancelled"),
+            TransitionSpec("claimed", "cancelled"),
+            TransitionSpec("*", "expired"),
         ),
         any_id=True,
         shared=True,

@@ -20,7 +20,7 @@ else:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
     class _DeferredAsgi:
-        """Stands for `_service.asgi`, because Hypercorn finds only names that exist already."""
+        """A lazy proxy for `_service.asgi`, because Hypercorn finds only existing names."""
 
         def __getattr__(self, name):
             return getattr(__getattr__("asgi"), name)

@@ -9,7 +9,7 @@ from .program import PROGRAM
 
 
 def main() -> None:
-    """Runs a node until it is stopped; the console command calls this."""
+    """Run a node until it is stopped. This is the console script's entry point."""
     sys.exit(run_node(PROGRAM, sys.argv[1:], built=True))
 
 

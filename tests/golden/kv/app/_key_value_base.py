@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class _KeyValueBase(Cell):
-    """What the compiler derived from cell KeyValue."""
+    """The specifications and helper methods of cell KeyValue."""
 
     soma_name = "KeyValue"
     soma_slot_layouts = {
@@ -22,10 +22,10 @@ class _KeyValueBase(Cell):
         },
     }
     soma_handler_facts = {
-        "request": {"answers": ("404", "405", "409")},
-        "entry_request": {"answers": ("404", "405", "409")},
-        "read": {"answers": ("404",)},
-        "write": {"returns": "Map", "inferred": True, "answers": ("409",)},
+        "request": {"responses": ("404", "405", "409")},
+        "entry_request": {"responses": ("404", "405", "409")},
+        "read": {"responses": ("404",)},
+        "write": {"returns": "Map", "inferred": True, "responses": ("409",)},
         "erase": {"returns": "Map", "inferred": True},
     }
     if TYPE_CHECKING:

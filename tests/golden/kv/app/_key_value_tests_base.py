@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class _KeyValueTestsBase(Cell):
-    """What the compiler derived from cell KeyValueTests."""
+    """The specifications and helper methods of cell KeyValueTests."""
 
     soma_name = "KeyValueTests"
     soma_kind = "test"

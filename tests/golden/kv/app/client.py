@@ -8,33 +8,33 @@ __all__ = ["AsyncClient", "Client", "ServiceError"]
 
 
 class Client(BaseClient):
-    """Cell KeyValue of the service; without a URL that on port 8080 here."""
+    """A client for cell KeyValue. The default URL is port 8080 on this host."""
 
     def entry_request(
         self, method: str, key: str, body: dict[str, Value], query: dict[str, Value]
     ) -> Value:
         """on entry_request(method: String, key: String, body: Map, query: Map)"""
-        answer: Value = self._ask(
+        result: Value = self._request(
             "entry_request", {"method": method, "key": key, "body": body, "query": query}, ""
         )
-        return answer
+        return result
 
     def read(self, key: str) -> Value:
         """on read(key: String)"""
-        answer: Value = self._ask("read", {"key": key}, "")
-        return answer
+        result: Value = self._request("read", {"key": key}, "")
+        return result
 
     def write(self, key: str, value: dict[str, Value], expected: str) -> dict[str, Value]:
         """on write(key: String, value: Map, expected: String)"""
-        answer: dict[str, Value] = self._ask(
+        result: dict[str, Value] = self._request(
             "write", {"key": key, "value": value, "expected": expected}, "Map"
         )
-        return answer
+        return result
 
     def erase(self, key: str) -> dict[str, Value]:
         """on erase(key: String)"""
-        answer: dict[str, Value] = self._ask("erase", {"key": key}, "Map")
-        return answer
+        result: dict[str, Value] = self._request("erase", {"key": key}, "Map")
+        return result
 
 
 class AsyncClient(BaseAsyncClient):
@@ -44,24 +44,24 @@ class AsyncClient(BaseAsyncClient):
         self, method: str, key: str, body: dict[str, Value], query: dict[str, Value]
     ) -> Value:
         """on entry_request(method: String, key: String, body: Map, query: Map)"""
-        answer: Value = await self._ask_async(
+        result: Value = await self._request_async(
             "entry_request", {"method": method, "key": key, "body": body, "query": query}, ""
         )
-        return answer
+        return result
 
     async def read(self, key: str) -> Value:
         """on read(key: String)"""
-        answer: Value = await self._ask_async("read", {"key": key}, "")
-        return answer
+        result: Value = await self._request_async("read", {"key": key}, "")
+        return result
 
     async def write(self, key: str, value: dict[str, Value], expected: str) -> dict[str, Value]:
         """on write(key: String, value: Map, expected: String)"""
-        answer: dict[str, Value] = await self._ask_async(
+        result: dict[str, Value] = await self._request_async(
             "write", {"key": key, "value": value, "expected": expected}, "Map"
         )
-        return answer
+        return result
 
     async def erase(self, key: str) -> dict[str, Value]:
         """on erase(key: String)"""
-        answer: dict[str, Value] = await self._ask_async("erase", {"key": key}, "Map")
-        return answer
+        result: dict[str, Value] = await self._request_async("erase", {"key": key}, "Map")
+        return result

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 class _OrdersBase(Cell):
-    """What the compiler derived from cell Orders."""
+    """The specifications and helper methods of cell Orders."""
 
     soma_name = "Orders"
     soma_loops = ("mine",)
@@ -60,18 +60,18 @@ class _OrdersBase(Cell):
         },
     }
     soma_handler_facts = {
-        "register": {"answers": ("409",), "affinity": {"customers": "name"}},
-        "login": {"answers": ("401",), "affinity": {"customers": "name"}},
+        "register": {"responses": ("409",), "affinity": {"customers": "name"}},
+        "login": {"responses": ("401",), "affinity": {"customers": "name"}},
         "logout": {},
-        "appoint": {"answers": ("404",), "memory_only": True, "affinity": {"customers": "name"}},
+        "appoint": {"responses": ("404",), "memory_only": True, "affinity": {"customers": "name"}},
         "buy": {
-            "answers": ("404",),
+            "responses": ("404",),
             "requests": ("req",),
             "memory_only": True,
             "affinity": {"orders": "", "#states": ""},
         },
         "mine": {
-            "answers": ("404",),
+            "responses": ("404",),
             "requests": ("req",),
             "memory_only": True,
             "affinity": {"orders": "req.user", "#states": ""},
@@ -79,11 +79,12 @@ class _OrdersBase(Cell):
                 '[["const",null],["const",true],["const",false],["arg",0],["field","user",3],["compare",[".customer:String","=="],4],["query",["Orders","orders","values",[["filter",[],false,false,""]]],1,5,1,2,0],["item",null,6],["row",["Orders","orders"],1,7],["field","customer",8],["call","==",9,4],["field","id",8],["row",["Orders","orders"],10,11],["call","==",12,0],["!",null,13],["&&",null,10,14],["state",["Orders",""],15,11]]',
                 {},
             ),
+            "grows": True,
             "straight_line": True,
             "changes": False,
         },
         "cancel": {
-            "answers": ("404", "409"),
+            "responses": ("404", "409"),
             "requests": ("req",),
             "memory_only": True,
             "affinity": {"orders": "id", "#states": "id"},
@@ -92,29 +93,29 @@ class _OrdersBase(Cell):
             "returns": "Map",
             "shape": {"received": "Any"},
             "inferred": True,
-            "answers": ("404", "409"),
+            "responses": ("404", "409"),
             "memory_only": True,
             "affinity": {"#states": "event.order", "orders": "event.order"},
         },
         "refund": {
-            "answers": ("404", "409"),
+            "responses": ("404", "409"),
             "memory_only": True,
             "affinity": {"#states": "id", "orders": "id"},
         },
         "changes": {
             "returns": "Map",
             "inferred": True,
-            "answers": ("200 text/event-stream",),
+            "responses": ("200 text/event-stream",),
             "changes": False,
         },
         "advance": {
-            "answers": ("404", "409"),
+            "responses": ("404", "409"),
             "memory_only": True,
             "inner": True,
             "affinity": {"#states": "id", "orders": "id"},
         },
         "view": {
-            "answers": ("404",),
+            "responses": ("404",),
             "memory_only": True,
             "inner": True,
             "affinity": {"orders": "id", "#states": "id"},
@@ -163,7 +164,7 @@ class _OrdersBase(Cell):
     def soma_straight_view(self: Orders, soma_rows: std.Snapshot, id_: Value) -> Value:
         found = soma_rows[self.orders].get(id_)
         if found is None:
-            raise ops.refused(404, f"no order {id_}")
+            raise ops.rejected(404, f"no order {id_}")
         return std.with_(found, "status", soma_rows.status(self, id_))
 
     def soma_keys_register(

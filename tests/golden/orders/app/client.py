@@ -57,54 +57,56 @@ class OrderView(TypedDict):
 
 
 class Client(BaseClient):
-    """Cell Orders of the service; without a URL that on port 8080 here."""
+    """A client for cell Orders. The default URL is port 8080 on this host."""
 
     _object_types = _OBJECT_TYPES
     _field_types = _FIELD_TYPES
 
     def register(self, name: str, password: str) -> Profile:
         """on register(name: String [pattern( ^  w+$ ), max_length(40)], password: String [min_length(8)])"""
-        answer: Profile = self._ask(
+        result: Profile = self._request(
             "POST /register", {"name": name, "password": password}, "Profile"
         )
-        return answer
+        return result
 
     def login(self, name: str, password: str) -> Profile:
         """on login(name: String, password: String)"""
-        answer: Profile = self._ask("POST /login", {"name": name, "password": password}, "Profile")
-        return answer
+        result: Profile = self._request(
+            "POST /login", {"name": name, "password": password}, "Profile"
+        )
+        return result
 
     def logout(self) -> Value:
         """on logout()"""
-        answer: Value = self._ask("POST /logout", {}, "")
-        return answer
+        result: Value = self._request("POST /logout", {}, "")
+        return result
 
     def appoint(self, name: str, role: str) -> Profile:
         """on appoint(name: String, role: String)"""
-        answer: Profile = self._ask(
+        result: Profile = self._request(
             "POST /appoint/{name}/{role}", {"name": name, "role": role}, "Profile"
         )
-        return answer
+        return result
 
     def buy(self, item: str, cents: int) -> OrderView:
         """on buy(item: String, cents: Int [gt(0)])"""
-        answer: OrderView = self._ask("POST /buy", {"item": item, "cents": cents}, "OrderView")
-        return answer
+        result: OrderView = self._request("POST /buy", {"item": item, "cents": cents}, "OrderView")
+        return result
 
     def mine(self) -> list[OrderView]:
         """on mine()"""
-        answer: list[OrderView] = self._ask("GET /mine", {}, "List<OrderView>")
-        return answer
+        result: list[OrderView] = self._request("GET /mine", {}, "List<OrderView>")
+        return result
 
     def cancel(self, id_: str) -> OrderView:
         """on cancel(id: String)"""
-        answer: OrderView = self._ask("POST /cancel/{id}", {"id": id_}, "OrderView")
-        return answer
+        result: OrderView = self._request("POST /cancel/{id}", {"id": id_}, "OrderView")
+        return result
 
     def refund(self, id_: str) -> OrderView:
         """on refund(id: String)"""
-        answer: OrderView = self._ask("POST /refund/{id}", {"id": id_}, "OrderView")
-        return answer
+        result: OrderView = self._request("POST /refund/{id}", {"id": id_}, "OrderView")
+        return result
 
 
 class AsyncClient(BaseAsyncClient):
@@ -115,48 +117,48 @@ class AsyncClient(BaseAsyncClient):
 
     async def register(self, name: str, password: str) -> Profile:
         """on register(name: String [pattern( ^  w+$ ), max_length(40)], password: String [min_length(8)])"""
-        answer: Profile = await self._ask_async(
+        result: Profile = await self._request_async(
             "POST /register", {"name": name, "password": password}, "Profile"
         )
-        return answer
+        return result
 
     async def login(self, name: str, password: str) -> Profile:
         """on login(name: String, password: String)"""
-        answer: Profile = await self._ask_async(
+        result: Profile = await self._request_async(
             "POST /login", {"name": name, "password": password}, "Profile"
         )
-        return answer
+        return result
 
     async def logout(self) -> Value:
         """on logout()"""
-        answer: Value = await self._ask_async("POST /logout", {}, "")
-        return answer
+        result: Value = await self._request_async("POST /logout", {}, "")
+        return result
 
     async def appoint(self, name: str, role: str) -> Profile:
         """on appoint(name: String, role: String)"""
-        answer: Profile = await self._ask_async(
+        result: Profile = await self._request_async(
             "POST /appoint/{name}/{role}", {"name": name, "role": role}, "Profile"
         )
-        return answer
+        return result
 
     async def buy(self, item: str, cents: int) -> OrderView:
         """on buy(item: String, cents: Int [gt(0)])"""
-        answer: OrderView = await self._ask_async(
+        result: OrderView = await self._request_async(
             "POST /buy", {"item": item, "cents": cents}, "OrderView"
         )
-        return answer
+        return result
 
     async def mine(self) -> list[OrderView]:
         """on mine()"""
-        answer: list[OrderView] = await self._ask_async("GET /mine", {}, "List<OrderView>")
-        return answer
+        result: list[OrderView] = await self._request_async("GET /mine", {}, "List<OrderView>")
+        return result
 
     async def cancel(self, id_: str) -> OrderView:
         """on cancel(id: String)"""
-        answer: OrderView = await self._ask_async("POST /cancel/{id}", {"id": id_}, "OrderView")
-        return answer
+        result: OrderView = await self._request_async("POST /cancel/{id}", {"id": id_}, "OrderView")
+        return result
 
     async def refund(self, id_: str) -> OrderView:
         """on refund(id: String)"""
-        answer: OrderView = await self._ask_async("POST /refund/{id}", {"id": id_}, "OrderView")
-        return answer
+        result: OrderView = await self._request_async("POST /refund/{id}", {"id": id_}, "OrderView")
+        return result

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from ._orders_base import _OrdersBase
 from ._somart import (
-    Arrow,
     Lambda,
     MachineDecl,
     Prop,
     SlotDecl,
+    TransitionSpec,
     Value,
     handler,
     ops,
@@ -32,7 +32,7 @@ class Orders(_OrdersBase):
         """on register(name: String [pattern( ^  w+$ ), max_length(40)], password: String [min_length(8)]) — app.cell:22"""
         hash_: str = await std.hash_password(password)
         if await self.customers.has(name):
-            raise ops.refused(409, f"customer {name} already exists")
+            raise ops.rejected(409, f"customer {name} already exists")
         await self.customers.set(
             name, self.app.codecs.checked({"hash": hash_, "roles": []}, "customers", "Customer")
         )
@@ -51,7 +51,7 @@ class Orders(_OrdersBase):
             the_value = known
             _value = the_value["hash"]
         if not await std.check_password(password, _value):
-            raise ops.refused(401, "wrong name or password")
+            raise ops.rejected(401, "wrong name or password")
         _value_2: Value
         if known is None:
             _value_2 = None
@@ -80,7 +80,7 @@ class Orders(_OrdersBase):
         """on appoint(name: String, role: String) — app.cell:41"""
         known = await self.customers.get(name)
         if known is None:
-            raise ops.refused(404, f"no customer {name}")
+            raise ops.rejected(404, f"no customer {name}")
         roles: list[Value] = std.distinct(std.push(known["roles"], role))
         await self.customers.set(
             name, self.app.codecs.checked(std.with_(known, "roles", roles), "customers", "Customer")
@@ -153,7 +153,7 @@ class Orders(_OrdersBase):
             the_value = _subject
             _value = the_value["customer"]
         if ops.ne(_value, ops.entry(req, "user")):
-            raise ops.refused(404, f"no order {id_}")
+            raise ops.rejected(404, f"no order {id_}")
         return await self.advance(id_, "cancelled")
 
     @handler("paid", "event: Map", http_route="POST /paid", signed=("payments",))
@@ -202,7 +202,7 @@ class Orders(_OrdersBase):
         read_ahead.expect(self.soma_keys_view, id_)
         found = await self.orders.get(id_)
         if found is None:
-            raise ops.refused(404, f"no order {id_}")
+            raise ops.rejected(404, f"no order {id_}")
         return ops.typed(std.with_(found, "status", await self.get_status_async(id_)))
 
     customers = SlotDecl(
@@ -222,7 +222,11 @@ class Orders(_OrdersBase):
     order = MachineDecl(
         "order",
         "open",
-        (Arrow("open", "paid"), Arrow("paid", "refunded"), Arrow("open", "cancelled")),
+        (
+            TransitionSpec("open", "paid"),
+            TransitionSpec("paid", "refunded"),
+            TransitionSpec("open", "cancelled"),
+        ),
         any_id=True,
         shared=True,
     )

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class _PricingEngineBase(Cell):
-    """What the compiler derived from cell PricingEngine."""
+    """The specifications and helper methods of cell PricingEngine."""
 
     soma_name = "PricingEngine"
     soma_loops = ("blotter", "revalue", "freeze", "_every_1")
@@ -38,16 +38,16 @@ class _PricingEngineBase(Cell):
         "price_cache": {"any_key": True},
     }
     soma_handler_facts = {
-        "book_trade": {"answers": ("404", "409"), "memory_only": True},
+        "book_trade": {"responses": ("404", "409"), "memory_only": True},
         "quote": {},
-        "confirm": {"answers": ("404", "409"), "memory_only": True},
-        "execute": {"answers": ("404", "409"), "memory_only": True},
-        "settle": {"answers": ("404", "409"), "memory_only": True},
-        "reject": {"answers": ("404", "409"), "memory_only": True},
-        "retry": {"answers": ("404", "409"), "memory_only": True},
-        "cancel": {"answers": ("404", "409"), "memory_only": True},
+        "confirm": {"responses": ("404", "409"), "memory_only": True},
+        "execute": {"responses": ("404", "409"), "memory_only": True},
+        "settle": {"responses": ("404", "409"), "memory_only": True},
+        "reject": {"responses": ("404", "409"), "memory_only": True},
+        "retry": {"responses": ("404", "409"), "memory_only": True},
+        "cancel": {"responses": ("404", "409"), "memory_only": True},
         "trade": {
-            "answers": ("404",),
+            "responses": ("404",),
             "memory_only": True,
             "read_plan": (
                 '[["const",null],["const",true],["arg",0],["row",["PricingEngine","trades"],1,2],["call","==",3,0],["!",null,4],["field","symbol",3],["row",["PricingEngine","price_cache"],5,6],["state",["PricingEngine",""],5,2]]',
@@ -57,12 +57,13 @@ class _PricingEngineBase(Cell):
             "changes": False,
         },
         "blotter": {
-            "answers": ("404",),
+            "responses": ("404",),
             "memory_only": True,
             "read_plan": (
                 '[["const",null],["const",true],["const",false],["query",["PricingEngine","trades","keys",[["map",[""],false,false,""]]],1,1,1,2,0],["item",null,3],["row",["PricingEngine","trades"],1,4],["call","==",5,0],["!",null,6],["field","symbol",5],["row",["PricingEngine","price_cache"],7,8],["state",["PricingEngine",""],7,4]]',
                 {},
             ),
+            "grows": True,
             "straight_line": True,
             "changes": False,
         },
@@ -73,11 +74,12 @@ class _PricingEngineBase(Cell):
                 '[["const",null],["const",true],["const",false],["query",["PricingEngine","greeks","values",null],1,1,1,2,0],["item",null,3],["row",["PricingEngine","greeks"],1,4]]',
                 {},
             ),
+            "grows": True,
             "straight_line": True,
             "changes": False,
         },
-        "revalue": {"answers": ("404",), "memory_only": True, "inner": True},
-        "freeze": {"answers": ("404", "409"), "memory_only": True},
+        "revalue": {"responses": ("404",), "memory_only": True, "inner": True},
+        "freeze": {"responses": ("404", "409"), "memory_only": True},
     }
     if TYPE_CHECKING:
         app: App
@@ -93,7 +95,7 @@ class _PricingEngineBase(Cell):
     def soma_straight_trade(self: PricingEngine, soma_rows: std.Snapshot, id_: Value) -> Value:
         found = soma_rows[self.trades].get(id_)
         if found is None:
-            raise ops.refused(404, f"unknown trade {id_}")
+            raise ops.rejected(404, f"unknown trade {id_}")
         mark: float = (
             _value_2
             if (_value_2 := self.price_cache.get(found["symbol"])) is not None

@@ -90,74 +90,74 @@ class Position(TypedDict):
 
 
 class Client(BaseClient):
-    """Cell PricingEngine of the service; without a URL that on port 8080 here."""
+    """A client for cell PricingEngine. The default URL is port 8080 on this host."""
 
     _object_types = _OBJECT_TYPES
     _field_types = _FIELD_TYPES
 
     def book_trade(self, data: NewTrade) -> TradeView:
         """on book_trade(data: NewTrade)"""
-        answer: TradeView = self._ask(
+        result: TradeView = self._request(
             "POST /book_trade", {"data": data}, "TradeView", {"data": ("body", "data")}
         )
-        return answer
+        return result
 
     def quote(self, latest: Quote) -> Quote:
         """on quote(latest: Quote)"""
-        answer: Quote = self._ask(
+        result: Quote = self._request(
             "POST /quote", {"latest": latest}, "Quote", {"latest": ("body", "latest")}
         )
-        return answer
+        return result
 
     def confirm(self, id_: str) -> TradeView:
         """on confirm(id: String)"""
-        answer: TradeView = self._ask("POST /confirm/{id}", {"id": id_}, "TradeView")
-        return answer
+        result: TradeView = self._request("POST /confirm/{id}", {"id": id_}, "TradeView")
+        return result
 
     def execute(self, id_: str) -> TradeView:
         """on execute(id: String)"""
-        answer: TradeView = self._ask("POST /execute/{id}", {"id": id_}, "TradeView")
-        return answer
+        result: TradeView = self._request("POST /execute/{id}", {"id": id_}, "TradeView")
+        return result
 
     def settle(self, id_: str) -> TradeView:
         """on settle(id: String)"""
-        answer: TradeView = self._ask("POST /settle/{id}", {"id": id_}, "TradeView")
-        return answer
+        result: TradeView = self._request("POST /settle/{id}", {"id": id_}, "TradeView")
+        return result
 
     def reject(self, id_: str) -> TradeView:
         """on reject(id: String)"""
-        answer: TradeView = self._ask("POST /reject/{id}", {"id": id_}, "TradeView")
-        return answer
+        result: TradeView = self._request("POST /reject/{id}", {"id": id_}, "TradeView")
+        return result
 
     def retry(self, id_: str) -> TradeView:
         """on retry(id: String)"""
-        answer: TradeView = self._ask("POST /retry/{id}", {"id": id_}, "TradeView")
-        return answer
+        result: TradeView = self._request("POST /retry/{id}", {"id": id_}, "TradeView")
+        return result
 
     def cancel(self, id_: str) -> TradeView:
         """on cancel(id: String)"""
-        answer: TradeView = self._ask("POST /cancel/{id}", {"id": id_}, "TradeView")
-        return answer
+        result: TradeView = self._request("POST /cancel/{id}", {"id": id_}, "TradeView")
+        return result
 
     def trade(self, id_: str) -> TradeView:
         """on trade(id: String)"""
-        answer: TradeView = self._ask("GET /trade/{id}", {"id": id_}, "TradeView")
-        return answer
+        result: TradeView = self._request("GET /trade/{id}", {"id": id_}, "TradeView")
+        return result
 
     def blotter(self) -> list[TradeView]:
         """on blotter()"""
-        answer: list[TradeView] = self._ask("GET /blotter", {}, "List<TradeView>")
-        return answer
+        result: list[TradeView] = self._request("GET /blotter", {}, "List<TradeView>")
+        return result
 
     def risk(self) -> list[Position]:
         """on risk()"""
-        answer: list[Position] = self._ask("GET /risk", {}, "List<Position>")
-        return answer
+        result: list[Position] = self._request("GET /risk", {}, "List<Position>")
+        return result
 
     def freeze(self) -> int:
         """on freeze()"""
-        answer: int = self._ask("POST /freeze", {}, "Int")
-        return answer
+        result: int = self._request("POST /freeze", {}, "Int")
+        return result
 
 
 class AsyncClient(BaseAsyncClient):
@@ -168,64 +168,68 @@ class AsyncClient(BaseAsyncClient):
 
     async def book_trade(self, data: NewTrade) -> TradeView:
         """on book_trade(data: NewTrade)"""
-        answer: TradeView = await self._ask_async(
+        result: TradeView = await self._request_async(
             "POST /book_trade", {"data": data}, "TradeView", {"data": ("body", "data")}
         )
-        return answer
+        return result
 
     async def quote(self, latest: Quote) -> Quote:
         """on quote(latest: Quote)"""
-        answer: Quote = await self._ask_async(
+        result: Quote = await self._request_async(
             "POST /quote", {"latest": latest}, "Quote", {"latest": ("body", "latest")}
         )
-        return answer
+        return result
 
     async def confirm(self, id_: str) -> TradeView:
         """on confirm(id: String)"""
-        answer: TradeView = await self._ask_async("POST /confirm/{id}", {"id": id_}, "TradeView")
-        return answer
+        result: TradeView = await self._request_async(
+            "POST /confirm/{id}", {"id": id_}, "TradeView"
+        )
+        return result
 
     async def execute(self, id_: str) -> TradeView:
         """on execute(id: String)"""
-        answer: TradeView = await self._ask_async("POST /execute/{id}", {"id": id_}, "TradeView")
-        return answer
+        result: TradeView = await self._request_async(
+            "POST /execute/{id}", {"id": id_}, "TradeView"
+        )
+        return result
 
     async def settle(self, id_: str) -> TradeView:
         """on settle(id: String)"""
-        answer: TradeView = await self._ask_async("POST /settle/{id}", {"id": id_}, "TradeView")
-        return answer
+        result: TradeView = await self._request_async("POST /settle/{id}", {"id": id_}, "TradeView")
+        return result
 
     async def reject(self, id_: str) -> TradeView:
         """on reject(id: String)"""
-        answer: TradeView = await self._ask_async("POST /reject/{id}", {"id": id_}, "TradeView")
-        return answer
+        result: TradeView = await self._request_async("POST /reject/{id}", {"id": id_}, "TradeView")
+        return result
 
     async def retry(self, id_: str) -> TradeView:
         """on retry(id: String)"""
-        answer: TradeView = await self._ask_async("POST /retry/{id}", {"id": id_}, "TradeView")
-        return answer
+        result: TradeView = await self._request_async("POST /retry/{id}", {"id": id_}, "TradeView")
+        return result
 
     async def cancel(self, id_: str) -> TradeView:
         """on cancel(id: String)"""
-        answer: TradeView = await self._ask_async("POST /cancel/{id}", {"id": id_}, "TradeView")
-        return answer
+        result: TradeView = await self._request_async("POST /cancel/{id}", {"id": id_}, "TradeView")
+        return result
 
     async def trade(self, id_: str) -> TradeView:
         """on trade(id: String)"""
-        answer: TradeView = await self._ask_async("GET /trade/{id}", {"id": id_}, "TradeView")
-        return answer
+        result: TradeView = await self._request_async("GET /trade/{id}", {"id": id_}, "TradeView")
+        return result
 
     async def blotter(self) -> list[TradeView]:
         """on blotter()"""
-        answer: list[TradeView] = await self._ask_async("GET /blotter", {}, "List<TradeView>")
-        return answer
+        result: list[TradeView] = await self._request_async("GET /blotter", {}, "List<TradeView>")
+        return result
 
     async def risk(self) -> list[Position]:
         """on risk()"""
-        answer: list[Position] = await self._ask_async("GET /risk", {}, "List<Position>")
-        return answer
+        result: list[Position] = await self._request_async("GET /risk", {}, "List<Position>")
+        return result
 
     async def freeze(self) -> int:
         """on freeze()"""
-        answer: int = await self._ask_async("POST /freeze", {}, "Int")
-        return answer
+        result: int = await self._request_async("POST /freeze", {}, "Int")
+        return result

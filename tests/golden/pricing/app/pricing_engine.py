@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from ._pricing_engine_base import _PricingEngineBase
 from ._somart import (
-    Arrow,
     Lambda,
     MachineDecl,
     Prop,
     SlotDecl,
+    TransitionSpec,
     Value,
     every,
     handler,
@@ -28,7 +28,7 @@ class PricingEngine(_PricingEngineBase):
         """on book_trade(data: NewTrade) — app.cell:36"""
         read_ahead.expect(self.soma_keys_book_trade, data)
         if await self.trades.has(data["id"]):
-            raise ops.refused(409, "".join(["trade ", str(data["id"]), " is already booked"]))
+            raise ops.rejected(409, "".join(["trade ", str(data["id"]), " is already booked"]))
         await self.trades.set_checked(data["id"], std.with_(data, "booked_ms", std.now_ms()))
         return await self.trade(data["id"])
 
@@ -88,7 +88,7 @@ class PricingEngine(_PricingEngineBase):
         read_ahead.expect(self.soma_keys_trade, id_)
         found = await self.trades.get(id_)
         if found is None:
-            raise ops.refused(404, f"unknown trade {id_}")
+            raise ops.rejected(404, f"unknown trade {id_}")
         mark: float = (
             _value
             if (_value := self.price_cache.get(found["symbol"])) is not None
@@ -212,16 +212,16 @@ class PricingEngine(_PricingEngineBase):
         "trade_lifecycle",
         "pending",
         (
-            Arrow("pending", "confirmed"),
-            Arrow("confirmed", "executed"),
-            Arrow("executed", "settled"),
-            Arrow("pending", "cancelled"),
-            Arrow("confirmed", "cancelled"),
-            Arrow("executed", "failed"),
-            Arrow("failed", "retrying"),
-            Arrow("retrying", "settled"),
-            Arrow("retrying", "failed"),
-            Arrow("*", "eod_frozen"),
+            TransitionSpec("pending", "confirmed"),
+            TransitionSpec("confirmed", "executed"),
+            TransitionSpec("executed", "settled"),
+            TransitionSpec("pending", "cancelled"),
+            TransitionSpec("confirmed", "cancelled"),
+            TransitionSpec("executed", "failed"),
+            TransitionSpec("failed", "retrying"),
+            TransitionSpec("retrying", "settled"),
+            TransitionSpec("retrying", "failed"),
+            TransitionSpec("*", "eod_frozen"),
         ),
         any_id=True,
         shared=True,

@@ -21,7 +21,7 @@ from ports import free_port
 SOMA = os.path.abspath(shutil.which(os.environ.get("SOMA", "soma")) or "soma")
 PYTHON = os.path.join(os.path.dirname(SOMA), "python")
 TMP = tempfile.mkdtemp(dir="/tmp")  # the user `postgres` cannot enter the folders of pytest
-ENV = dict(os.environ, SOMA_CACHE_DIR=TMP + "/cache")
+ENV = {"SOMA_CACHE_DIR": TMP + "/cache", **os.environ}
 ENV.pop("PYTHONDONTWRITEBYTECODE", None)
 PROCESSES = []
 _open = urllib.request.build_opener(urllib.request.ProxyHandler({})).open

@@ -1,0 +1,57 @@
+"""Checks the prover's hints before they are printed (design/verifier.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from contextlib import closing
+from dataclasses import replace
+
+from ..explore import SearchBudget
+from ..explore.example_runs import ExampleRunner
+from ..explore.explorer import ProgramExplorer
+from ..explore.search_schedule import ONE_NODE
+from ..frontend.program import Program
+from ..manifest import Manifest
+from ..prove.results import Obstacle, Proof
+from .suggested_rules import is_helpful
+
+
+def with_checked_hints(
+    program: Program,
+    manifest: Manifest,
+    budget: SearchBudget,
+    proofs: Mapping[str, Proof],
+    violated: Collection[str],
+) -> dict[str, Proof]:
+    """Return the results with only those states and suggested rules that have passed a check.
+
+    A `violated` property has a counterexample, and needs no hint.
+    """
+    checked = dict(proofs)
+    for name, proof in proofs.items():
+        if proof.obstacle is None or name in violated:
+            continue
+        hint = _confirmed(program, manifest, name, proof.obstacle)
+        rule = proof.obstacle.suggestion
+        is_kept = bool(rule) and is_helpful(program, manifest, rule, name, budget.is_short)
+        hint = replace(
+            hint, suggestion=rule if is_kept else "", is_cut_short=proof.obstacle.is_cut_short
+        )
+        checked[name] = replace(proof, obstacle=hint)
+    return checked
+
+
+def _confirmed(program: Program, manifest: Manifest, name: str, hint: Obstacle) -> Obstacle:
+    """Return a hint if its call breaks the property on the runtime, or else the true cause."""
+    if hint.example is None or hint.otherwise is None:
+        return replace(hint, step="", state=())
+    with closing(ProgramExplorer(program, manifest)) as explorer:
+        with explorer.model(ONE_NODE, explorer.props.all) as model:
+            result = ExampleRunner(model).run(hint.example, name)
+        excluding = [prop for prop in explorer.props.all if prop.name == result.excluded_by]
+    if result.breaks_rule:
+        return hint
+    if excluding and result.excluded_by != name:
+        message = f'the prover cannot use "{result.excluded_by}", which excludes its counterexample'
+        return Obstacle("unmodelled", message, excluding[0].location)
+    return hint.otherwise

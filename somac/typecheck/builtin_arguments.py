@@ -1,0 +1,246 @@
+"""Checks the arguments of a builtin against its signatures in `frontend/builtin_table.py`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.builtin_signatures import (
+    FIELD_NAME,
+    PLAIN_STRING,
+    UNIT,
+    Parameter,
+    Signature,
+    kinds_in,
+)
+from ..frontend.builtins import BUILTINS, Builtin
+from . import model as t
+from .context import BodyContext, quoted
+from .declarations import conversion
+from .findings import UNUSABLE_ARGUMENT
+from .model import Type
+
+_FILE_FIELDS = {"name", "content_type", "content"}
+_UPLOAD_FIELDS = {"content", "text", "base64"}  # any one of them is enough
+_PHRASES = {"Number": "a number", "Int": "an Int", "Bytes": "Bytes", "Lambda": "a lambda"}
+_TIME_BUILTINS = ("add_days", "add_months")
+
+
+def check_arguments(
+    context: BodyContext, builtin: Builtin, args: Sequence[n.Expr], applies_lambda: bool
+) -> bool:
+    """Report the arguments that have the wrong type, and return False at the first error.
+
+    With `applies_lambda`, the last argument is a lambda, which is typed afterwards.
+    """
+    if builtin.name == "new_form" and len(args) > 1 and _is_type(args[1]):
+        args = (args[1], args[0], *args[2:])  # the loader has exchanged them
+    if applies_lambda:
+        signature, args = builtin.signatures[0], args[:-1]
+    elif builtin.signatures:
+        signature = _closest_signature(context, builtin, args)
+    else:
+        return True  # it is unsupported, or only the compiler writes it
+    is_declared = any(context.type(argument).declared for argument in args)
+    for position, argument in enumerate(args):
+        parameter = signature.parameter(position)
+        if parameter is None or parameter.is_any:
+            continue
+        label = _label(builtin, position, argument)
+        if _needs_value(parameter):
+            context.present(argument, label)
+        is_unit = context.has.sound_inference and context.type(argument).kind == "Unit"
+        if not (is_declared or is_unit):
+            continue
+        if _fits(context, parameter, argument):
+            if parameter.item_type:
+                _check_items(context, parameter, argument, label)
+        elif _was_accepted(parameter, _given_type(context, argument)):
+            _warn(context, parameter, argument, label)
+        else:
+            _reject(context, parameter, argument, label)
+            return False
+    return True
+
+
+def _closest_signature(context: BodyContext, builtin: Builtin, args: Sequence[n.Expr]) -> Signature:
+    """Return the signature that takes this many arguments, and fits most of the leading ones."""
+    if len(builtin.signatures) == 1:
+        return builtin.signatures[0]
+    older = [signature for signature in builtin.signatures if signature.label == "older"]
+    current = [signature for signature in builtin.signatures if signature.label != "older"]
+    # Of equally close signatures the first wins, and an older one accepts more.
+    candidates = current if context.has.sound_inference else older + current
+
+    def closeness(signature: Signature) -> tuple[bool, int, int]:
+        fitting = 0
+        untested = 0
+        for position, argument in enumerate(args):
+            parameter = signature.parameter(position)
+            if parameter is None or not _fits(context, parameter, argument):
+                break
+            fitting += 1
+            given = context.type(argument)
+            if (given.absence or given.kind == "Unit") and _needs_value(parameter):
+                untested += 1
+        return signature.takes(len(args)), fitting, -untested
+
+    return max(candidates, key=closeness)
+
+
+def _needs_value(parameter: Parameter) -> bool:
+    """Return whether an optional argument must have been tested."""
+    return not (parameter.leniency or parameter.is_any or UNIT in kinds_in(parameter.type))
+
+
+def _label(builtin: Builtin, position: int, argument: n.Expr) -> str:
+    is_spread = argument.span.source.text.endswith("...", 0, argument.span.start)
+    if is_spread and builtin.name == "with":
+        return "the value after `...`"
+    return f"argument {position + 1} of `{builtin.name}`"
+
+
+def _fits(context: BodyContext, parameter: Parameter, argument: n.Expr) -> bool:
+    """Return whether a parameter takes an argument. The caller reports an untested optional."""
+    given = context.type(argument)
+    if parameter.is_any or given.dynamic:
+        return True
+    if parameter.leniency == "as":
+        return not (parameter.type == FIELD_NAME and given.kind == "Lambda")
+    accepted = kinds_in(parameter.type)
+    if given.kind == "Unit":
+        return UNIT in accepted or parameter.leniency != "maybe"
+    if _is_type(argument):
+        return "Type" in accepted or PLAIN_STRING in accepted
+    if _is_time_call(argument) and "DateTime" in accepted:
+        return True
+    members = [_kinds(context, member) for member in given.options]
+    tolerated = kinds_in(parameter.tolerated)
+    if parameter.leniency == "maybe" or given.kind in tolerated:
+        members += ({kind} for kind in _kinds_at_run_time(context, given, accepted))
+    if not any(kinds & accepted for kinds in members):
+        return False
+    if parameter.leniency == "maybe":
+        return True
+    return all(kinds & (accepted | tolerated) for kinds in members)
+
+
+def _kinds_at_run_time(context: BodyContext, given: Type, accepted: frozenset[str]) -> set[str]:
+    """Return the accepted kinds that a value may turn out to have, besides those of its type."""
+    if any(member.kind == "Variable" for member in given.options):
+        return set(accepted)
+    kinds = {UNIT} if given.absence else set()
+    # An exact quotient of Ints is an Int, and before edition 2028 any Float may be one.
+    if given.kind == "Float" and (given.inexact or not context.has.enforced_types):
+        kinds.add("Int")
+    return kinds & accepted
+
+
+def _kinds(context: BodyContext, given: Type) -> set[str]:
+    """Return the kinds of values, as `builtin_signatures.TYPES` names them, that a type has."""
+    if given.kind == "String":
+        return {given.format or PLAIN_STRING}
+    if given.kind not in t.MAPS:
+        return {given.kind}
+    kinds = {"Map"}
+    fields = context.declarations.fields(given)
+    if fields is None or fields.keys() >= _FILE_FIELDS:
+        kinds.add("File")
+    if fields is None or fields.keys() & _UPLOAD_FIELDS:
+        kinds.add("Upload")
+    return kinds
+
+
+def _is_type(argument: n.Expr) -> bool:
+    return isinstance(argument, n.Str) and argument.type is not None
+
+
+def _is_time_call(node: n.Expr) -> bool:
+    """Return whether a String is a time, in an edition that has no type for that."""
+    if not isinstance(node, n.Call) or node.name not in BUILTINS:
+        return False
+    return node.name in _TIME_BUILTINS or BUILTINS[node.name].format in ("Date", "DateTime")
+
+
+def _check_items(context: BodyContext, parameter: Parameter, argument: n.Expr, label: str) -> None:
+    """Report a List whose items cannot have the parameter's item type."""
+    given = context.type(argument).present
+    item, accepted = given.element.present, kinds_in(parameter.item_type)
+    if given.kind != "List" or item.dynamic or item.kind == "Variable":
+        return
+    if any(_kinds(context, member) & accepted for member in item.options):
+        return
+    message = f"{label}: expected List<{parameter.item_type}>, got {given}"
+    fix = "convert the items with `map`"
+    if PLAIN_STRING in accepted:
+        fix += ", as in `map(x => to_string(x))`"
+    # An empty List works, so released programs may pass one.
+    message += ", which fails unless it is empty"
+    _warn_of_failure(context, argument, given, message, fix)
+
+
+def _reject(context: BodyContext, parameter: Parameter, argument: n.Expr, label: str) -> None:
+    given = _given_type(context, argument)
+    if given.kind == "Int" and not context.has.type_errors:
+        return  # many builtins convert an Int, and programs without an edition rely on that
+    message = f"{label}: expected {_phrase(parameter)}, got {given}"
+    context.reject(argument, message, _fix(context, parameter, argument, given))
+
+
+def _warn(context: BodyContext, parameter: Parameter, argument: n.Expr, label: str) -> None:
+    """Report an argument that always fails, but with which released programs must still compile."""
+    if context.body.cell.kind == "test" and _is_caught(context, argument):
+        return  # tests provoke errors on purpose
+    given = _given_type(context, argument)
+    message = f"{label}: expected {_phrase(parameter)}, got {given}, so the call fails"
+    _warn_of_failure(context, argument, given, message, _fix(context, parameter, argument, given))
+
+
+def _warn_of_failure(
+    context: BodyContext, argument: n.Expr, given: Type, message: str, fix: str
+) -> None:
+    # Without an edition, nothing holds a value to its declared type, so the call may well work.
+    if context.has.type_errors:
+        context.trap(UNUSABLE_ARGUMENT, argument, given, message, fix)
+
+
+def _given_type(context: BodyContext, argument: n.Expr) -> Type:
+    given = context.type(argument)
+    return given if given.kind == "Unit" else given.present
+
+
+def _was_accepted(parameter: Parameter, given: Type) -> bool:
+    """Return whether released versions let this type pass, although it does not fit."""
+    kinds = kinds_in(parameter.type) | kinds_in(parameter.tolerated)
+    is_string = given.kind == "String" and PLAIN_STRING in kinds
+    return bool(parameter.leniency) or is_string or given.kind in kinds
+
+
+def _is_caught(context: BodyContext, argument: n.Expr) -> bool:
+    attempts = (node for node in context.resolution.nodes(context.body) if isinstance(node, n.Try))
+    return any(node is argument for attempt in attempts for node in walk(attempt))
+
+
+def _phrase(parameter: Parameter) -> str:
+    """Return a parameter's type in words, such as "a List, a String or Bytes"."""
+    names = parameter.documented_type.removesuffix("?").removesuffix(f" | {UNIT}")
+    names = names.replace(f"<{parameter.item_type}>", "")
+    *others, last = (_PHRASES.get(name, f"a {name}") for name in names.split(" | "))
+    return f"{', '.join(others)} or {last}" if others else last
+
+
+def _fix(context: BodyContext, parameter: Parameter, argument: n.Expr, given: Type) -> str:
+    accepted = kinds_in(parameter.type)
+    if given.kind == "Variant" and FIELD_NAME in parameter.type:
+        # `to_string` would give the name of the variant, which is no field.
+        variant = next(iter(context.declarations.program.sums[given.name]))
+        return f'choose the field with `match {quoted(argument)} {{ {variant} -> "…" … }}`'
+    if given.kind == "Variant" and accepted >= kinds_in("String"):
+        return "use a String, or convert the variant with `to_string(…)`"
+    if given.kind == "Decimal" and "Float" in accepted:
+        return "convert the Decimal with `to_float(…)`"
+    if given.kind == "Unit" or given.format:
+        return f"pass {_phrase(parameter)} as `{parameter.name}`"
+    first = parameter.documented_type.split(" | ")[0].removesuffix("?").partition("<")[0]
+    return conversion(given, Type("Int" if first == "Number" else first))

@@ -1,0 +1,4 @@
+"""What an operator sees of a node: its log, probes, metrics and dashboard.
+
+`site` adds them to the `ProgramSite` of the `http` package, which knows none of them.
+"""

@@ -1,0 +1,486 @@
+"use strict";
+// The dashboard: renders each new `state` and updates only the DOM nodes that have changed.
+// User data is always inserted as text, never as HTML.
+
+const $ = id => document.getElementById(id);
+const SIGNS = { ok: "✔", warn: "▲", bad: "✖" };
+let state = JSON.parse($("soma-state").textContent);
+let heard = Date.now();       // when the last update arrived
+let held = false;
+let waits = null;             // an update deferred while text is selected or the page is frozen
+let entity = null;            // details of the displayed entity
+let asked = "";
+let fading = 0;               // the timer that clears the result of an operator action
+
+// --- elements -----------------------------------------------------------------------------------
+
+const SVG = "http://www.w3.org/2000/svg";
+
+function h(name, attributes, ...children) {
+  const drawn = ["svg", "g", "path", "rect", "text", "marker", "defs"].includes(name);
+  const made = drawn ? document.createElementNS(SVG, name) : document.createElement(name);
+  for (const [key, value] of Object.entries(attributes || {})) {
+    if (key === "on") made.onclick = value;
+    else if (value !== null && value !== undefined && value !== false) made.setAttribute(key, value);
+  }
+  for (const child of children.flat(9)) if (child !== null && child !== undefined) made.append(child);
+  return made;
+}
+
+// Patch `old` to match `fresh`. Unchanged nodes are left alone, which preserves the selection, focus
+// and scroll positions.
+function match(old, fresh) {
+  const mine = [...old.childNodes], theirs = [...fresh.childNodes];
+  theirs.forEach((node, at) => {
+    const here = mine[at];
+    if (!here) old.append(node);
+    else if (here.nodeType !== node.nodeType || here.nodeName !== node.nodeName) here.replaceWith(node);
+    else if (node.nodeType === Node.TEXT_NODE) {
+      if (here.data !== node.data) here.data = node.data;
+    } else {
+      for (const { name } of [...here.attributes]) if (!node.hasAttribute(name)) here.removeAttribute(name);
+      for (const { name, value } of node.attributes)
+        if (here.getAttribute(name) !== value) here.setAttribute(name, value);
+      here.onclick = node.onclick;
+      match(here, node);
+    }
+  });
+  mine.slice(theirs.length).forEach(node => node.remove());
+}
+
+function put(id, ...children) { match($(id), h("div", null, ...children)); }
+
+// --- formatting ----------------------------------------------------------------------------------
+
+function span(ms) {
+  const seconds = Math.max(0, Math.round(ms / 1000));
+  if (seconds < 1) return ms >= 1 ? `${Math.round(ms)} ms` : "0 s";
+  if (seconds < 90) return `${seconds} s`;
+  if (seconds < 5400) return `${Math.round(seconds / 60)} min`;
+  if (seconds < 172800) return `${Math.round(seconds / 3600)} h`;
+  return `${Math.round(seconds / 86400)} days`;
+}
+
+function clock(at) {
+  const time = new Date(at), day = 86400000;
+  const hours = time.toLocaleTimeString("en-GB");
+  if (Math.abs(state.now - at) < day / 2) return hours;
+  return `${time.toLocaleDateString("en-GB", { day: "numeric", month: "short" })} ${hours}`;
+}
+
+const latency = seconds => seconds < 1 ? `${Number((seconds * 1000).toPrecision(2))} ms`
+  : `${Number(seconds.toPrecision(2))} s`;
+const number = value => value.toLocaleString("en-US");
+const title = name => name.replace(/(\d+)ms/, (_, ms) => span(Number(ms)));
+const tag = (level, word) => h("span", { class: `tag ${level}` }, `${SIGNS[level]} ${word}`);
+const code = text => h("code", null, String(text));
+const dim = (...text) => h("span", { class: "dim" }, ...text);
+const link = id => h("button", { class: "link", type: "button", on: () => show(id) }, String(id));
+
+// --- operator actions ----------------------------------------------------------------------------
+
+async function steer(deed, question) {
+  if (!confirm(question)) return;
+  const headers = { "Content-Type": "application/json" }, key = $("key").value;
+  if (key) headers.Authorization = `Bearer ${key}`;
+  let told;
+  try {
+    const answer = await fetch("act", { method: "POST", headers, body: JSON.stringify(deed) });
+    const said = await answer.json();
+    told = answer.ok ? said.done : said.error;
+  } catch { told = "The node is not responding."; }
+  put("told", told);
+  clearTimeout(fading);
+  fading = setTimeout(() => put("told"), 15000);
+  if (entity) show(asked, false);
+}
+
+const button = (word, deed, question) =>
+  h("button", { class: "small", type: "button", on: () => steer(deed, question) }, word);
+
+// Ask for the new user of a run. Soma stores no accounts, so roles and claims must be stated.
+function handOver(target) {
+  const stated = prompt("The new user, with the roles and claims that policies read:", '{"user": "", "roles": [], "claims": {}}');
+  if (stated === null) return;
+  try {
+    const { user, roles, claims } = JSON.parse(stated);
+    steer({ do: "hand over run", ...target, user, roles, claims }, `Let ${target.run} act as ${user}?`);
+  } catch { put("told", "That is not a JSON object."); }
+}
+
+// Return the button that pauses or resumes a timer or a handler's jobs.
+function brake(cell, kind, what) {
+  const name = kind === "timer" ? `${title(what)} of ${cell}` : `the jobs of ${what}`;
+  return isPaused(cell, kind, what) ? button("Resume", { do: "resume", cell, kind, what }, `Resume ${name}?`)
+    : button("Pause", { do: "pause", cell, kind, what }, `Pause ${name}?`);
+}
+
+const isPaused = (cell, kind, what) => state.paused.some(p => p.cell === cell && p.kind === kind && p.what === what);
+
+// --- components ----------------------------------------------------------------------------------
+
+function problem(one) {
+  const place = one.at ? [", ", code(one.at)] : "";
+  const callers = (one.callers ?? []).map(line => h("div", { class: "dim" }, code(line)));
+  const since = one.since ? `since ${clock(one.since)}` : "";
+  if (one.kind === "stuck") {
+    const usual = one.usual ? ` (usual: ${span(one.usual)})` : "";
+    const these = one.count === 1 ? "1 entity has" : `${many(one)} entities have`;
+    return [tag(one.level, "stuck"), h("span", null, `${these} been `, h("b", null, one.state),
+      ` for too long${usual}. Oldest: `, one.entities.map((late, at) => [at ? ", " : "", link(late.id),
+        ` ${span(state.now - late.since)}`])), dim(since)];
+  }
+  if (one.kind === "node") {
+    const waiting = one.count ? `; ${number(one.count)} writes waiting` : "";
+    const how = one.level === "bad" ? " cannot be reached" : one.unready ? ` is not ready: ${one.unready}` : " is lagging";
+    return [tag(one.level, "node"), h("span", null, h("b", null, one.node), how + waiting), dim(since)];
+  }
+  if (one.kind === "migration" || one.kind === "loop") return [tag(one.level, "failed"), h("span", null, one.message), dim(since)];
+  if (one.kind === "waiting") {
+    const parts = one.message.split("`").map((part, at) => at % 2 ? code(part) : part);
+    return [tag(one.level, "waiting"), h("span", null, parts), dim(since)];
+  }
+  if (one.kind === "rule") return [tag(one.level, "data"), h("span", null, one.message), dim(since)];
+  if (one.kind === "paused") {
+    const name = one.of === "timer" ? ["The timer ", code(`${one.cell}.${title(one.what)}`)] : ["The queue ", code(one.what)];
+    return [tag(one.level, "paused"), h("span", null, name, ` was paused by ${one.by} `,
+      brake(one.cell, one.of, one.what)), dim(since)];
+  }
+  if (one.kind === "call") {
+    const name = `${one.cell}.${one.handler}`, what = one.stopped ? " is in the dead-letter queue: "
+      : one.calls.some(call => call.tried) ? " failed and will be retried: " : " cannot run: ";
+    const steps = one.stopped ? one.calls.map(call => h("span", { class: "row" }, dim(`enqueued ${clock(call.made)}`),
+      call.run === undefined ? null : ["run", link(call.run)],
+      button("Retry", { do: "retry", key: call.key }, `Retry the job ${name}?`),
+      call.run !== undefined ? null : button("Delete", { do: "drop", key: call.key }, `Delete the job ${name} permanently?`)))
+      : [one.calls.map(call => call.run === undefined ? null : [" ", link(call.run)]),
+        " ", brake(one.stored_by, "calls", one.calls[0]?.queue ?? name)];
+    return [tag(one.level, "job"), h("span", null, code(name), what, h("b", null, one.message), place, callers, steps),
+      dim(`${many(one)} ${one.count === 1 ? "job" : "jobs"} ${since}`)];
+  }
+  const word = one.kind === "timer" ? "timer" : "errors";
+  const said = one.level === "bad" ? " fails: " : " rejects calls: ";
+  return [tag(one.level, word), h("span", null, code(`${one.cell}.${title(one.handler)}`), said,
+    h("b", null, one.message), place, one.nodes.length ? ` on ${one.nodes.join(", ")}` : "",
+    one.kind === "timer" ? [" ", brake(one.cell, "timer", one.handler)] : "", callers),
+  dim(one.count === 1 ? since.replace("since", "at") : `${number(one.count)} times ${since}`)];
+}
+
+function deploy({ phase, version, detail, versions }) {
+  if (!phase || phase === "complete") return null;
+  return h("section", { "aria-label": "Deploy" }, h("h2", null, "Deploy"),
+    h("p", null, tag("warn", phase), " This node runs version ", code(version), ". ",
+      detail ? `${detail[0].toUpperCase()}${detail.slice(1)}.`.split("`").map((part, at) => at % 2 ? code(part) : part) : null),
+    Object.entries(versions).map(([name, nodes]) => h("p", null, code(name), " ", nodes.length ? nodes.join(", ") : dim("no nodes"))));
+}
+
+function migration(one) {
+  const name = `Migration ${one.number} of ${one.cell}`;
+  const text = one.phase === "failed" ? "stopped until the row is fixed" : one.text;
+  return h("section", { "aria-label": name }, h("h2", null, name),
+    one.total ? h("progress", { max: one.total, value: one.rows, "aria-label": one.phase }) : null,
+    h("p", null, `${text[0].toUpperCase()}${text.slice(1)}. `,
+      dim(one.rollback ? "A rollback to the previous version is still possible." : "Earlier versions can no longer run.")));
+}
+
+function rules(all) {
+  const levels = { holds: "ok", violated: "bad" };
+  const sign = one => one.state === "validated" ? dim(one.state) : tag(levels[one.state] || "warn", one.state);
+  return h("section", { "aria-label": "Rules" }, h("h2", null, "Rules"), h("table", null, h("tbody", null, all.map(one =>
+    h("tr", null, h("td", null, sign(one)), h("td", null, code(one.title), h("div", null, dim(one.text))))))));
+}
+
+// Draw a state machine, with its states in layers by distance from the initial state.
+// The layers run from left to right, or from top to bottom if they would have to shrink too much.
+function drawing(life) {
+  const depth = { [life.initial]: 0 }, rows = {}, places = {};
+  for (let more = true; more;) {
+    more = false;
+    for (const [from, to] of life.arrows)
+      if (from in depth && !(to in depth)) { depth[to] = depth[from] + 1; more = true; }
+  }
+  const widest = Math.max(...life.states.map(one => one.name.length));
+  const wide = Math.max(104, widest * 8 + 24), gap = 56;
+  for (const one of life.states) {
+    const layer = depth[one.name] ?? 1;
+    places[one.name] = { layer, row: rows[layer] = (rows[layer] ?? -1) + 1 };
+  }
+  const layers = Math.max(...Object.keys(rows)) + 1, most = Math.max(...Object.values(rows)) + 1;
+  const down = layers * (wide + gap) > 820 && most < layers;
+  // `u` runs from layer to layer, and `v` within a layer. `du` and `dv` are the size of a box.
+  const point = (u, v) => down ? [v, u] : [u, v], [du, dv] = point(wide, 54), step = du + (down ? 32 : gap);
+  for (const place of Object.values(places))
+    [place.x, place.y] = point(place.u = 8 + place.layer * step, place.v = 10 + place.row * (dv + 22));
+  const low = most * (dv + 22) - 12;
+  let back = 0;
+  const arrows = life.arrows.filter(([from]) => from !== "*").map(([from, to]) => {
+    const a = places[from], b = places[to], u = a.u + du, av = a.v + dv / 2, bv = b.v + dv / 2;
+    if (b.u > a.u) return [[u, av], [(u + b.u) / 2, av], [(u + b.u) / 2, bv], [b.u - 2, bv]];
+    if (b.u === a.u) return [[u, av + 7], [u + 30, av + 7], [u + 30, bv - 7], [u + 2, bv - 7]];
+    // A backward transition stays in the gaps between layers, so that no box hides it.
+    const start = [a.u, av + 16], end = [b.u + du + 2, bv + 16], out = a.u - (step - du) / 2, into = b.u + (step + du) / 2;
+    if (a.layer === b.layer + 1) return [start, [out, start[1]], [out, end[1]], end];
+    const beyond = low + 14 + 9 * back++;  // past all boxes
+    return [start, [out - 10, start[1]], [out + 10, beyond], [out - 16, beyond],
+      [out - 16, beyond], [into + 16, beyond], [into + 16, beyond], [into - 10, beyond], [into + 10, end[1]], end];
+  }).map(([start, ...curve]) => `M${point(...start)}C${curve.map(one => point(...one)).join(" ")}`);
+  const boxes = life.states.map(one => {
+    const { x, y } = places[one.name], late = one.late ? `▲ ${number(one.late)} late`
+      : one.oldest ? `oldest ${span(state.now - one.oldest.since)}` : "";
+    const from = x + 16 + String(number(one.count)).length * 11;
+    return [h("rect", { class: one.late ? "box hot" : "box", x, y, width: wide, height: 54, rx: 8 }),
+      h("text", { class: "num", x: x + 12, y: y + 24 }, many(one)),
+      h("text", { class: "sub", x: from, y: y + 23 }, late.length * 6 + from - x > wide ? "" : late),
+      h("text", { x: x + 12, y: y + 43 }, one.name)];
+  });
+  const head = `head-${life.cell}-${life.name}`.replace(/[^\w-]/g, "-");
+  const [right, height] = point(layers * step + 8, low + 16 + back * 9);
+  const words = life.states.map(counted).join(", ");
+  return h("svg", { viewBox: `0 0 ${right} ${height}`, width: right, height, role: "img", "aria-label": words },
+    h("defs", null, h("marker", { id: head, viewBox: "0 0 8 8", refX: 8, refY: 4, markerWidth: 7,
+      markerHeight: 7, orient: "auto" }, h("path", { d: "M0 0 8 4 0 8" }))),
+    arrows.map(d => h("path", { d, "marker-end": `url(#${head})` })), boxes);
+}
+
+const many = one => number(one.count) + (one.at_least ? "+" : "");
+const counted = one => `${many(one)} ${one.name}` + (one.late ? `, ${number(one.late)} of them late` : "");
+
+function lifecycle(life) {
+  const name = `${life.cell}, ${life.name}`;
+  const any = life.arrows.filter(([from]) => from === "*").map(([, to]) => to);
+  return h("section", { "aria-label": `States: ${name}` },
+    h("h2", null, `${name} `, dim(`${number(life.total)} total`)),
+    h("ul", { class: "states" }, life.states.map(one => h("li", null,
+      one.late ? tag("warn", counted(one)) : counted(one)))),
+    h("div", { class: "wide drawn", tabindex: 0, role: "region", "aria-label": `${name}, diagram` }, drawing(life)),
+    life.workflow ? life.states.filter(one => one.oldest).map(one =>
+      h("p", null, "Oldest run in ", h("b", null, one.name), ": ", link(one.oldest.id))) : null,
+    any.length ? h("p", { class: "dim" }, "From any state: ", any.join(", ")) : null);
+}
+
+const callsHeading = text => h("h2", null, `${text}, last 5 min`, state.nodes.length > 1 ? dim(` on ${state.node}`) : "");
+
+// Summarize the calls of all handlers. Quantiles cannot be added up, so the slowest handler is named.
+function traffic(handlers) {
+  const total = field => handlers.reduce((sum, handler) => sum + handler[field], 0);
+  const calls = total("calls"), failed = total("failed"), rejected = total("refused");
+  if (!calls) return h("p", { class: "dim" }, "No calls.");
+  const share = count => `${Number((100 * count / calls).toPrecision(3))}%`;
+  const slowest = handlers.reduce((a, b) => b.p99 > a.p99 ? b : a);
+  const figure = (name, value, detail) =>
+    h("div", null, h("dt", { class: "dim" }, name), h("dd", null, h("b", null, value), " ", dim(detail)));
+  return h("dl", { class: "figures" },
+    figure("Failed", failed ? tag("bad", number(failed)) : "0", share(failed)),
+    figure("Rejected", number(rejected), share(rejected)),
+    figure("Slowest p99", latency(slowest.p99), code(`${slowest.cell}.${title(slowest.handler)}`)),
+    figure("Calls", number(calls), `${Number(total("rate").toPrecision(2))} per s`));
+}
+
+function call(one) {
+  const paused = isPaused(one.cell, "timer", one.handler);
+  const steps = one.timer ? [" ", brake(one.cell, "timer", one.handler)] : "";
+  const mean = total => number(one.calls ? Number((total / one.calls).toPrecision(2)) : 0);
+  const failed = one.failed ? h("span", { class: "tag bad" }, `${SIGNS.bad} ${number(one.failed)}`) : "0";
+  return h("tr", null, h("td", null, code(`${one.cell}.${title(one.handler)}`), paused ? " paused" : "", steps),
+    h("td", { class: "n" }, Number(one.rate.toPrecision(2))),
+    h("td", { class: "n" }, latency(one.p50)), h("td", { class: "n" }, latency(one.p99)),
+    h("td", { class: "n hide" }, mean(one.rows_read)), h("td", { class: "n hide" }, mean(one.round_trips)),
+    h("td", { class: "n hide" }, number(one.refused)), h("td", { class: "n" }, failed));
+}
+
+function contention(one) {
+  const slots = Object.entries(one.conflicts).filter(([slot]) => slot).sort((a, b) => b[1] - a[1]);
+  return h("p", null, code(`${one.cell}.${title(one.handler)}`),
+    ` was rerun ${number(one.reruns)} time${one.reruns === 1 ? "" : "s"} in ${number(one.total)} calls`,
+    slots.map(([slot, count], at) => [at ? ", " : ", with conflicts on ", code(slot), ` (${number(count)})`]).flat(), ".");
+}
+
+function node(one) {
+  const builds = new Set(state.nodes.map(other => other.build).filter(Boolean));
+  const here = one.status === "alive", level = here ? "ok" : one.status === "left" ? "warn" : "bad";
+  return h("tr", null, h("td", null, code(one.id), one.id === state.leader ? dim(" leader") : "",
+    builds.size > 1 && one.build ? dim(` build ${one.build}`) : ""),
+    h("td", null, tag(level, here ? one.ring : one.status)),
+    h("td", { class: "n" }, number(one.outbox || 0)),
+    h("td", { class: "hide" }, one.lag_ms ? span(one.lag_ms) : ""));
+}
+
+function shards() {
+  const total = state.shards.reduce((sum, one) => sum + one.rows, 0);
+  const percent = share => `${(100 * share).toFixed(1)}%`;
+  const row = one => h("tr", null, h("td", { title: one.database }, code(one.name)),
+    h("td", { title: one.problem }, one.problem ? tag("bad", "unavailable") : tag("ok", "available")),
+    h("td", { class: "n" }, percent(one.share), one.target_share === one.share ? "" : ` → ${percent(one.target_share)}`),
+    h("td", { class: "n" }, number(one.rows), total ? dim(` ${percent(one.rows / total)}`) : ""));
+  return [h("h2", null, "Shards"), h("table", null, h("thead", null, h("tr", null,
+    h("th", null, "shard"), h("th", null, "state"), h("th", { class: "n" }, "ring"), h("th", { class: "n" }, "rows"))),
+  h("tbody", null, state.shards.map(row))),
+  h("p", null, state.commits ? `${percent(state.cross_shard_commits / state.commits)} of this node's ${number(state.commits)} commits spanned shards.`
+    : "This node has not committed yet.")];
+}
+
+// Return the steps of a workflow's run, oldest first, with its failures, actions and variables.
+function timeline(one) {
+  const { run, history } = one, target = { cell: one.cell, workflow: one.lifecycle, run: one.id };
+  const failure = ({ error, attempts, retry_at }) => h("div", null, tag(retry_at ? "warn" : "bad", `attempt ${attempts} failed`),
+    ` ${error}`, retry_at ? dim(`; next in ${span(retry_at - state.now)}`) : null);
+  const entry = (step, at) => {
+    const next = history[at + 1];
+    const cause = step.handler === "by hand" ? `by ${step.by}` : step.reason ?? (step.handler && `by ${title(step.handler)}`);
+    const details = [clock(step.at), step.line && `${next ? "took" : "for"} ${span((next?.at ?? state.now) - step.at)}`,
+      step.line && `line ${step.line}`, cause];
+    return h("li", null, next ? step.state : h("b", null, step.state), step.undo ? " (undo) " : " ",
+      dim(details.filter(Boolean).join(" · ")), (step.failures ?? []).map(reason => h("div", null, reason)),
+      next ? null : run.failures.map(failure));
+  };
+  const actions = { retry: ["Retry run", `Retry ${one.state} of ${one.id}?`], abort: ["Abort run", `Abort ${one.id} and undo its steps?`] };
+  return h("div", null, h("p", null, "Run ", code(one.id), " of ", code(`${one.cell}.${one.lifecycle}`), ": ", h("b", null, one.state), " ",
+    run.user ? dim(`as ${run.user} `) : null,
+    run.parked ? tag("bad", "parked") : run.aborting ? tag("warn", "aborting") : null),
+  h("ol", { class: "line", "aria-label": "Timeline" }, history.map(entry)),
+  h("p", { class: "row" }, run.actions.map(name => button(actions[name][0], { do: `${name} run`, ...target }, actions[name][1])),
+    run.user === undefined ? null : h("button", { class: "small", type: "button", on: () => handOver(target) }, "Hand over"),
+    run.ends.map(to => button(`End as ${to}`, { do: "end run", to, ...target }, `End ${one.id} as ${to}? Nothing more is undone.`))),
+  Object.keys(run.variables).length ? [h("h3", null, "Variables"),
+    h("pre", null, Object.entries(run.variables).map(pair => pair.join(" = ")).join("\n"))] : null,
+  slotValues(one));
+}
+
+const slotValues = one => Object.entries(one.data || {}).map(([name, value]) => [h("h3", null, name), h("pre", null, value)]);
+
+function portrait(one) {
+  if (one.run) return timeline(one);
+  const steps = one.history || [];
+  return h("div", null, h("p", null, code(one.id), " ",
+    one.state ? [h("b", null, one.state), one.since ? ` for ${span(state.now - one.since)}` : ""] : "",
+    dim(` in ${one.cell}`)),
+  steps.length ? h("ol", { class: "line" }, [...steps].reverse().map((step, at) => h("li", null,
+    at ? step.state : h("b", null, step.state), ` ${clock(step.at)} `,
+    dim(step.handler === "by hand" ? "manual transition" : step.handler ? ["by ", code(title(step.handler))] : "", step.by ? ` for ${step.by}` : "",
+      step.node ? ` on ${step.node}` : ""))))
+    : one.state ? h("p", { class: "dim" }, "No history is stored.") : null,
+  (one.may_go || []).length ? h("p", { class: "row" }, "Transition to: ", one.may_go.map(to => button(to,
+    { do: "move", cell: one.cell, lifecycle: one.lifecycle, entity: one.id, to },
+    `Move ${one.id} from ${one.state} to ${to}?`))) : null,
+  slotValues(one));
+}
+
+// --- page ----------------------------------------------------------------------------------------
+
+function draw() {
+  const { verdict, attention } = state, count = attention.length;
+  const problems = count ? `${count} problem${count > 1 ? "s" : ""}` : verdict.word;
+  document.title = `${SIGNS[verdict.level]} ${verdict.level === "bad" ? verdict.word : problems} · ${state.program}`;
+  $("verdict").className = `verdict ${verdict.level}`;
+  put("verdict", h("strong", null, `${SIGNS[verdict.level]} ${verdict.word}.`), ` ${verdict.text}`);
+  put("traffic", callsHeading("Errors and latency"), traffic(state.calls));
+  put("todo", h("h2", null, `Needs attention (${count})`), count
+    ? h("ul", { class: "todo" }, attention.map(one => h("li", null, problem(one))))
+    : h("p", { class: "dim" }, "Nothing."),
+  state.unheard.length ? h("p", { class: "dim" }, `Errors on ${state.unheard.join(", ")} are unavailable.`) : null);
+  put("migrations", deploy(state.deploy), state.migrations.map(migration));
+  put("rules", state.rules.length ? rules(state.rules) : null);
+  put("lives", state.lifecycles.map(lifecycle));
+  const columns = ["handler", "per s", "p50", "p99", "rows", "trips", "rejected", "failed"];
+  put("calls", callsHeading("Calls"), h("div", { class: "wide", tabindex: 0, role: "region",
+    "aria-label": "Calls by handler" }, h("table", null, h("thead", null, h("tr", null, columns.map((word, at) =>
+    h("th", { class: at >= 4 && at <= 6 ? "n hide" : at ? "n" : null }, word)))),
+  h("tbody", null, [...state.calls].sort((a, b) => b.failed - a.failed || b.rate - a.rate).map(call)))),
+  h("p", { class: "dim hide" }, "Rows read and round trips are averages per call."),
+  state.calls.filter(one => one.reruns).sort((a, b) => b.reruns - a.reruns).map(contention),
+  state.queues.map(one => h("p", { class: "row" }, "Jobs of ", code(one.what),
+    isPaused(one.cell, "calls", one.what) ? " paused" : "", brake(one.cell, "calls", one.what))),
+  state.stored.waiting ? h("p", null, state.stored.waiting === 1 ? "1 job pending." : `${number(state.stored.waiting)} jobs pending.`) : null);
+  put("nodes", h("h2", null, "Nodes ", dim(state.phase || "")), h("table", null, h("thead", null, h("tr", null,
+    h("th", null, "node"), h("th", null, "state"), h("th", { class: "n" }, "unsent"),
+    h("th", { class: "hide" }, "lag"))), h("tbody", null, state.nodes.map(node))));
+  document.getElementById("shards").hidden = !state.shards;
+  if (state.shards) put("shards", ...shards());
+  put("changes", h("h2", null, "Recent changes"), h("ol", { class: "line" }, state.changes.map(one =>
+    h("li", null, h("b", null, clock(one.at)), ` ${one.what.replace(/\b(every|after) \d+ms/, title)}`))));
+  put("proofs", h("span", { class: `tag ${state.proofs.level}` }, SIGNS[state.proofs.level]), ` ${state.proofs.text}`);
+  if (entity) put("entity", entity.length ? entity.map(portrait) : h("p", null, "No entity has the id ", code(asked), "."));
+}
+
+// Show an entity. `moves` scrolls it into view; `live` marks a background refresh.
+async function show(id, moves = true, live = false) {
+  asked = id;
+  if (moves || !entity) $("find").value = id;  // otherwise the user may be typing another id
+  const headers = {}, key = $("key").value;
+  if (key) headers.Authorization = `Bearer ${key}`;
+  try {
+    const answer = await fetch(`entity/${encodeURIComponent(id)}`, { headers });
+    const found = await answer.json();
+    if (asked !== id || (live && (held || marked()))) return;
+    entity = answer.ok ? found.found : [];
+    put("unknown", answer.ok ? "" : found.error);
+  } catch { put("unknown", "The node is not responding."); return; }
+  draw();
+  if (moves) { history.replaceState(null, "", `#${encodeURIComponent(id)}`); $("one").scrollIntoView({ block: "nearest" }); }
+}
+
+// Show the page of the chosen slot that follows the stored key `after`.
+async function browse(after) {
+  const query = new URLSearchParams({ slot: $("slot").value, ...(after ? { after } : {}) }), key = $("key").value;
+  let page;
+  try {
+    page = await (await fetch(`slots?${query}`, { headers: key ? { Authorization: `Bearer ${key}` } : {} })).json();
+  } catch { page = { error: "The node is not responding." }; }
+  if (page.error) return put("rows", h("p", { role: "status" }, page.error));
+  put("slot", page.slots.map(name => h("option", null, name)));
+  $("slot").value = page.slot;
+  put("rows", page.rows.length ? h("table", null, h("thead", null, h("tr", null, h("th", null, "key"), h("th", null, "value"))),
+    h("tbody", null, page.rows.map(row => h("tr", null, row.map(cell => h("td", null, code(cell)))))))
+    : h("p", { class: "dim" }, "No rows."),
+  page.next === null ? null : h("p", null, h("button", { type: "button", on: () => browse(page.next) }, "Next page")));
+}
+
+const marked = () => { const now = getSelection(); return !!now && !now.isCollapsed; };
+
+function take() {
+  if (!waits || held || marked()) return;
+  state = waits;
+  waits = null;
+  draw();
+  if (entity) show(asked, false, true);
+}
+
+function tick() {
+  take();
+  const age = Math.round((Date.now() - heard) / 1000), gone = age > 3;
+  const live = $("live");
+  live.className = gone ? "live old" : "live";
+  $("age").textContent = held ? `frozen, ${span(Date.now() - heard)} old` : gone
+    ? `no response, ${span(age * 1000)} old` : "live";
+  if (gone && !held) document.title = `✖ no response · ${state.program}`;
+  else if (document.title.startsWith("✖ no response")) draw();
+}
+
+function listen() {
+  const feed = new EventSource("events");
+  feed.onmessage = event => {
+    if (!held) heard = Date.now();
+    waits = JSON.parse(event.data);
+    take();
+  };
+  feed.onerror = () => {  // the browser reconnects by itself, except after an error response
+    if (feed.readyState !== EventSource.CLOSED) return;
+    feed.close();
+    setTimeout(listen, 1000);
+  };
+}
+
+$("hold").onclick = () => {
+  held = !held;
+  $("hold").setAttribute("aria-pressed", held);
+  $("hold").textContent = held ? "Unfreeze" : "Freeze";
+  tick();
+};
+$("login").onsubmit = event => { event.preventDefault(); if (asked) show(asked, false); if ($("data").open) browse(); };
+$("data").ontoggle = $("slot").onchange = () => { $("after").value = ""; if ($("data").open) browse(); };
+$("browse").onsubmit = event => { event.preventDefault(); browse($("after").value); };
+$("search").onsubmit = event => { event.preventDefault(); if ($("find").value) show($("find").value.trim()); };
+draw();
+listen();
+setInterval(tick, 1000);
+if (location.hash.length > 1) show(decodeURIComponent(location.hash.slice(1)), false);

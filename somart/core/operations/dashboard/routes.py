@@ -1,0 +1,374 @@
+"""The dashboard's routes under `/__soma/`: page, state, entities, event stream and actions.
+
+Local clients and authenticated operators may view the dashboard. Actions always require an
+operator, because a proxy on this machine makes every client appear local.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
+from functools import partial
+from time import monotonic
+from typing import TYPE_CHECKING, Any
+
+import trio
+
+from ...base.log_escaping import printable
+from ...context.call_context import OPERATOR, Identity
+from ...errors import SomaError, as_soma_error
+from ...executor.admin.entity_view import describe_entity
+from ...executor.admin.error_stats import encode_report, failing_work, report_of
+from ...executor.admin.node_overview import deploy_status, machine_summaries, read_briefly, state_of
+from ...executor.admin.slot_browser import browse
+from ...executor.node_events import build_of
+from ...executor.operator_actions import AGAIN, DROPPED, QUEUE, TIMER, manual_transition
+from ...executor.workflow_jobs import workflow_named
+from ...http.authenticator import NOBODY, Authenticator, Caller
+from ...http.body_parsing import decode_percent, parse_query
+from ...http.cors import CorsPolicy
+from ...http.disclosure import Disclosure
+from ...http.message import Request, RequestRejected, Response
+from ...http.response_builder import error_reply
+from ...jobs.job_admin import abort_run, drop, end_run, hand_over_run, retry_jobs, retry_run
+from ...jobs.job_commands import JOB_CHANGES, LIST
+from ...model.program_spec import AccessPolicy, HandlerInfo
+from ...model.step_labels import with_labels
+from ...model.workflow_spec import FAILED
+from ...protocols.wire.messages import DATA_COMMANDS, PURGE_STEPS, Done
+from ...validation.claims import stated_request
+from ...values.json_codec import to_json
+from ..access_log import ServerLog
+from .page import dashboard_page
+from .peer_reports import PeerReports
+from .proof_panels import on_stored_data, proofs_line
+from .signed_commands import SignedCommands, command_of
+
+if TYPE_CHECKING:
+    from ...executor.app import App
+    from ...txn.cell import Cell
+
+Json = dict[str, Any]
+
+PAGE, STATE, EVENTS, ENTITY, ACT = "", "state", "events", "entity/", "act"
+COMMAND, STATUS, SLOTS = "command", "status", "slots"
+
+_OPERATORS_ONLY = HandlerInfo(
+    "dashboard", (), "", changes=False, access=AccessPolicy(roles=(OPERATOR,))
+)
+"""Only POST requests change anything, so a session may use GET."""
+_SAME_HOST = CorsPolicy(())
+_SECONDS = 1.0
+"""Interval between state updates on an event stream."""
+_WATCHERS = 32
+"""Maximum number of concurrent event streams; each one costs some work every second."""
+_NO_STORE = (("Cache-Control", "no-store"),)
+
+
+class Dashboard:
+    """The dashboard of one site.
+
+    `cluster` returns the status shown at `/__soma/cluster`. `unready` returns the reason why the
+    node is not ready, or None if it is.
+    """
+
+    def __init__(
+        self,
+        app: App,
+        served: str,
+        gate: Authenticator,
+        disclosure: Disclosure,
+        cluster: Callable[[], Mapping[str, Any]],
+        unready: Callable[[], str | None],
+        authenticate: Callable[[HandlerInfo, Request, str], Awaitable[None]],
+        log: ServerLog,
+        everywhere: bool = False,
+    ) -> None:
+        self._authenticate = authenticate
+        self._log = log
+        self._app = app
+        self._served = served
+        self._gate = gate
+        self._disclosure = disclosure
+        self._cluster = cluster
+        self._unready = unready
+        self._everywhere = everywhere
+        self._proofs = proofs_line(app.spec)
+        self._build = build_of(app.spec)
+        self.neighbors = PeerReports()
+        self.commands: SignedCommands | None = None
+        """Set on a node that has no bus to receive operator commands."""
+        self._watchers = 0
+        self._latest = (0.0, "")
+        self.stopping = False
+
+    def prepare(self) -> None:
+        """Sort the loaded entities by age now, so that the first view does not block requests."""
+        machine_summaries(self._app, starting=True)
+
+    async def respond(self, name: str, request: Request, local: bool, sender: str) -> Response:
+        """Handle a request to the route `name`. Raises RequestRejected."""
+        await self._identify(request, sender)
+        if name == ACT:
+            return await self._handle_action(request, sender)
+        if name == COMMAND:
+            return await self._handle_command(request, local, sender)
+        if name == SLOTS:
+            return await self._browse(request, sender)
+        self._authorize(name, request, local, sender)
+        if name in (PAGE, STATE):
+            await self._refresh_peers(hurried=name == PAGE)
+        if name == STATE:
+            return _json_response(await self.state())
+        if name == EVENTS:
+            return await self._events(partial(self._may_watch, request, local, sender))
+        if name.startswith(ENTITY):
+            wanted = decode_percent(name.removeprefix(ENTITY))
+            self._audit("entity view", request, sender, wanted)
+            return _json_response(to_json({"found": await describe_entity(self._app, wanted)}))
+        page = dashboard_page(self._app.spec, self._served, await self.state())
+        page.headers += self._disclosure.dashboard_cookie(request)
+        return page
+
+    async def state(self) -> str:
+        """Return the node's state as JSON, cached for half a second."""
+        now = monotonic()
+        if now - self._latest[0] > _SECONDS / 2:
+            others = self.neighbors.reports
+            app, status = self._app, (self._cluster(), self._unready(), others, self._build)
+            found = await read_briefly(app, partial(state_of, app, *status))
+            found = found or state_of(app, *status, stored=False)
+            found["proofs"] = on_stored_data(self._proofs, found["rules"])
+            if any(cell.soma_workflows for cell in app.cells.values()):
+                found = with_labels(found)
+            self._latest = now, to_json(found)
+        return self._latest[1]
+
+    def error_report(self) -> str:
+        """Return this node's encoded report for another node's dashboard."""
+        return encode_report(report_of(self._app, self._build, self._unready()))
+
+    async def _refresh_peers(self, hurried: bool = False) -> None:
+        if await self.neighbors.hear(self._cluster, hurried):
+            self._latest = (0.0, "")
+
+    # --- authorization ----------------------------------------------------------------------------
+
+    async def _identify(self, request: Request, sender: str) -> None:
+        request.revoked = True  # unless the revocations can be read
+        with suppress(SomaError):  # local clients need no session
+            await self._authenticate(_OPERATORS_ONLY, request, sender)
+
+    async def is_operator(self, request: Request, sender: str) -> bool:
+        """Return whether a request has the credentials of an operator."""
+        await self._identify(request, sender)
+        return OPERATOR in self._caller(request, sender).roles
+
+    async def _may_watch(self, request: Request, local: bool, sender: str) -> bool:
+        try:
+            await self._identify(request, sender)
+            self._authorize(EVENTS, request, local, sender)
+        except RequestRejected:
+            return False
+        return True
+
+    def _audit(self, action: str, request: Request, sender: str, subject: str) -> None:
+        """Log who reads stored data."""
+        user = self._gate.identify(_OPERATORS_ONLY, request, sender).user or "anonymous"
+        by = f"{user} from {self._gate.address(request, sender)}"
+        self._log.line(f"audit: {action} by {printable(by)}: {printable(subject)}")
+
+    def _authorize(self, name: str, request: Request, local: bool, sender: str) -> None:
+        """Raise RequestRejected for unauthorized viewers and cross-origin data requests."""
+        if name != PAGE and _SAME_HOST.is_cross_origin(request):
+            raise RequestRejected(
+                403, "cross-origin requests to the dashboard are forbidden", closes=False
+            )
+        near = self._disclosure.shows_dashboard(request, local)
+        if near or self._everywhere or OPERATOR in self._caller(request, sender).roles:
+            return
+        raise RequestRejected(403, self._disclosure.dashboard_denial, closes=False)
+
+    def _caller(self, request: Request, sender: str) -> Caller:
+        try:
+            return self._gate.admit(_OPERATORS_ONLY, request, sender, dashboard=True)
+        except RequestRejected as rejection:
+            self._log.denial(request.path, rejection.detail)
+            return NOBODY
+
+    # --- event stream -----------------------------------------------------------------------------
+
+    async def _events(self, may_watch: Callable[[], Awaitable[bool]]) -> Response:
+        if self._watchers >= _WATCHERS:
+            raise RequestRejected(503, "too many dashboard connections", closes=False)
+        return Response(application=self._stream(await self.state(), may_watch))
+
+    def _stream(self, first: str, may_watch: Callable[[], Awaitable[bool]]) -> Any:
+        """Return an ASGI application that sends the state once a second.
+
+        On an ASGI server's own event loop it sends one state, and the browser reconnects for the
+        next.
+        """
+        own_loop = _current_loop()
+
+        async def application(_scope: Any, _receive: Any, send: Any) -> None:
+            kinds = {"content-type": "text/event-stream", "cache-control": "no-store"}
+            more = {**kinds, "x-accel-buffering": "no"}
+            headers = [(name.encode(), value.encode()) for name, value in more.items()]
+            await send({"type": "http.response.start", "status": 200, "headers": headers})
+            await send(_part(f"retry: 1000\ndata: {first}\n\n"))
+            self._watchers += 1
+            try:
+                while _current_loop() is own_loop and not self.stopping and await may_watch():
+                    due = trio.current_time() + _SECONDS
+                    await self._refresh_peers()
+                    await trio.sleep_until(due)
+                    await send(_part(f"data: {await self.state()}\n\n"))
+            finally:
+                self._watchers -= 1
+            await send(_part("", last=True))
+
+        return application
+
+    # --- operator actions -------------------------------------------------------------------------
+
+    async def _handle_command(self, request: Request, local: bool, sender: str) -> Response:
+        """Run a command of the `soma` program. One that changes anything must be signed."""
+        if self.commands is None:
+            raise RequestRejected(404, "this node takes commands on its bus", closes=False)
+        wanted = command_of(request)
+        if not await self.commands.is_signed(request):
+            if wanted.name in (*JOB_CHANGES, *PURGE_STEPS, *DATA_COMMANDS):
+                raise RequestRejected(403, "this command must be signed", closes=False)
+            self._authorize(COMMAND, request, local, sender)
+        if wanted.name == STATUS:
+            await self._refresh_peers()
+            status = {**self._cluster(), "deploy": deploy_status(self._app)}
+            reasons = {
+                name: report.unready for name, report in self.neighbors.reports.items() if report
+            }
+            reasons[status["node"]] = self._unready()
+            status["unready"] = {name: why for name, why in reasons.items() if why is not None}
+            status["degraded"] = failing_work(self._app)
+            return _json_response(to_json({"status": to_json(status)}))
+        if wanted.name == LIST:
+            self._audit("job list", request, sender, "all jobs")
+        result = await self.commands.run(wanted)
+        self._latest = (0.0, "")
+        if isinstance(result, Done):
+            return _json_response(to_json({"done": result.text, "rejected": result.refused}))
+        return _json_response(to_json({"status": result.json}))
+
+    async def _browse(self, request: Request, sender: str) -> Response:
+        """Return a page of a slot. Raises RequestRejected unless the caller is an operator."""
+        if _SAME_HOST.is_cross_origin(request):
+            raise RequestRejected(403, "cross-origin operator actions are forbidden", closes=False)
+        self._gate.admit(_OPERATORS_ONLY, request, sender, dashboard=True)
+        query = dict(parse_query(request.query))
+        try:
+            page = await browse(self._app, query)
+        except SomaError as error:
+            return error_reply(error)
+        after = f" after {query['after']}" if "after" in query else ""
+        self._audit("slot read", request, sender, f"{page['slot']}{after}")
+        return _json_response(to_json(page))
+
+    async def _handle_action(self, request: Request, sender: str) -> Response:
+        """Perform an operator action. Raises RequestRejected unless the caller is an operator."""
+        if _SAME_HOST.is_cross_origin(request):
+            raise RequestRejected(403, "cross-origin operator actions are forbidden", closes=False)
+        caller = self._gate.admit(_OPERATORS_ONLY, request, sender, dashboard=True)
+        try:
+            action = json.loads(request.body)
+            wanted = {name: str(value) for name, value in action.items()}
+            wanted |= {name: action[name] for name in ("roles", "claims") if name in action}
+        except (ValueError, AttributeError):
+            raise RequestRejected(400, "the body must be a JSON object", closes=False) from None
+        try:
+            done = await self._apply_action(wanted, caller.user or OPERATOR)
+        except KeyError as error:
+            raise RequestRejected(400, f"{error} is missing or unknown", closes=False) from None
+        except SomaError as error:
+            return error_reply(as_soma_error(error))
+        self._latest = (0.0, "")
+        return _json_response(to_json({"done": done}))
+
+    async def _apply_action(self, action: Json, by: str) -> str:
+        """Apply an action and return a confirmation message.
+
+        Raises KeyError for a missing field or an unknown target, and SomaError if it is rejected.
+        """
+        app, what = self._app, action["do"]
+        if what in ("retry", "drop"):
+            return await self._review_job(action["key"], what == "retry", by)
+        cell = app.cells[action["cell"]]
+        if what in ("retry run", "abort run", "end run", "hand over run"):
+            return await self._review_run(cell, action, by)
+        if what == "move":
+            entity, to = action["entity"], action["to"]
+            moved = await manual_transition(app, cell, action["lifecycle"], entity, to, by)
+            warnings = "".join(f" Warning: {warning}." for warning in moved["warnings"])
+            return f"{entity} went from {moved['from']} to {moved['to']}.{warnings}"
+        if what not in ("pause", "resume"):
+            raise KeyError(what)
+        kind, name = action["kind"], action["what"]
+        _check(app, cell, kind, name)
+        await app.operator_actions.pause(cell, kind, name, by, on=what == "resume")
+        return f"{name} of {cell.soma_path} {'is resumed' if what == 'resume' else 'is paused'}."
+
+    async def _review_run(self, cell: Cell, action: Json, by: str) -> str:
+        """Retry, abort, end or hand over one run of a workflow."""
+        workflow, run = workflow_named(cell, action["workflow"]), action["run"]
+        if workflow is None:
+            raise KeyError(action["workflow"])
+        if action["do"] == "abort run":
+            await abort_run(self._app, cell, workflow, run, by)
+            return f"{run} is being aborted. A call in progress ends first."
+        if action["do"] == "end run":
+            state, skips_rules = action.get("to", FAILED), action.get("skip_rules") == "True"
+            await end_run(self._app, cell, workflow, run, state, by, skips_rules)
+            return f"{run} has ended in {state}, without compensation."
+        if action["do"] == "hand over run":
+            stated = action["user"], action.get("roles"), action.get("claims")
+            request = stated_request(self._app.spec, self._app.codecs, *stated, "hand_over")
+            await hand_over_run(self._app, cell, workflow, run, Identity.of(request), by)
+            return f"{run} now acts as {action['user']}."
+        is_parked = await retry_run(self._app, workflow, run, by)
+        return f"{run} will be retried." if is_parked else f"{run} is not parked."
+
+    async def _review_job(self, key: str, again: bool, by: str) -> str:
+        """Retry or drop one job in the dead-letter queue."""
+        change, state = (retry_jobs, AGAIN) if again else (drop, DROPPED)
+        if not (key and self._app.outboxes) or not await change(self._app, key, by):
+            return "No such job is in the dead-letter queue."
+        return f"The job was {state}." if not again else "The job will be retried."
+
+
+def _check(app: App, cell: Cell, kind: str, name: str) -> None:
+    """Raise KeyError unless the cell has the named timer or job queue."""
+    timers = {info.title for info in cell.soma_timers}
+    handlers = {f"{c.soma_path}.{one}" for c in app.cells.values() for one in c.soma_handlers}
+    met = (
+        cell.soma_path,
+        name,
+    ) in app.operator_actions.queues()  # an earlier build may have enqueued these jobs
+    queue = cell in app.outboxes and (met or name in handlers)
+    if not ((kind == TIMER and name in timers) or (kind == QUEUE and queue)):
+        raise KeyError(name)
+
+
+def _json_response(content: str) -> Response:
+    return Response(200, content.encode("utf-8", "replace"), headers=_NO_STORE)
+
+
+def _part(text: str, last: bool = False) -> Json:
+    body = text.encode("utf-8", "replace")
+    return {"type": "http.response.body", "body": body, "more_body": not last}
+
+
+def _current_loop() -> object:
+    try:
+        return trio.lowlevel.current_trio_token()
+    except RuntimeError:
+        return None

@@ -1,0 +1,80 @@
+"""The server of `--metrics-port`, for probes and Prometheus.
+
+It has no router and no access to the program's routes, so it cannot serve a row or an action. It
+also shares no connection limit with the main port, which keeps it reachable under load.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+
+import trio
+
+from ..base.listeners import RetryingListener
+from ..http.message import Request, Response, encode
+from ..http.request_parser import RequestParser
+from ..http.response_builder import plain
+from ..http.routing import method_not_allowed
+from .site import Site
+from .system_pages import HEALTH, METRICS, READY
+
+_CONNECTIONS = 64
+_BODY_BYTES = 4096
+"""No page takes a body, but a client that sends a small one is told so with 405."""
+_REQUEST_SECONDS = 5.0
+"""How long a client may take to send its request."""
+_RESPONSE_SECONDS = 30.0
+
+
+class MetricsServer:
+    """Responds to one request on each connection."""
+
+    def __init__(self, site: Site) -> None:
+        self._site = site
+        self._waiting: dict[trio.CancelScope, None] = {}
+        """The connections, oldest first."""
+
+    async def serve(self, listeners: Sequence[trio.abc.Listener[trio.abc.Stream]]) -> None:
+        """Accept connections until cancelled."""
+        retrying = [RetryingListener(listener, self._site.log.line) for listener in listeners]
+        await trio.serve_listeners(self._handle, retrying)
+
+    async def _handle(self, stream: trio.abc.Stream) -> None:
+        if len(self._waiting) >= _CONNECTIONS:  # Idle clients must not keep a probe out.
+            oldest = next(iter(self._waiting))
+            del self._waiting[oldest]
+            oldest.cancel()
+        scope = trio.move_on_after(_RESPONSE_SECONDS)
+        self._waiting[scope] = None
+        try:
+            with scope, suppress(trio.BrokenResourceError):
+                request = await self._receive(stream)
+                response = await self._respond(request) if request else plain(400, "bad request")
+                await stream.send_all(encode(response, request, False))
+        except Exception as error:  # A server bug must affect only this client.
+            self._site.log.fault(error)
+        finally:
+            self._waiting.pop(scope, None)
+
+    async def _receive(self, stream: trio.abc.Stream) -> Request | None:
+        """Return the first request, or None if it is invalid or does not arrive in time."""
+        parser = RequestParser(replace(self._site.limits, body_bytes=_BODY_BYTES))
+        with trio.move_on_after(_REQUEST_SECONDS):
+            while not parser.requests and parser.rejection is None:
+                if not (data := await stream.receive_some()):
+                    break
+                parser.feed(bytes(data))
+        return parser.requests[0] if parser.requests else None
+
+    async def _respond(self, request: Request) -> Response:
+        pages, name = self._site.pages, request.path.removeprefix("/__soma").strip("/")
+        if name not in (HEALTH, READY, METRICS):
+            return plain(404, "this port serves only /metrics, /health and /ready")
+        if request.method not in ("GET", "HEAD"):
+            return method_not_allowed("GET, HEAD")
+        if name == METRICS:
+            return await pages.scrape(request)
+        # The reason why a node is not ready may quote an error of the program, and so a row.
+        return pages.health() if name == HEALTH else pages.readiness(shows_details=False)

@@ -1,0 +1,103 @@
+"""The site that a node serves: the program's routes, and the pages for its operators."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ..base.metrics import MetricFamily
+from ..http.application import NodeStatusSource, ProgramSite, SiteOptions
+from ..http.auth.credentials import needs_sessions
+from ..http.message import Request, Response
+from ..txn.sessions import issues_credentials
+from .dashboard.routes import Dashboard
+from .prometheus import metrics, queue_metrics
+from .system_pages import SystemPages
+
+if TYPE_CHECKING:
+    from ..executor.app import App
+    from ..http.idempotency import IdempotencyStore
+    from ..txn.cell import Cell
+    from .access_log import ServerLog
+
+
+class Site(ProgramSite):
+    """A `ProgramSite` with probes, metrics and a dashboard."""
+
+    log: ServerLog
+
+    def __init__(
+        self,
+        app: App,
+        cell: type[Cell],
+        options: SiteOptions,
+        log: ServerLog,
+        node: NodeStatusSource | None = None,
+        idempotency_store: IdempotencyStore | None = None,
+    ) -> None:
+        super().__init__(app, cell, options, log, node, idempotency_store)
+        is_public = options.page_everywhere or options.page_behind_proxy
+        shows_data = options.page_behind_proxy or (is_public and not protects_data(app))
+        self.dashboard = Dashboard(
+            app,
+            self.cell,
+            self.gate,
+            self.disclosure,
+            self._status,
+            self.unready_reason,
+            self._admission.authenticate_operator,
+            log,
+            shows_data,
+        )
+        self.pages = SystemPages(
+            app,
+            self.dashboard,
+            self.disclosure,
+            self._status,
+            self.unready_reason,
+            self.metrics,
+            is_public,
+        )
+
+    def open(self) -> None:
+        self.dashboard.prepare()
+        super().open()
+
+    def stop(self) -> None:
+        super().stop()
+        self.dashboard.stopping = True
+
+    async def _operations_page(
+        self, name: str, request: Request, local: bool, sender: str
+    ) -> Response:
+        return await self.pages.respond(name, request, local, sender)
+
+    def _status(self) -> dict[str, object]:
+        return {} if self._node is None else self._node.status()
+
+    async def metrics(self) -> list[MetricFamily]:
+        """Return the node's metrics."""
+        families = await metrics(self.app, self.unready_reason() is None, self._status())
+        families += queue_metrics(self.queue)
+        if self.forwarding is not None:
+            families += self.forwarding.metrics()
+        if self._routes is not None:
+            families.append(self._routes.metrics())
+        return families
+
+
+def protects_data(app: App) -> bool:
+    """Return whether a program may tell its callers apart, so that not all may see everything."""
+    spec = app.spec
+    authenticates = needs_sessions(spec) or issues_credentials(spec) or bool(spec.manifest.auth)
+    return authenticates or app.policies is not None
+
+
+def dashboard_warning(app: App, options: SiteOptions) -> str | None:
+    """Return a warning if the options open less of the dashboard than they seem to."""
+    if not options.page_everywhere or options.page_behind_proxy or not protects_data(app):
+        return None
+    return (
+        "this program has authentication or policies, so --dashboard-everywhere opens only its"
+        " metrics and status, and other machines need an operator's key for the dashboard. If a"
+        " proxy authenticates every request to /__soma/, use --dashboard-behind-proxy"
+    )

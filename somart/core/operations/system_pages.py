@@ -1,0 +1,86 @@
+"""The endpoints for operators and their tools: probes, metrics and the dashboard."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING
+
+from ..base.metrics import MetricFamily
+from ..errors import without_database
+from ..executor.admin.error_stats import failing_work
+from ..http.disclosure import Disclosure
+from ..http.message import Request, Response
+from ..http.response_builder import not_ready, plain
+from ..values.json_codec import to_json
+from .dashboard.routes import Dashboard
+from .dashboard.signed_commands import NO_BUS_HEADER
+from .prometheus import metrics_response
+
+if TYPE_CHECKING:
+    from ..executor.app import App
+
+HEALTH, READY, METRICS, CLUSTER = "health", "ready", "metrics", "cluster"
+
+
+class SystemPages:
+    """Serves the pages under `/__soma/`.
+
+    With `is_public`, any client may read those that hold no stored value.
+    """
+
+    def __init__(
+        self,
+        app: App,
+        dashboard: Dashboard,
+        disclosure: Disclosure,
+        status: Callable[[], dict[str, object]],
+        unready_reason: Callable[[], str | None],
+        metrics: Callable[[], Awaitable[list[MetricFamily]]],
+        is_public: bool,
+    ) -> None:
+        self._app = app
+        self._dashboard = dashboard
+        self._disclosure = disclosure
+        self._status = status
+        self._unready_reason = unready_reason
+        self._is_public = is_public
+        self.metrics = metrics
+        """The source of `/__soma/metrics`. In a worker it covers all workers."""
+
+    async def respond(self, name: str, request: Request, local: bool, sender: str) -> Response:
+        """Return the page with this name. Raises RequestRejected or SomaError."""
+        if name == HEALTH:
+            return self.health()
+        if name == READY:
+            return self.readiness(self._is_public or self._disclosure.shows_errors(request, local))
+        if name not in (METRICS, CLUSTER):
+            return await self._dashboard.respond(name, request, local, sender)
+        if name == METRICS:
+            is_local = self._disclosure.shows_metrics(request, local)
+        else:
+            is_local = self._disclosure.shows_dashboard(request, local)
+        if not (is_local or self._is_public or await self._dashboard.is_operator(request, sender)):
+            return plain(403, "forbidden: authenticate as an operator, or scrape --metrics-port")
+        if name == METRICS:
+            return await self.scrape(request)
+        return Response(200, to_json(self._status()).encode())
+
+    def health(self) -> Response:
+        """Respond to the probe of whether the process is alive."""
+        headers = () if self._dashboard.commands is None else ((NO_BUS_HEADER, "http"),)
+        return Response(200, b'{"status": "ok"}', headers=headers)
+
+    def readiness(self, shows_details: bool) -> Response:
+        """Respond to the probe. A bug in a timer or job is reported, but must not stop traffic."""
+        if (reason := self._unready_reason()) is not None:
+            return not_ready(without_database(reason) if shows_details else "")
+        body: dict[str, object] = {"status": "ready"}
+        if failing := failing_work(self._app):
+            body |= {"degraded": True, **({"failing": failing} if shows_details else {})}
+        return Response(200, json.dumps(body).encode())
+
+    async def scrape(self, request: Request) -> Response:
+        """Return the metrics, in a format that the client accepts."""
+        accepted = request.headers.get(b"accept", b"").decode("latin-1")
+        return metrics_response(await self.metrics(), accepted)

@@ -1,0 +1,1 @@
+"""The execution of queries: ranges, joins, read policies, sorts and aggregates."""

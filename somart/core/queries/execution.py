@@ -1,0 +1,422 @@
+"""Runs a prepared query, and the stages that its ranges leave to do (design/storage.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from functools import lru_cache, partial
+from itertools import islice
+from typing import Any, NamedTuple
+
+from ..base import limits
+from ..errors import FAILURES
+from ..model.query import (
+    ALWAYS,
+    Step,
+    Template,
+    bound,
+    equalities,
+    has_items,
+    head_length,
+    is_untyped,
+    leaves_nothing_out,
+    template_of,
+    within,
+)
+from ..model.row_fields import cell
+from ..ops import truthy
+from ..storage.cursor import Cursor, Group, Row
+from ..storage.fetching import gather
+from ..storage.index_ranges import IndexUnusable
+from ..storage.interface import ALL
+from ..storage.narrowing import Substrings
+from ..txn import preempt
+from ..txn.prepared_queries import PreparedQuery, PreparedRoute
+from ..txn.range_selectors import Operands, Ranges
+from ..txn.slot import Slot
+from ..txn.transaction import CURRENT, fetched
+from ..values.value_types import Value, Variant
+from .aggregates import StoredFold
+from .conditions import Condition, normal_form, resolved
+from .joins import Joined, JoinRace
+from .policies import PolicyFilter, readable_rows
+from .sorting import Sorter, SortKey, applied
+from .streams import Filtered, Items, Mapped, Paged, Pause, Stream, Window
+from .substrings import required_substrings
+
+Fold = Callable[[Stream], Awaitable[Value]]
+
+
+class Stage(NamedTuple):
+    """A step with its argument: a lambda, sort keys, a count, or a function of a page.
+
+    A filter without a lambda only proposes rows. That of `find` or `any` `stops` at a match.
+    `substrings` is a second condition of a filter, which has only the substrings that it requires.
+    """
+
+    step: Step
+    argument: Any = None
+    condition: Condition = None
+    stops: bool = False
+    stored: StoredFold | None = None
+    substrings: Condition = None
+
+
+async def through(stream: Stream, stages: Sequence[Stage]) -> Stream:
+    """Return a stream with `stages` applied in memory."""
+    for at, (step, argument, *_) in enumerate(stages):
+        if step.name == "filter" and argument is not None:
+            stream = Filtered(stream, argument)
+        elif step.name in ("map", "flatten"):
+            stream = Mapped(stream, argument)
+        elif step.name == "drop":
+            stream = Window(stream, skip=argument)
+        elif step.name == "take":
+            stream = Window(stream, most=argument)
+        elif step.name in ("reverse", "whole"):
+            stream = Stream(argument(await stream.rest()))
+        elif step.name == "sort":
+            sorter = Sorter(argument, _needed(stages[at + 1 :]))
+            while page := await stream.read():
+                await sorter.add(page)
+            stream = Stream(await sorter.rows())
+    return stream
+
+
+def _needed(stages: Sequence[Stage]) -> int | None:
+    """Return how many of their first items the stages need, or None if that is unknown."""
+    found = 0
+    for step, argument, *_ in stages:
+        if step.name not in ("map", "drop", "take"):
+            break
+        found += 0 if step.name == "map" else argument
+        if step.name == "take":
+            return found
+    return None
+
+
+@lru_cache(limits.QUERY_PLANS)
+def _leading_filters(steps: tuple[Step, ...]) -> list[int]:
+    """Return the positions of the filters that an index can replace."""
+    return [at for at in range(head_length(steps)) if steps[at].name == "filter"]
+
+
+async def execution_of(
+    slot: Slot, part: str, stages: Sequence[Stage], policies: Sequence[PolicyFilter]
+) -> Execution:
+    """Evaluate the operands of a query over a slot's "values", "keys" or "list", and plan it."""
+    steps = tuple([stage.step for stage in stages])
+    template, operands = await _selection(stages, steps)
+    readable, is_decided = ALWAYS, False
+    if policies:
+        clauses = [bound(clause, operands) for clause in template]
+        readable, is_exact = await fetched(readable_rows, slot, policies, equalities(clauses))
+        is_decided = is_exact and leaves_nothing_out(clauses, readable)
+        if readable is not ALWAYS:  # the caller's values may contradict some of the clauses
+            template, operands = template_of(within(clauses, readable))
+    if part == "list":
+        is_log = bool(readable) and await fetched(_has_records, slot)
+        part = "log" if is_log else "values"
+    query = slot.queries.prepared(part, steps, template)
+    execution = Execution(slot, query, stages, operands, is_decided)
+    if query.table.remote and part == "values":
+        filters = (stages[at] for at in _leading_filters(steps))
+        if conditions := [stage.substrings for stage in filters if stage.substrings]:
+            execution.substrings = await required_substrings(slot, conditions)
+    return execution
+
+
+async def _selection(
+    stages: Sequence[Stage], steps: tuple[Step, ...]
+) -> tuple[Template, list[Value]]:
+    """Evaluate a query's operands. Return the clauses of the branches they take, and the values."""
+    operands: list[Value] = [None]
+    conditions = []
+    for at in _leading_filters(steps):
+        condition = stages[at].condition
+        own = condition.condition if type(condition) is Joined else condition
+        conditions.append(await resolved(own, operands))
+    return normal_form(*conditions), operands
+
+
+class Execution:
+    """One run of a query. If its policies are `decided` by its clauses, no exact range hides a row.
+
+    The store may skip the rows that lack `substrings`.
+    """
+
+    pause: Pause | None = None
+    substrings: Substrings = ()
+
+    def __init__(
+        self,
+        slot: Slot,
+        query: PreparedQuery,
+        stages: Sequence[Stage],
+        operands: Operands,
+        decided: bool,
+    ) -> None:
+        self._slot, self._table = slot, query.table
+        self._head, self._tail = stages[: query.plan.head], stages[query.plan.head :]
+        self._start(query, operands)
+        self._race = self._join_race(stages)
+        self._policy = slot.policy if slot.policy and slot.policy.needs_rows() else None
+        """If set, it tests each row that is read."""
+        self._may_use_entries = self._policy is None or decided
+        """Whether index entries may give the result, without any row."""
+        slot.view()
+
+    def _start(self, query: PreparedQuery, operands: Operands) -> None:
+        self._query, self._operands = query, operands
+        self._plan, self._routes = query.plan, query.routes
+        self._is_fallback = False
+        self._unfinished: Stream | None = None
+        """Filtered rows that must be read to their end, because any of them may raise an error."""
+
+    def _join_race(self, stages: Sequence[Stage]) -> JoinRace | None:
+        conditions = [stage.condition for stage in self._head if type(stage.condition) is Joined]
+        if not conditions or self._query.part == "log" or CURRENT.get().is_fetched:
+            return None
+        joins = [join for condition in conditions for join in condition.joins]
+        return JoinRace(self._slot, tuple([stage.step for stage in stages]), joins)
+
+    async def result(self, fold: Fold) -> Value:
+        """Return the fold of the query's items."""
+        query = self._query
+        if query.has_groups and self._may_use_entries:
+            with suppress(IndexUnusable):
+                return await self._from_groups(fold)
+        if query.has_totals and self._may_use_entries and (stored := self._tail[-1].stored):
+            with suppress(IndexUnusable):
+                return stored.result(await fetched(query.totals, self._operands))
+        if self._race and query.template and self._plan.goal == "count" and self._may_use_entries:
+            with suppress(IndexUnusable):
+                if (count := await self._race.count(query, self._operands)) is not None:
+                    return count
+        while True:
+            try:
+                return await self._attempt(fold)
+            except IndexUnusable:
+                self._next_route()
+
+    def items(self) -> Stream:
+        """Return the query's items. If a route fails, the next one continues where it stopped."""
+        stream: Stream | None = None
+        delivered = 0
+
+        async def read(most: int) -> Items:
+            nonlocal stream, delivered
+            while True:
+                try:
+                    stream = stream or Window(await self._open(self._ranges()), skip=delivered)
+                    page = await stream.read(most)
+                except IndexUnusable:
+                    stream = None
+                    self._next_route()
+                else:
+                    delivered += len(page)
+                    return page
+
+        return Paged(read)
+
+    def _next_route(self) -> None:
+        if self._race and self._race.winner:
+            self._start(*self._race.winner)
+            self._race = None
+        else:
+            self._routes = self._routes[1:]
+            self._is_fallback, self._unfinished = True, None
+
+    def _ranges(self) -> Ranges:
+        ranges = self._routes[0].ranges(self._operands)
+        if not self.substrings or ranges.exact or ranges.may_fail:
+            return ranges
+        parts = [part._replace(substrings=self.substrings) for part in ranges.parts]
+        return ranges._replace(parts=parts)
+
+    def _filters(self) -> list[Stage]:
+        return [stage for stage in self._head if stage.step.name == "filter" and stage.argument]
+
+    async def _attempt(self, fold: Fold) -> Value:
+        ranges = self._ranges()
+        if ranges.exact and self._routes[0].counts_entries and self._may_use_entries:
+            return await fetched(self._query.count, ranges)
+        may_be_fetched = self._table.remote and fold is Stream.rest
+        if may_be_fetched and (page := self._fetched_page(ranges)) is not None:
+            return page
+        result = await fold(await self._open(ranges))
+        while self._unfinished is not None and await self._unfinished.read():
+            pass
+        return result
+
+    def _fetched_page(self, ranges: Ranges) -> Items | None:
+        """Return the items if they are a slice of the rows that a statement has listed."""
+        route = self._routes[0]
+        if not ranges.exact or route is not self._query.routes[0] or route.needs_sort:
+            return None
+        match [(stage.step.name, stage.argument) for stage in self._tail]:
+            case []:
+                skip, most = 0, None
+            case [("take", taken)] if taken:
+                skip, most = 0, taken
+            case [("drop", skip), ("take", taken)] if taken:
+                most = skip + taken
+            case _:
+                return None
+        return self._query.fetched_values(ranges, most, skip)
+
+    # --- rows -------------------------------------------------------------------------------------
+
+    async def _open(self, ranges: Ranges) -> Stream:
+        plan, route = self._plan, self._routes[0]
+        only_counts = plan.goal in ("count", "exists")
+        stream = await self._rows(route, ranges, values=not (only_counts and ranges.exact))
+        filters = [] if ranges.exact else self._filters()
+        # Rows that had to be sorted by key are all read, and a paused query changes its snapshot.
+        if self._race and filters and not route.needs_key_sort and self.pause is None:
+            current = plan.routes[-len(self._routes)]
+            stream = self._race.beside(stream, self._query, current, self._operands)
+        for stage in filters:
+            stream = Filtered(stream, stage.argument, stage is filters[-1] and not route.exact)
+            if (ranges.may_fail or (self._is_fallback and not route.has_index)) and not stage.stops:
+                self._unfinished = stream
+        if only_counts:
+            return stream
+        if route.has_index and self._tail and self._tail[-1].argument == 0 and self._is_untyped():
+            await stream.fill(1)  # even an empty page fails if the index has unusable values
+        sorts = [Stage(Step("sort"), self._sort_keys())] if route.needs_sort else []
+        return await through(stream, [*sorts, *self._tail])
+
+    def _is_untyped(self) -> bool:
+        columns = (column for clause in self._plan.clauses for column, _ in clause)
+        return any(map(is_untyped, columns)) or any(one.step.untyped for one in self._head)
+
+    def _sort_keys(self) -> list[SortKey]:
+        keys: list[SortKey] = []
+        for stage in self._head:
+            if stage.step.name == "sort":
+                keys[:0] = stage.argument
+            elif stage.step.name == "reverse":
+                keys = [key._replace(descending=not key.descending) for key in keys]
+        return keys
+
+    async def _rows(self, route: PreparedRoute, ranges: Ranges, values: bool) -> Stream:
+        """Return the rows of the ranges, in the route's order or else in that of their keys."""
+        query, policy = self._query, self._policy
+        values = values and query.part != "keys"
+        if ranges.parts == [ALL] and values and not self._table.remote and policy is None:
+            is_plain = not (route.needs_key_sort or query.has_limit or self._plan.backwards)
+            if is_plain and self.pause is None:
+                return self._local_scan()
+        has_values = values or bool(policy and policy.needs_values())
+        cursor = route.cursor(ranges, has_values)
+        cursor = policy.cursor(cursor, self._table, has_values) if policy else cursor
+        if route.needs_key_sort:
+            return Stream(await self._in_key_order(cursor, values, ranges.exact))
+        rival = self._rival() if route.races else None
+
+        async def read(most: int) -> Items:
+            nonlocal rival
+            if self.pause is not None:
+                await self.pause()
+            if rival is not None:
+                await fetched(rival.read, max(most, limits.QUERY_PROBE_KEYS))
+                if rival.done:
+                    raise IndexUnusable
+                rival = None if self.pause else rival  # its rows would be sorted in memory
+            return self._items(await self._query.page(cursor, most), values)
+
+        return Paged(read)
+
+    def _local_scan(self) -> Stream:
+        """Return all values of a table on this node, which needs no cursor."""
+        rows = iter(preempt.paced(self._slot.view().stream(self._table)))
+
+        async def read(most: int) -> Items:
+            return [entry.value for _, entry in islice(rows, most)]
+
+        return Paged(read)
+
+    async def _in_key_order(self, cursor: Cursor, values: bool, exact: bool) -> Items:
+        """Sort the rows of a cursor by key. Of many, only those that can matter are retained."""
+        found: dict[Value, Value] = {}
+        room = limits.ROWS_PER_PAGE
+        while not cursor.done:
+            if len(found) >= room:
+                with suppress(*FAILURES):  # the query itself raises it, if it reaches that row
+                    found = {key: found[key] for key in await self._relevant(found, exact)}
+                room = max(room, 2 * len(found))
+            page = await self._query.page(cursor, limits.ROWS_PER_PAGE)
+            keys = [self._query.key_rank(key) for key, _ in page]
+            found.update(zip(keys, self._items(page, values), strict=True))
+        return [found[key] for key in sorted(found, reverse=self._plan.backwards)]
+
+    async def _relevant(self, items: dict[Value, Value], exact: bool) -> list[Value]:
+        """Return the keys of the items that pass the filters and may be on the page."""
+        keys = sorted(items, reverse=self._plan.backwards)
+        if not exact:
+            for stage in self._filters():
+                results = await applied(stage.argument, [items[key] for key in keys])
+                keys = [key for key, result in zip(keys, results, strict=True) if truthy(result)]
+        needed = _needed(self._tail)
+        if needed is None or any(stage.step.untyped for stage in self._head):
+            return keys
+        sorter = Sorter(self._sort_keys(), needed)
+        await sorter.add([items[key] for key in keys], keys)
+        return await sorter.rows()
+
+    def _rival(self) -> Cursor:
+        """Return a cursor over the keys of the next route, to find out whether they are few."""
+        ranges = self._routes[1].ranges(self._operands)
+        return Cursor(CURRENT.get(), self._table, ranges.parts, None, values=False)
+
+    def _items(self, rows: Sequence[Row], values: bool) -> Items:
+        if values and self._policy:  # its cursor has translated them
+            return [entry.value for _, entry in rows]
+        is_needed = values or self._query.part == "keys"
+        return self._query.items(rows) if is_needed else [None] * len(rows)
+
+    # --- groups -----------------------------------------------------------------------------------
+
+    async def _from_groups(self, fold: Fold) -> Value:
+        """Evaluate `distinct` or a count per value from an index's keys."""
+        column, last = self._plan.grouped, self._tail[-1]
+        is_tally = last.step.name == "tally"
+        groups = await self._groups(is_tally)
+        values = [group.values[0] for group in groups]
+        if is_untyped(column) and any(type(value) is not str for value in values):
+            raise IndexUnusable
+        # An index has neither the type of a variant, nor the order of the items within a row.
+        if column.endswith(":Variant") or (has_items(column) and not self._plan.any_order):
+            keys = list(dict.fromkeys(group.first for group in groups))
+            reads = [partial(CURRENT.get().get, self._table, key) for key in keys]
+            rows = list(zip(keys, await fetched(gather, reads), strict=True))
+            if any(entry is None for _, entry in rows):
+                raise IndexUnusable
+            items = self._query.items(rows)
+            if not is_tally:
+                return await fold(await through(Stream(items), self._tail))
+            values = [cell(row, last.argument.field) for row in items]
+        if not is_tally:
+            return await fold(Stream(values))
+        return list(map(last.argument.counted, values, (group.size for group in groups)))
+
+    async def _groups(self, counted: bool) -> list[Group]:
+        """Return the groups in the order of their first rows."""
+        plan = self._plan
+        groups = await fetched(self._query.groups, self._operands, counted)
+        if plan.group_starts is not None:
+            values = [group.values[0] for group in groups]
+            if plan.grouped.endswith(":Variant"):
+                values = [Variant("", one) if type(one) is str else one for one in values]
+            first_key = partial(self._query.first_key, self._operands)
+            keys = await fetched(gather, [partial(first_key, value) for value in values])
+            groups = [one._replace(first=key) for one, key in zip(groups, keys, strict=True)]
+        if plan.any_order:
+            return groups
+        return sorted(groups, key=lambda group: self._query.key_rank(group.first))
+
+
+def _has_records(slot: Slot) -> bool:
+    """Return whether `slot.list` is the slot's log rather than its values."""
+    return bool(slot.key_view().keys(slot.log, ALL._replace(limit=1)))

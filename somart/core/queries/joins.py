@@ -1,0 +1,214 @@
+"""Lets a query read only the rows that have a partner in a join (design/storage.md)."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from decimal import Decimal
+from typing import NamedTuple
+
+from ..base import limits
+from ..model import query as q
+from ..model.query_joins import (
+    JOIN_ROWS_PER_KEY,
+    PARTNER_STEPS,
+    is_narrower,
+    partner_clauses,
+    rejects_missing,
+)
+from ..model.query_plan import Route
+from ..model.row_fields import cell
+from ..storage.cursor import Cursor
+from ..storage.index_ranges import IndexRange, IndexUnusable
+from ..storage.interface import ALL
+from ..txn.prepared_queries import PreparedQuery
+from ..txn.range_selectors import Operands
+from ..txn.slot import Slot
+from ..txn.transaction import CURRENT, fetched
+from ..values.string_format import text
+from ..values.value_types import Value
+from .conditions import UNUSABLE, Condition, normal_form, resolved
+from .streams import Items, Paged, Stream
+
+_INT = re.compile("-?[0-9]+")
+_FIRST_SHARED_KEYS = 128
+"""The partners that an intersection reads before any row. Few rows tend to have several links."""
+
+
+class Join(NamedTuple):
+    """A filter passes only rows whose `column` is the key of a row of `slot` with a `condition`.
+
+    Of a tuple key, it is the component at `position`. If it `is_exact`, the join is all that the
+    filter's own condition leaves to its lambda. If it `intersects`, it needs several such rows.
+    """
+
+    column: str
+    slot: Value
+    position: int | None
+    condition: Condition
+    is_exact: bool = False
+    intersects: bool = False
+
+
+class Joined(NamedTuple):
+    """The condition of a filter that looks up rows of other slots."""
+
+    condition: Condition
+    joins: Sequence[Join]
+
+
+def joined(condition: Condition, *joins: tuple[Value, ...]) -> Joined:
+    """Return a condition with the fields of some `Join`s."""
+    return Joined(condition, [Join(*fields) for fields in joins])
+
+
+async def join_values(slot: Slot, column: str, others: Iterable[Value], field: str) -> Value:
+    """Return the values of a column that `inner_join` matches with a field of `others`.
+
+    The result is `UNUSABLE` if a scan of the slot is cheaper than their ranges.
+    """
+    texts = {text(value): None for row in others if (value := cell(row, field)) is not None}
+    # The number of hidden rows must not decide for which rows a lambda runs.
+    hides_rows = slot.policy is not None and slot.policy.hides_rows()
+    if len(texts) > limits.QUERY_PROBE_KEYS and not (hides_rows or CURRENT.get().is_fetched):
+        size = await fetched(CURRENT.get().count, slot.table)
+        if size <= JOIN_ROWS_PER_KEY * len(texts):
+            return UNUSABLE
+    if column.endswith(":Int"):
+        return [int(Decimal(digits)) for digits in texts if _INT.fullmatch(digits)]
+    return list(texts)
+
+
+class _Partners:
+    """The keys of a join that have been read, as `values` of its column.
+
+    Unless they `are_exact`, some may not match, or be hidden.
+    """
+
+    def __init__(
+        self, position: int | None, query: PreparedQuery, cursor: Cursor, are_exact: bool
+    ) -> None:
+        self._position, self._query, self._cursor = position, query, cursor
+        self.are_exact = are_exact
+        self._read = 0
+        self.values: dict[Value, None] = {}
+
+    async def are_at_most(self, most: int) -> bool:
+        """Read up to `most` keys in all, and return whether those are all."""
+        if (missing := most + 1 - self._read) <= 0:
+            return False
+        keys = self._query.items(await fetched(self._cursor.read, missing))
+        self._read += len(keys)
+        self.values.update(dict.fromkeys(keys if self._position is None else self._parts(keys)))
+        return len(keys) < missing
+
+    def _parts(self, keys: Items) -> Items:
+        return [key[self._position] for key in keys]
+
+
+class JoinRace:
+    """Reads the partners of a query's joins in step with its rows, to find out if they are few.
+
+    The `winner` is then the same query for just their rows, with its operands.
+    """
+
+    def __init__(self, slot: Slot, steps: tuple[q.Step, ...], joins: Sequence[Join]) -> None:
+        self._slot, self._steps, self._joins = slot, steps, joins
+        self.winner: tuple[PreparedQuery, Operands] | None = None
+
+    def beside(
+        self, rows: Stream, query: PreparedQuery, route: Route, operands: Operands
+    ) -> Stream:
+        """Return the rows of a route. A read raises IndexUnusable once there is a winner."""
+        rivals: list[tuple[_Partners, PreparedQuery]] | None = None
+        seen, clauses = 0, len(query.template)
+
+        async def race(upcoming: int) -> None:
+            nonlocal rivals
+            if rivals is None:
+                rivals = await self._rivals(query, route, len(operands))
+            for rival in [*rivals]:
+                partners, narrowed = rival
+                try:
+                    if await partners.are_at_most(upcoming // (JOIN_ROWS_PER_KEY * clauses)):
+                        self.winner = narrowed, [*operands, list(partners.values)]
+                        break
+                except IndexUnusable:
+                    rivals.remove(rival)
+            if self.winner:
+                raise IndexUnusable
+
+        async def read(most: int) -> Items:
+            # A query that ends within its first rows, or has unique keys, reads nothing else.
+            nonlocal seen
+            if rivals is None and any(join.intersects for join in self._joins):
+                await race(_FIRST_SHARED_KEYS * JOIN_ROWS_PER_KEY)
+            free = min(most, max(clauses, limits.QUERY_PROBE_KEYS) + 1) if seen <= clauses else 0
+            page = await rows.read(free) if free else []
+            if len(page) == free < most:
+                await race(seen + most)
+                page += await rows.read(most - free)
+            seen += len(page)
+            return page
+
+        return Paged(read)
+
+    async def count(self, query: PreparedQuery, operands: Operands) -> int | None:
+        """Return the result of a count from index entries alone, if its one join allows that.
+
+        Raises IndexUnusable.
+        """
+        (join, *others), (clause, *alternatives) = self._joins, query.template
+        own = tuple(comparison for comparison in clause if comparison[:2] != q.OPAQUE[:2])
+        if others or alternatives or not join.is_exact or len(own) != len(clause) - 1:
+            return None
+        if any(step.name != "count" for step in query.plan.tail):
+            return None
+        partners = await self._partners(join)
+        size = await fetched(self._size, query, operands)
+        if not (partners and partners.are_exact and await partners.are_at_most(size)):
+            return None
+        template = ((*own, (join.column, q.IN, len(operands))),)
+        narrowed = self._slot.queries.prepared(query.part, self._steps, template)
+        route = narrowed.routes[0]
+        ranges = route.ranges([*operands, list(partners.values)])
+        if not (ranges.exact and route.counts_entries):
+            return None
+        return await fetched(narrowed.count, ranges)
+
+    def _size(self, query: PreparedQuery, operands: Operands) -> int:
+        """Return about how many rows a query would read without its join."""
+        route = query.routes[0]
+        ranges = route.ranges(operands)
+        if route.has_index and all(type(part) is IndexRange for part in ranges.parts):
+            return query.count(ranges)
+        return CURRENT.get().count(query.table) if ranges.parts == [ALL] else 0
+
+    async def _rivals(
+        self, query: PreparedQuery, route: Route, position: int
+    ) -> list[tuple[_Partners, PreparedQuery]]:
+        """Return each join that narrows a route, with the query whose last operand is its keys."""
+        rivals = []
+        for join in self._joins:
+            template = tuple((*clause, (join.column, q.IN, position)) for clause in query.template)
+            narrowed = self._slot.queries.prepared(query.part, self._steps, template)
+            with suppress(IndexUnusable):
+                if is_narrower(narrowed.plan, route) and (partners := await self._partners(join)):
+                    rivals.append((partners, narrowed))
+        return rivals
+
+    async def _partners(self, join: Join) -> _Partners | None:
+        slot = join.slot if isinstance(join.slot, Slot) else join.slot.local
+        operands: list[Value] = [None]
+        template = normal_form(await resolved(join.condition, operands))
+        clauses = partner_clauses([q.bound(x, operands) for x in template], rejects_missing)
+        if clauses is None:
+            return None
+        template, operands = q.template_of(clauses)
+        query = slot.queries.prepared("keys", PARTNER_STEPS, template)
+        slot.view()
+        route = query.routes[0]
+        ranges = route.ranges(operands)
+        are_exact = ranges.exact and not (slot.policy and slot.policy.needs_rows())
+        return _Partners(join.position, query, route.cursor(ranges, values=False), are_exact)

@@ -1,0 +1,167 @@
+"""Narrows a query to the ranges that the read policies of its slot admit (design/storage.md).
+
+The policies still test every row that is read. But if the ranges have only readable rows, the store
+may count them and add them up.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from functools import reduce
+from types import FunctionType
+from typing import NamedTuple
+
+from ..context.call_context import fields_of
+from ..errors import FAILURES, as_soma_error
+from ..model import query as q
+from ..model.index_spec import partial_row
+from ..ops import truthy
+from ..policies.predicate import FAULTS
+from ..policies.rights import CHECKER, call_as, current_caller
+from ..storage.interface import ALL
+from ..txn.owner import RowGuard
+from ..txn.slot import Slot
+from ..txn.transaction import CURRENT, drive
+from ..validation.request_type import request_value
+from ..values.value_types import Value, Variant
+from .conditions import UNUSABLE, Condition, comparison_clauses
+
+Reading = tuple[q.Columns, Callable[[Value, Value, Value], Condition]]
+"""Some columns, and a policy's condition for a caller, and for a key and a row with just those."""
+PolicyFilter = tuple[bool, Callable[[Value], Condition], *tuple[Reading, ...]]
+"""Whether a read policy is `public`, its condition for a caller, and better ones, best first.
+
+A condition `("exact", …)` holds only for the rows that the policy admits, unless an operand fails.
+"""
+
+_NEVER_EQUAL: dict[str, tuple[type, ...]] = {
+    "String": (int, float, bool, list, dict),
+    "Int": (str, bool, list, dict),
+    "Bool": (str, int, float, list, dict),
+}
+"""For the type of a column, the types of the claims that equal none of its values."""
+_TYPES = {"String": str, "Int": int, "Bool": bool, "Variant": Variant}
+"""For the type of a column, that of the operands which are identical to the values they equal."""
+
+
+class Readable(NamedTuple):
+    """Clauses that hold for each row that a caller may read, and if it `is_exact` for no other."""
+
+    clauses: q.Clauses
+    is_exact: bool = False
+
+
+def readable_rows(
+    slot: Slot, filters: Sequence[PolicyFilter], equalities: Mapping[str, Value]
+) -> Readable:
+    """Return which rows with these `equalities` the caller may read. Raises `NotFetched`."""
+    if slot.policy is None or not slot.policy.hides_rows() or slot.policy.needs_every_row():
+        return Readable(q.ALWAYS)
+    transaction, caller = CURRENT.get(), current_caller()
+    evaluation = _Evaluation()
+    clauses = q.NEVER
+    if caller.user is not None or all(is_public for is_public, *_ in filters):
+        request = request_value("", fields_of(caller))
+        conditions = [_condition(policy, request, equalities) for policy in filters]
+        no_wait, transaction.no_wait = transaction.no_wait, True
+        try:
+            clauses = call_as(CHECKER, transaction.cause, evaluation.of_policies, conditions)
+        finally:
+            transaction.no_wait = no_wait
+    if not clauses and not slot.queries.layout.sharded and _may_be_logged(slot.policy, evaluation):
+        # The policies test one row all the same, so that the log can say why they admit none.
+        slot.translated(transaction.scan(slot.table, ALL._replace(limit=1)), slot.table)
+    # The audience of an event depends on the rows that its handler has read.
+    return Readable(clauses, evaluation.is_exact and not slot.policy.tracks_rows())
+
+
+def _may_be_logged(policy: RowGuard, evaluation: _Evaluation) -> bool:
+    """Return whether the log would tell of a hidden row. A statement fetches none in vain."""
+    return evaluation.has_failed or policy.logs_hidden_rows() or not CURRENT.get().is_fetched
+
+
+def _condition(policy: PolicyFilter, request: Value, equalities: Mapping[str, Value]) -> Condition:
+    """Return the best condition of a policy for which the query fixes the columns."""
+    _, general, *readings = policy
+    for columns, condition_for in readings:
+        values = {column: equalities.get(column) for column in columns}
+        if all(type(x) is _TYPES[column.rpartition(":")[2]] for column, x in values.items()):
+            return condition_for(request, *partial_row(values))
+    return general(request)
+
+
+class _Evaluation:
+    """Evaluates conditions in which, unlike in a filter, an error counts as false.
+
+    A failure makes the whole policy false for the rows that reach it, so the clauses may then
+    include hidden rows. So may those for an operand that the policy could fail to compare.
+    """
+
+    def __init__(self) -> None:
+        self.is_exact = True
+        self.has_failed = False
+
+    def of_policies(self, conditions: Sequence[Condition]) -> q.Clauses:
+        """Return the clauses for which the conditions of all policies hold."""
+        clauses = q.ALWAYS
+        for condition in conditions:
+            match condition:
+                case ("exact", inner):
+                    clauses = q.both(clauses, self._clauses(inner))
+                case _:
+                    self.is_exact = False
+                    clauses = q.both(clauses, self._clauses(condition))
+        return clauses
+
+    def _clauses(self, condition: Condition) -> q.Clauses:
+        match condition:
+            case ("&&", *parts):
+                return reduce(q.both, map(self._clauses, parts), q.ALWAYS)
+            case ("||", *parts):
+                return reduce(q.either, map(self._clauses, parts), q.NEVER)
+            case ("if", test, then, otherwise):
+                for outcome in self._evaluated(test):
+                    self.is_exact &= type(outcome) is bool
+                    branch = then if truthy(outcome) else otherwise
+                    return q.UNKNOWN if outcome is UNUSABLE else self._clauses(branch)
+                # Only those rows remain for which the policy does not reach the test.
+                return self._clauses(("&&", then, otherwise))
+            case (column, op, operand):
+                for value in self._evaluated(operand):
+                    self.is_exact &= _has_column_type(column, op, value)
+                    return _comparison(column, op, value)
+                return q.NEVER
+        return q.UNKNOWN if condition is None else q.ALWAYS if condition else q.NEVER
+
+    def _evaluated(self, operand: Value) -> list[Value]:
+        """Return an operand's value, or none if it fails in a way that makes a policy false."""
+        try:
+            return [drive(operand(), "a policy") if type(operand) is FunctionType else operand]
+        except FAILURES as error:
+            if as_soma_error(error).kind not in FAULTS:
+                raise
+            self.has_failed, self.is_exact = True, False
+            return []
+
+
+def _has_column_type(column: str, op: str, value: Value) -> bool:
+    """Return whether an operand has a type with which no comparison of the column fails."""
+    if value is None:
+        return op in (q.EQUAL, q.PRESENT)
+    values = value if op == q.IN else [value]
+    wanted = _TYPES.get(column.rpartition(":")[2])
+    return type(values) is list and all(type(item) is wanted for item in values)
+
+
+def _comparison(column: str, op: str, value: Value) -> q.Clauses:
+    """Return the clauses of a comparison. A missing or mistyped claim must not cause a scan."""
+    if value is UNUSABLE:
+        return q.UNKNOWN
+    unequal = _NEVER_EQUAL.get(column.rpartition(":")[2], ())
+    if value is None and op != q.PRESENT and (op != q.EQUAL or column.startswith("|key")):
+        return q.NEVER
+    if op == q.EQUAL and type(value) in unequal:
+        return q.NEVER
+    if op == q.IN and type(value) is list:
+        value = [item for item in value if type(item) not in unequal]
+    return comparison_clauses(column, op, value)

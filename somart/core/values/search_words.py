@@ -1,0 +1,135 @@
+"""What `text_search` indexes of a row, and how it matches and ranks one (design/storage.md).
+
+The index has each word. Of text without spaces it has each pair of neighbouring characters and the
+last character, so that every character begins an entry:
+
+    "Tokyo 東京都"   →   ["tokyo", "東京", "京都", "都"]
+"""
+
+from __future__ import annotations
+
+import re
+from itertools import groupby
+
+from ..base import limits
+from ..errors import invalid_value
+from .markup import plain
+from .string_format import excerpt
+from .text_folding import folded_words, is_unspaced
+from .value_types import Value
+
+_JOINER = re.compile("[-'\u2010\u2011\u2019]")
+"""The hyphens and apostrophes within words such as `e-mail` and `O'Brien`."""
+_LONGEST_RANKED_FIELD = 1_000
+"""Fields with more words than this rank alike."""
+
+
+def _words(value: Value) -> list[str]:
+    """Return the words of a field's value. Raises SomaError if it holds no text."""
+    if type(value) is str:
+        return _words_of_text(value)
+    if value is None:
+        return []
+    if type(value) is int:
+        return folded_words(str(value))
+    if type(value) is list:
+        return [word for item in value for word in _words(item)]
+    if plain(value) is not value:
+        return _words(plain(value))
+    raise invalid_value(f"text_search cannot search {excerpt(value)}: it is not a String")
+
+
+def _words_of_text(text: str) -> list[str]:
+    """Return a string's words, and the forms in which people type them without a separator."""
+    words = _with_joined_runs(folded_words(text)) if not text.isascii() else folded_words(text)
+    if _JOINER.search(text):
+        known = set(words)
+        words += [word for word in folded_words(_JOINER.sub("", text)) if word not in known]
+    return words
+
+
+def _with_joined_runs(words: list[str]) -> list[str]:
+    """Join what a space separates in a script that needs none, such as the parts of a name."""
+    joined: list[str] = []
+    for are_unspaced, neighbours in groupby(words, is_unspaced):
+        run = list(neighbours)
+        joined += ["".join(run)] if are_unspaced else run
+    return joined
+
+
+def _pairs(run: str) -> list[str]:
+    return [run[start : start + 2] for start in range(len(run))]
+
+
+def indexed_words(*values: Value) -> list[str]:
+    """Return the items that the index of a search has for the values of a row's fields."""
+    items: list[str] = []
+    for word in _words(list(values)):
+        items += _pairs(word) if is_unspaced(word) else [word]
+    return items
+
+
+class TextSearch:
+    """What a user has typed. Raises SomaError if that is no String or too long.
+
+    Each row that matches has all `items` in the index, and an item for each of the `prefixes`.
+    Unless the search `is_blank`, there is at least one prefix.
+    """
+
+    def __init__(self, query: Value) -> None:
+        if query is not None and type(query) is not str:
+            raise invalid_value(f"text_search expects a String to look for, got {excerpt(query)}")
+        if query and len(query) > limits.SEARCH_CHARACTERS:
+            raise invalid_value(
+                f"a search can have at most {limits.SEARCH_CHARACTERS} characters,"
+                f" but this one has {len(query)}"
+            )
+        words = folded_words(query or "")
+        self.is_blank = not words
+        self.items: list[str] = []
+        self.prefixes: list[str] = []
+        self._patterns: list[str] = []
+        """What a field's text must contain for each word. That text has spaces around its words."""
+        for position, word in enumerate(words, 1):
+            self._add(word, is_last=position == len(words))
+        self._phrase = " ".join(words)
+        self._whole_last_word = f" {words[-1]} " if words else ""
+
+    def _add(self, word: str, is_last: bool) -> None:
+        if is_unspaced(word):
+            *pairs, last_pair = _pairs(word)[:-1] or [word]
+            self.items += pairs
+            self.prefixes.append(last_pair)
+            self._patterns.append(word)
+        elif is_last:
+            self.prefixes.append(word)
+            self._patterns.append(f" {word}")
+        else:
+            self.items.append(word)
+            self._patterns.append(f" {word} ")
+
+    def matches(self, values: list[Value]) -> bool:
+        """Return whether the values of a row's fields together have all words."""
+        text = _spaced(values)
+        return all(pattern in text for pattern in self._patterns)
+
+    def score(self, values: list[Value]) -> int:
+        """Return the relevance of a row that matches. More is better.
+
+        Words in earlier fields count most. In the first field with any of them, it then counts
+        that they stand together as typed, that the last one is complete, and that it is short.
+        """
+        texts = list(map(_spaced, values))
+        positions = [
+            next(position for position, text in enumerate(texts) if pattern in text)
+            for pattern in self._patterns
+        ]
+        best = texts[min(positions)]
+        score = sum(len(texts) - position for position in positions)
+        for is_close in self._phrase in best, self._whole_last_word in best:
+            score = 2 * score + is_close
+        return score * _LONGEST_RANKED_FIELD - min(best.count(" "), _LONGEST_RANKED_FIELD - 1)
+
+
+def _spaced(value: Value) -> str:
+    return f" {' '.join(_words(value))} "

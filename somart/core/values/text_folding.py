@@ -1,0 +1,103 @@
+"""Reduces text to its words without case and accents, for `text_search` and `collation_key`.
+
+    "Łukasz O'Brien, CAFÉ"   →   ["lukasz", "o", "brien", "cafe"]
+
+Indexes store the results, so they must not depend on the version of Python. Every version has the
+tables of Unicode 3.2, and later characters are left as they are. Any change here must raise
+`REVISION` in `storage/index_expressions.py`.
+"""
+
+from __future__ import annotations
+
+import re
+from unicodedata import ucd_3_2_0 as unicode
+
+from ..errors import invalid_value
+from .string_format import excerpt
+from .value_types import Value
+
+_UNSPACED = (
+    "\u0e00-\u0eff\u1000-\u109f\u1780-\u17ff"  # Thai, Lao, Myanmar and Khmer
+    "\u3005-\u3007\u3040-\u30ff\u3400-\u9fff\uf900-\ufaff\U00020000-\U0003ffff"  # Han and kana
+    "\uac00-\ud7af"  # Korean has spaces, but attaches particles to its words
+)
+_UNSPACED_RUN = re.compile(f"([{_UNSPACED}]+)")
+
+_IGNORED = re.compile(
+    "[\u0300-\u036f\u1ab0-\u1aff\u1dc0-\u1dff\u20d0-\u20ff\ufe00-\ufe0f\ufe20-\ufe2f"
+    "\u0591-\u05bd\u05bf\u05c1\u05c2\u05c4\u05c7\u0640\u064b-\u065f\u0670]"
+)
+"""Accents, and the optional vowels of Hebrew and Arabic. Other marks make a different letter."""
+_NEWER_SYMBOL = re.compile("[\u2000-\u2bff\u2e00-\u2e7f\U0001f000-\U0001faff\U000e0000-\U000e01ef]")
+_MODIFIED_LETTER = re.compile("LATIN SMALL LETTER ([A-Z]) WITH ")
+"""The name of a letter that Unicode does not decompose, such as that of `ł` or `ø`."""
+_SPELLINGS = {
+    **{"æ": "ae", "œ": "oe", "ð": "d", "þ": "th", "ı": "i", "ẞ": "ss"},
+    **{"ə": "e", "ǝ": "e", "ɛ": "e", "ŋ": "n", "ɔ": "o", "ʼ": " ", "ʻ": " "},
+}
+_FIRST_KATAKANA, _LAST_KATAKANA, _KANA_DISTANCE = 0x30A1, 0x30F6, 0x60
+
+_CYRILLIC_ORDER = "аә гґғ дђ еє зѕ иіїйј кқ лљ нңњ оө тћ уўүұ хһ чџ"
+"""The letters that follow the first one in their alphabets, but not by their code points."""
+_CYRILLIC_KEYS = {
+    ord(letter): letters[0] + chr(0xF8F0 + rank)
+    for letters in _CYRILLIC_ORDER.split()
+    for rank, letter in enumerate(letters[1:])
+}
+_CACHED_CODE_POINTS = 0x10000
+
+
+def _folded_character(character: str) -> str:
+    """Return what stands for a character in a word, or a space if it separates words."""
+    if character in _SPELLINGS:
+        return _SPELLINGS[character]
+    category = unicode.category(character)
+    if category == "Cf" or _IGNORED.match(character):
+        return ""
+    if category == "Cn":  # it is newer than the tables
+        return " " if _NEWER_SYMBOL.match(character) else character
+    if category[0] not in "LMN":
+        return " "
+    if ord(character) in _CYRILLIC_KEYS:
+        return character
+    for simpler in character.casefold(), unicode.normalize("NFKD", character):
+        if simpler != character:
+            return "".join(map(_folded_character, simpler))
+    if modified := _MODIFIED_LETTER.match(unicode.name(character, "")):
+        return modified[1].lower()
+    if _FIRST_KATAKANA <= ord(character) <= _LAST_KATAKANA:
+        return chr(ord(character) - _KANA_DISTANCE)
+    return character
+
+
+class _Foldings(dict[int, str]):
+    """The table for `str.translate`, which is filled as characters occur."""
+
+    def __missing__(self, code_point: int) -> str:
+        folded = _folded_character(chr(code_point))
+        if code_point < _CACHED_CODE_POINTS:
+            self[code_point] = folded
+        return folded
+
+
+_FOLDINGS = _Foldings()
+
+
+def folded_words(text: str) -> list[str]:
+    """Return a string's words. A run of characters of a script without spaces is one word."""
+    if text.isascii():
+        return text.translate(_FOLDINGS).split()
+    folded = unicode.normalize("NFC", unicode.normalize("NFC", text).translate(_FOLDINGS))
+    return _UNSPACED_RUN.sub(r" \1 ", folded).split()
+
+
+def is_unspaced(word: str) -> bool:
+    """Return whether a folded word is in a script that does not separate its words."""
+    return not word.isascii() and _UNSPACED_RUN.match(word) is not None
+
+
+def collation_key(text: Value, *_: Value) -> str:
+    """Return a String that sorts where people expect a name."""
+    if type(text) is not str:
+        raise invalid_value(f"collation_key expects a String, got {excerpt(text)}")
+    return " ".join(folded_words(text)).translate(_CYRILLIC_KEYS)

@@ -1,0 +1,37 @@
+"""The body of an outgoing request, in a form that can be abandoned at any chunk.
+
+httpx sends a body from an async generator, which httpcore does not close if the request is
+cancelled meanwhile. trio would report each such generator with a ResourceWarning.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import httpx
+
+
+class RequestBody(httpx.SyncByteStream, httpx.AsyncByteStream):
+    """Wraps a body that httpx has encoded."""
+
+    def __init__(self, encoded: httpx.SyncByteStream) -> None:
+        self._encoded = encoded
+
+    def __iter__(self) -> Iterator[bytes]:
+        return iter(self._encoded)
+
+    def __aiter__(self) -> _Chunks:
+        return _Chunks(iter(self))
+
+
+class _Chunks:
+    def __init__(self, chunks: Iterator[bytes]) -> None:
+        self._chunks = chunks
+
+    def __aiter__(self) -> _Chunks:
+        return self
+
+    async def __anext__(self) -> bytes:
+        for chunk in self._chunks:
+            return chunk
+        raise StopAsyncIteration

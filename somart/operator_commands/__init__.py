@@ -1,0 +1,1 @@
+"""The operator's commands, which `soma` and every built package share."""

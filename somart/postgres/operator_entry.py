@@ -1,0 +1,55 @@
+"""What the operator's commands use of PostgreSQL. Unlike `entry.py`, it imports no server.
+
+Each function first checks for the driver, without which its modules cannot be imported.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping
+from pathlib import Path
+from typing import Any
+
+from ..core.backends.backup_file import file_chunks
+from ..core.errors import SomaError
+from ..core.node.database_url import DatabaseUrl
+from .database_checks import require_driver
+
+
+def write_backup(
+    url: DatabaseUrl, key_file: Path | None, operator: str, write: Callable[[bytes], None]
+) -> None:
+    """Pass the chunks of a backup of all shards to `write`. Raises SomaError."""
+    require_driver()
+    from .sharded.backup import database_snapshot
+
+    with database_snapshot(url, key_file) as snapshot:
+        snapshot.audit(operator)
+        for chunk in file_chunks(snapshot.header, snapshot.lines()):
+            write(chunk)
+
+
+def restore(
+    url: DatabaseUrl,
+    header: Mapping[str, Any],
+    rows: Callable[[], Iterable[list[Any]]],
+    key_file: Path | None,
+) -> Counter[str]:
+    """Load a backup into unused databases, as `restore_databases` does. Raises SomaError."""
+    require_driver()
+    from .sharded.backup import restore_databases
+
+    return restore_databases(url, header, rows, key_file)
+
+
+def signing_key(url: DatabaseUrl) -> tuple[bytes, int]:
+    """Return the key that signs commands for nodes, and the database's time. Raises SomaError."""
+    require_driver()
+    from .store.connection import connect
+
+    with connect(url) as connection:
+        query = "select value, soma.now() from soma.secrets where name = 'commands'"
+        row = connection.execute(query).fetchone()
+    if row is None:
+        raise SomaError(f"the row 'commands' of soma.secrets is missing in {url}")
+    return row[0], row[1]

@@ -1,0 +1,188 @@
+"""The SQL for a range from which the server skips rows (`core/storage/narrowing.py`).
+
+`soma.query` runs it like any other range, so it shares their snapshot and their validation. It
+contains only numbers and hexadecimal digits besides its own words.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from functools import cache
+from typing import NamedTuple
+
+from ...core.storage.index_keys import successor
+from ...core.storage.indexes import HASH_BYTES, Index
+from ...core.storage.narrowing import Intersection, Substring, Substrings, probe_sizes
+from .schema import VISIBLE
+from .table import PostgresTable
+
+_ID_BYTES = 8
+"""The length of the index's id, with which an entry and its owner begin."""
+_UNESCAPED = re.compile(r'[^"\\\x00-\x1f\x7f\ud800-\udfff]+')
+"""The characters that JSON stores as they are."""
+_ESCAPE = "\\u"
+"""A row with this may have any character in an escaped form."""
+_DOTTED_I = "\u0130"
+_LONGEST_SUBSTRING = 32
+_END_OF_CASED_LETTERS = 0x20000
+
+
+class Page(NamedTuple):
+    """The first `limit` rows of a range that have not expired by `now`."""
+
+    table: PostgresTable
+    now: int
+    low: bytes
+    high: bytes
+    limit: int | None
+    backwards: bool
+    has_values: bool
+    substrings: Substrings
+
+    @property
+    def direction(self) -> str:
+        return "desc" if self.backwards else "asc"
+
+    def query(self, position: str, source: str, order: str) -> str:
+        """Return the query over a `source` that has rows as `r`, and that ends in a condition."""
+        values = "r.version, r.kind, r.value" if self.has_values else "0::bigint, null, null::bytea"
+        limit = "all" if self.limit is None else min(self.limit, 1 << 62)
+        return f"""select {position}, {values}, r.written, r.expires from {source}
+            and r.expires not between 1 and {self.now} and {_has_substrings(self.substrings)}
+            order by {order} {self.direction} limit {limit}"""
+
+
+def key_query(page: Page) -> str:
+    """Return the query for a page of a table's keys."""
+    within = f"key >= {_bytes(page.low)} and key < {_bytes(page.high)} and {VISIBLE}"
+    return page.query("key", f"soma.rows r where table_id = {page.table.id} and {within}", "key")
+
+
+def index_query(page: Page, index: Index, others: Intersection | None, empty_range: str) -> str:
+    """Return the query for a page of an index.
+
+    Reading `empty_range` first gives the index's markers and pending rows.
+    """
+    entries = _EntryQuery(page, index, others)
+    query = entries.from_shortest(others) if others and others.own else entries.in_order("true")
+    return f"select * from soma.query('{empty_range}', true) union all ({query})"
+
+
+class _EntryQuery:
+    """Builds the parts of `index_query`, in which `e` is an entry of the page's range."""
+
+    def __init__(self, page: Page, index: Index, others: Intersection | None) -> None:
+        self._page, self._index, self._others = page, index, others
+        self._id = page.table.indexes[index].id
+        self._low, self._high = _bytes(self._id + page.low), _bytes(self._id + page.high)
+
+    def in_order(self, test: str) -> str:
+        """Return the query that reads the page's own range, if `test` holds."""
+        return self._query("soma.entries e", test, "e.entry")
+
+    def from_shortest(self, others: Intersection) -> str:
+        """Return the query that starts from the shortest range."""
+        bounds = [(self._low, self._high)]
+        for start in others.starts():
+            bounds.append((_bytes(self._id + start), _bytes(self._id + successor(start))))
+        ranges = ", ".join(f"({n}, {low}, {high})" for n, (low, high) in enumerate(bounds))
+        within = "soma.entries where entry >= low and entry < high"
+        size = f"select count(*) from (select from {within} order by entry limit most) counted"
+        shortest = f"""select shorter.*
+            from unnest(array{probe_sizes(self._page.limit)}::int[]) most, lateral (
+                select * from (values {ranges}) ranges(n, low, high) where ({size}) < most limit 1
+            ) shorter limit 1"""
+        direction, own = self._page.direction, others.head + others.own
+        partners = f"""(
+                select distinct suffix from shortest, lateral (
+                    select {self._suffix(others, "entries")} from {within} offset 0
+                ) other(suffix) where n > 0 order by suffix {direction}
+            ) suffixes, lateral (
+                select * from {self._continuing(own, "suffix")} order by entry {direction} offset 0
+            ) e"""
+        return f"""with shortest as materialized ({shortest})
+            ({self.in_order("not exists (select from shortest where n > 0)")})
+            union all ({self._query(partners, "true", "suffix")})"""
+
+    def _query(self, entries: str, test: str, order: str) -> str:
+        row = f"""select * from soma.rows
+            where table_id = {self._page.table.id} and key = substr(e.owner, {_ID_BYTES + 1})"""
+        within = f"e.entry >= {self._low} and e.entry < {self._high}"
+        tests = " and ".join([test, within, *self._occurs_in_others()])
+        source = f"{entries}, lateral ({row} limit 1) r where {tests}"
+        return self._page.query(f"substr(e.entry, {_ID_BYTES + 1})", source, order)
+
+    def _occurs_in_others(self) -> list[str]:
+        if (others := self._others) is None:
+            return []
+        suffix = self._suffix(others, "e")
+        sources = [self._continuing(others.head + part, suffix) for part in others.parts]
+        for prefix in others.prefixes:
+            start = self._id + others.head + prefix
+            # The server must look among the row's entries, and not in the range of the prefix.
+            begins = f"substr(entry, 1, {len(start)}) = {_bytes(start)}"
+            sources.append(f"soma.entries where owner = e.owner and {begins}")
+        return [f"(select true from {source} limit 1)" for source in sources]
+
+    def _suffix(self, others: Intersection, alias: str) -> str:
+        """Return what an entry has in common with its counterparts in the other ranges."""
+        entry = f"{alias}.entry"
+        if not self._index.has_items:
+            row_key = f"length({alias}.owner) - {_ID_BYTES}"
+            entry = f"substr({entry}, 1, length({entry}) - ({row_key}))"
+        start, room = _ID_BYTES + len(others.head) + 1, self._index.columns[others.column].room
+        end = f"position({_bytes(bytes(1))} in substr({alias}.entry, {start}, {room}))"
+        return f"substr({entry}, {start} + coalesce(nullif({end}, 0), {room + HASH_BYTES}))"
+
+    def _continuing(self, start: bytes, suffix: str) -> str:
+        low = f"{_bytes(self._id + start)} || {suffix}"
+        if self._index.has_items:
+            return f"soma.entries where entry = {low}"
+        return f"soma.entries where entry >= {low} and entry < {low} || {_bytes(bytes([255]))}"
+
+
+def _has_substrings(substrings: Substrings) -> str:
+    """Return a test of a row's stored text. It passes more rows than the query's condition does."""
+    alternatives = [" and ".join(map(_has_substring, required)) for required in substrings]
+    return f"({' or '.join(alternatives)})" if alternatives else "true"
+
+
+def _has_substring(substring: Substring) -> str:
+    text = max(_UNESCAPED.findall(substring.text), key=len, default="")[:_LONGEST_SUBSTRING]
+    test = _in_lower_case(text) if substring.is_lowercase else _is_stored(text)
+    return f"({test} or {_is_stored(_ESCAPE)})"
+
+
+def _is_stored(text: str) -> str:
+    return f"position({_bytes(text.encode())} in r.value) > 0"
+
+
+def _in_lower_case(text: str) -> str:
+    """The server converts only ASCII, so that its locale and its version do not matter."""
+    text = text.replace("ς", "σ")
+    stored = """lower(encode(r.value, 'escape') collate "C")"""
+    for character in dict.fromkeys(text):
+        for other in _other_cases().get(character, ()):
+            stored = f"replace({stored}, {_as_text(other)}, {_as_text(character)})"
+    test = f"strpos({stored}, {_as_text(text)}) > 0"
+    # The lower case of a dotted capital I has two characters.
+    return f"{test} or {_is_stored(_DOTTED_I)}" if set(text) & set(_DOTTED_I.lower()) else test
+
+
+@cache
+def _other_cases() -> dict[str, list[str]]:
+    """Return the characters beyond ASCII with each lower case, such as the Kelvin sign for `k`."""
+    by_lower_case = defaultdict[str, list[str]](list, {"σ": ["ς"]})
+    for character in map(chr, range(128, _END_OF_CASED_LETTERS)):
+        if (lower_case := character.lower()) != character:
+            by_lower_case[lower_case].append(character)
+    return dict(by_lower_case)
+
+
+def _as_text(text: str) -> str:
+    return f"encode({_bytes(text.encode())}, 'escape')"
+
+
+def _bytes(data: bytes) -> str:
+    return rf"'\x{data.hex()}'::bytea"

@@ -1,0 +1,175 @@
+"""`--platform`, the warnings without it, and trusted proxies from the environment."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from types import SimpleNamespace
+
+import httpx
+import pytest
+from ports import free_port
+from postgres_server import wait_until
+from servers import Server, python_module
+
+from somart.core.http.trusted_proxies import TrustedProxies
+from somart.core.node.options import make_parser, options_of
+
+URL = "postgres://me:hunter2@db.internal/shop"
+OTHER_URL = "postgresql://db.internal/other"
+SHOP = """cell Shop {
+    memory { notes: Map<String, Int> [persistent] }
+    on save() [PUT "/note"] { notes.set("a", 1) }
+    on search() [GET "/search", rate_limit(2, "1h", ip)] { "found" }
+    on show(id: String) [GET "/items/{id}", rate_limit(9, "1h", "id")] { id }
+}
+"""
+
+
+@pytest.fixture(autouse=True)
+def environment(monkeypatch):
+    for name in ("PORT", "DATABASE_URL", "SOMA_DATABASE_URL", "SOMA_TRUSTED_PROXIES"):
+        monkeypatch.delenv(name, raising=False)
+
+    def set_variables(**variables):
+        for name, value in variables.items():
+            monkeypatch.setenv(name, value)
+
+    return set_variables
+
+
+def parse(line):
+    parser = make_parser()
+    return options_of(parser, parser.parse_args(line.split()))
+
+
+@pytest.mark.parametrize("url", [URL, OTHER_URL])
+def test_the_platform_gives_the_port_and_the_database(environment, url):
+    environment(PORT="5000", DATABASE_URL=url)
+    options = parse("--platform --workers 2")
+    assert (options.host, options.port, options.database.secret) == ("0.0.0.0", 5000, url)
+    assert not options.ignored_variables
+
+
+def test_explicit_options_win(environment):
+    environment(PORT="none", DATABASE_URL="mysql://elsewhere")
+    options = parse(f"--platform --host :: --port 81 --database {URL}")
+    assert (options.host, options.port, options.database.secret) == ("::", 81, URL)
+    environment(SOMA_DATABASE_URL=OTHER_URL)
+    assert parse("--platform -p 81").database.secret == OTHER_URL
+
+
+@pytest.mark.parametrize("data", ["/volume", ".soma_data"])
+def test_a_volume_replaces_the_database(environment, data):
+    environment(PORT="5000")
+    assert parse(f"--platform --data {data}").database is None
+
+
+@pytest.mark.parametrize(
+    ("variables", "message"),
+    [
+        ({"DATABASE_URL": URL}, "needs the variable PORT"),
+        ({"PORT": "tcp://10.0.0.1:80", "DATABASE_URL": URL}, "is not a port from 1 to 65535"),
+        ({"PORT": "0", "DATABASE_URL": URL}, "PORT: '0' is not a port"),
+        ({"PORT": "5000"}, "needs the variable DATABASE_URL"),
+        ({"PORT": "5000", "DATABASE_URL": ""}, "needs the variable DATABASE_URL"),
+        ({"PORT": "5000", "DATABASE_URL": "mysql://me:hunter2@db/x"}, "error: DATABASE_URL: "),
+    ],
+)
+def test_a_missing_or_bad_variable_is_an_error(environment, capsys, variables, message):
+    environment(**variables)
+    with pytest.raises(SystemExit, match="2"):
+        parse("--platform")
+    error = capsys.readouterr().err
+    assert message in error
+    assert "hunter2" not in error
+
+
+@pytest.mark.parametrize(
+    ("line", "ignored"),
+    [
+        ("", ["PORT", "DATABASE_URL"]),
+        (f"-p 8080 --database {OTHER_URL}", ["PORT", "DATABASE_URL"]),
+        ("-p 5000", ["DATABASE_URL"]),
+        (f"-p 5000 --database {URL}", []),
+    ],
+)
+def test_only_unused_variables_are_reported(environment, line, ignored):
+    environment(PORT="5000", DATABASE_URL=URL)
+    warnings = parse(line).ignored_variables
+    assert list(warnings) == ignored
+    assert "hunter2" not in str(warnings)
+
+
+@pytest.mark.slow
+def test_a_node_serves_on_the_platforms_port_and_database(
+    cell, tmp_path, environment, database_url
+):
+    port = free_port()
+    url = database_url.replace("postgresql://", "postgres://")
+    environment(PORT=str(port), DATABASE_URL=url)
+    # Tests listen only on loopback; the default of --host is tested above.
+    command = [sys.executable, "-m", "somac", "serve", cell(SHOP), "--platform", "--host=127.0.0.1"]
+    with subprocess.Popen(command, cwd=tmp_path, stderr=subprocess.PIPE, text=True) as node:
+        try:
+            assert any("listening on" in line for line in node.stderr)
+            assert httpx.put(f"http://127.0.0.1:{port}/note", timeout=60).is_success
+        finally:
+            node.kill()
+    assert not list(tmp_path.rglob("soma.db"))
+
+
+def statuses_and_warnings(folder, source):
+    """Serve the shop, and search as three clients behind a proxy on loopback."""
+    server = Server([*python_module("somac"), "serve", str(source)], folder, folder / "data")
+    try:
+        wait_until(lambda: httpx.get(f"{server.url}/__soma/ready").is_success, "readiness")
+        httpx.get(f"{server.url}/items/1", headers={"X-Real-IP": "198.51.100.9"})
+        headers = [{"X-Forwarded-For": f"198.51.100.{number}"} for number in range(3)]
+        statuses = [httpx.get(f"{server.url}/search", headers=h).status_code for h in headers]
+    finally:
+        server.stop()
+    return statuses, [line for line in server.log if "warning: " in line]
+
+
+@pytest.mark.slow
+def test_a_node_warns_once_of_what_it_ignores(cell, tmp_path, environment):
+    environment(PORT="5000", DATABASE_URL=URL)
+    statuses, (port, database, proxy) = statuses_and_warnings(tmp_path, cell(SHOP))
+    assert statuses == [200, 200, 429]
+    assert "PORT is set but ignored" in port
+    assert "DATABASE_URL is set but ignored, so data is stored on the local disk" in database
+    assert "from 127.0.0.1 as one client, and ignores their X-Forwarded-For header" in proxy
+    assert "SOMA_TRUSTED_PROXIES" in proxy
+
+
+@pytest.mark.slow
+def test_the_environment_names_trusted_proxies(cell, tmp_path, environment):
+    environment(SOMA_TRUSTED_PROXIES="10.0.0.0/8, 127.0.0.1", DATABASE_URL=URL)
+    source = cell(f"setting DATABASE_URL: String\n{SHOP}")
+    assert statuses_and_warnings(tmp_path, source) == ([200, 200, 200], [])
+
+
+@pytest.mark.slow
+def test_an_invalid_proxy_stops_the_start(soma, cell, environment):
+    environment(SOMA_TRUSTED_PROXIES="*")
+    done = soma("serve", cell(SHOP), "-p", "0")
+    assert done.code == 1
+    assert "error: SOMA_TRUSTED_PROXIES: '*' does not appear to be" in done.err
+
+
+@pytest.mark.parametrize(
+    ("sender", "headers", "remedy"),
+    [
+        ("10.0.0.1", {b"x-real-ip": b"198.51.100.1"}, "X-Real-IP header: let the proxy set"),
+        ("192.0.2.1", {b"forwarded": b"for=198.51.100.1"}, "Forwarded header: if that is your"),
+        ("10.0.0.1", {b"x-forwarded-for": b"198.51.100.1", b"x-real-ip": b"198.51.100.1"}, None),
+        ("198.51.100.1", {b"x-forwarded-for": b"198.51.100.1"}, None),
+        ("192.0.2.1", {}, None),
+    ],
+)
+def test_which_headers_count_as_ignored(sender, headers, remedy):
+    lines = []
+    request = SimpleNamespace(headers=headers)
+    TrustedProxies(["10.0.0.0/8"], lines.append).limited_caller(request, sender)
+    assert [remedy in line for line in lines] == ([True] if remedy else [])

@@ -1,0 +1,72 @@
+"""`soma verify` searches briefly by default, says so, and searches long on request."""
+
+import json
+
+import pytest
+
+from somac.cli.commands import invoke
+from somac.explore.explorer import ProgramExplorer
+from somac.prove import workers
+from somac.prove.induction import Induction
+
+pytestmark = pytest.mark.slow
+
+NOTE = "searches for counterexamples were short; `--thorough` runs the long ones"
+PROGRAM = """cell Till {
+    memory { cash: Map<String, Int> [persistent]  float: Map<String, Int> [persistent] }
+    rule "no debt" for x in cash { x >= 0 }
+    on fill(x: Int [ge(0)]) [POST "/fill"] { float.set("a", x) }
+    on open() [POST "/open"] { cash.set("a", float["a"] ?? 0) }
+}
+"""
+
+
+@pytest.fixture
+def soma(tmp_path, monkeypatch, capsys):
+    """Runs a command on one core, and returns its output."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
+    monkeypatch.setattr(workers, "WORKERS", 1)
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "app.cell").write_text(PROGRAM)
+
+    def run(*arguments):
+        assert invoke([*arguments, "app.cell"]) == 0
+        return "".join(capsys.readouterr())
+
+    return run
+
+
+def calls_of(monkeypatch, owner, name):
+    calls, original = [], getattr(owner, name)
+    monkeypatch.setattr(owner, name, lambda *args: calls.append(args) or original(*args))
+    return calls
+
+
+@pytest.mark.parametrize("form", [[], ["--full"], ["--json"]])
+@pytest.mark.parametrize("option", ["--thorough", "--strict"])
+def test_only_the_default_search_is_short_and_says_so(soma, monkeypatch, form, option):
+    searches = calls_of(monkeypatch, ProgramExplorer, "search")
+    assert NOTE in soma("verify", *form)
+    assert NOTE not in soma("verify", option, *form)
+    assert [budget.is_short for _, budget, _ in searches] == [True, False]
+
+
+def test_a_program_without_rules_or_policies_has_no_long_search(soma, tmp_path):
+    (tmp_path / "app.cell").write_text(PROGRAM.replace("rule", "// rule"))
+    assert NOTE not in soma("verify")
+
+
+def test_lemmas_are_minimized_only_where_they_are_shown(soma, monkeypatch):
+    minimized = calls_of(monkeypatch, Induction, "_with_premises")
+    assert "✓ no debt (proved)" in soma("verify")
+    assert not minimized
+    assert "lemmas: !float.has(_id) || float.get(_id) >= 0\n" in soma("verify", "--full")
+
+
+def test_a_build_does_not_certify_the_proof_of_a_short_run(soma, tmp_path):
+    soma("verify")
+    soma("build", "--verify", "-o", "dist")
+    [certificate] = (tmp_path / "dist").rglob("certificate.json")
+    [rule] = json.loads(certificate.read_text())["verify"]["rules"]
+    assert len(json.loads(rule["facts"])["lemmas"]) == 1

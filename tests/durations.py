@@ -1,0 +1,139 @@
+"""Records the CPU time of test cases, and divides them between `make test` and `make test-slow`.
+
+`durations.txt` lists the cases that take at least `LISTED_SECONDS`, with their child processes.
+A case that it does not list is cheap or new, and always belongs to `make test`.
+"""
+
+import os
+import time
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+FILE = Path(__file__).with_name("durations.txt")
+HEADER = "# CPU seconds of the costlier test cases. `make durations` writes this file.\n"
+LISTED_SECONDS = 0.1
+BUDGET_SECONDS = 650
+"""What the listed cases of `make test` may cost together. The others cost about half as much."""
+
+BACKENDS = ("postgres", "shard", "raft", "cluster", "strong", "etcd", "eventual", "causal")
+"""A case whose name has one of these words is taken to run on that backend."""
+
+_STARTED = pytest.StashKey[float]()
+
+
+def read_durations():
+    """Return the recorded CPU seconds by the id of the case."""
+    if not FILE.exists():
+        return {}
+    lines = FILE.read_text("utf-8").splitlines()
+    entries = (line.split(" ", 1) for line in lines if not line.startswith("#"))
+    return {case: float(seconds) for seconds, case in entries}
+
+
+def subjects_of(case):
+    """Return what a case is an example of: its directory, alone and with each of its backends."""
+    directory = case.partition("::")[0].rpartition("/")[0]
+    backends = [backend for backend in BACKENDS if backend in case.lower()]
+    return {(directory, backend) for backend in ("", *backends)}
+
+
+def _first_of_each(cases, keys_of):
+    """Yield each case that has a key which no earlier case has."""
+    seen = set()
+    for case in cases:
+        if not keys_of(case) <= seen:
+            seen |= keys_of(case)
+            yield case
+
+
+def slow_cases(durations, budget=BUDGET_SECONDS):
+    """Return the cases that `make test` leaves to `make test-slow`.
+
+    `make test` gets the cheapest case of every subject on every backend, whatever that costs.
+    Within the budget, it then prefers breadth: the cheapest case of each file, of each function,
+    and only then further cases. The result does not depend on which tests were collected.
+    """
+    by_cost = sorted(durations, key=lambda case: (durations[case], case))
+    chosen = set(_first_of_each(by_cost, subjects_of))
+    spent = sum(durations[case] for case in sorted(chosen))
+    of_files = _first_of_each(by_cost, lambda case: {case.partition("::")[0]})
+    of_functions = _first_of_each(by_cost, lambda case: {case.partition("[")[0]})
+    # Files get only half of what is left, because a few of them have nothing but costly cases.
+    for cases, limit in (
+        (of_files, (spent + budget) / 2),
+        (of_functions, budget),
+        (by_cost, budget),
+    ):
+        for case in cases:
+            if case not in chosen and spent + durations[case] <= limit:
+                chosen.add(case)
+                spent += durations[case]
+    return durations.keys() - chosen
+
+
+def _seconds_of_descendants(pid):
+    """Return the CPU time of the running descendants of a process, with what they have reaped."""
+    seconds = 0.0
+    for children in Path(f"/proc/{pid}/task").glob("*/children"):
+        with suppress(OSError):  # the thread or the child has just ended
+            for child in children.read_text().split():
+                fields = Path(f"/proc/{child}/stat").read_text().rpartition(")")[2].split()
+                ticks = sum(map(int, fields[11:15]))  # utime, stime, cutime and cstime
+                seconds += ticks / os.sysconf("SC_CLK_TCK") + _seconds_of_descendants(child)
+    return seconds
+
+
+def _cpu_seconds():
+    """Return the CPU time of this process and of all that it has started, such as servers."""
+    times = os.times()
+    ended = times.children_user + times.children_system
+    return time.process_time() + ended + _seconds_of_descendants(os.getpid())
+
+
+def _still_exists(case, root):
+    path, _, name = case.partition("[")[0].partition("::")
+    file = root / path
+    return file.exists() and name.rpartition("::")[2] in file.read_text("utf-8")
+
+
+class Recorder:
+    """Measures each case in the worker that runs it, and writes the file in the main process."""
+
+    def __init__(self):
+        self._measured = {}
+        self._incomplete = set()
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_protocol(self, item):
+        item.stash[_STARTED] = _cpu_seconds()
+        return (yield)
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_makereport(self, item, call):
+        report = yield
+        if call.when == "teardown":
+            report.cpu_seconds = _cpu_seconds() - item.stash[_STARTED]
+        return report
+
+    def pytest_runtest_logreport(self, report):
+        if not report.passed:  # it has not done all its work, so its old figure stays
+            self._incomplete.add(report.nodeid)
+        if report.when == "teardown" and report.nodeid not in self._incomplete:
+            self._measured[report.nodeid] = report.cpu_seconds
+
+    def pytest_sessionfinish(self, session):
+        if hasattr(session.config, "workerinput"):
+            return
+        root = session.config.rootpath
+        durations = {
+            case: seconds for case, seconds in read_durations().items() if _still_exists(case, root)
+        }
+        durations |= self._measured
+        lines = [
+            f"{seconds:.1f} {case}\n"
+            for case, seconds in sorted(durations.items())
+            if seconds >= LISTED_SECONDS
+        ]
+        FILE.write_text(HEADER + "".join(lines), "utf-8")

@@ -1,0 +1,168 @@
+"""What the language server does while a phase of a check is running."""
+
+import asyncio
+import threading
+from contextlib import asynccontextmanager
+from types import SimpleNamespace
+
+import pytest
+from lsprotocol import types as lsp
+from pygls.workspace import Workspace
+
+from somac.check.passes import Checker
+from somac.frontend.source import Source
+from somac.lsp import server
+
+pytestmark = pytest.mark.slow
+TEXT = """cell Shop {
+    memory { orders: Map<String, Int> [persistent] }
+    on all() { orders.values }
+    on twice(count: Int) { count * 2 }
+    on four() { twice(2) }
+}
+"""
+MISSPELT = TEXT.replace("    on all()", "    on six() { twcie(3) }\n    on all()")
+
+
+class Gate:
+    """Holds each call of a method of the checker while it is closed."""
+
+    def __init__(self, monkeypatch, name):
+        self.opened = threading.Event()
+        self.entered = threading.Semaphore(0)
+        self.texts = []
+        method = getattr(Checker, name)
+
+        def held(checker):
+            self.texts.append(checker._context.program.source.text)
+            self.entered.release()
+            assert self.opened.wait(60)
+            return method(checker)
+
+        monkeypatch.setattr(Checker, name, held)
+
+    async def reached(self):
+        assert await asyncio.to_thread(self.entered.acquire, timeout=60)
+
+
+class Session:
+    """A server with one document. `published` has each version with its codes and lines."""
+
+    def __init__(self, folder):
+        (folder / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
+        self.uri = (folder / "main.cell").as_uri()
+        self.document = lsp.TextDocumentIdentifier(self.uri)
+        self.published = []
+        self.server = server.SomaServer()
+        self.server.protocol._workspace = Workspace(None)
+        self.server.text_document_publish_diagnostics = self._record
+
+    def _record(self, params):
+        shown = sorted((d.code, d.range.start.line) for d in params.diagnostics)
+        self.published.append((params.version, shown))
+
+    def write(self, version, text):
+        self.server.workspace.put_text_document(
+            lsp.TextDocumentItem(self.uri, "soma", version, text)
+        )
+        self.server.changed(self.uri)
+
+    def at(self, text, word):
+        line, column = Source("", text).position(text.index(word))
+        return SimpleNamespace(
+            text_document=self.document,
+            position=lsp.Position(line - 1, column),
+            context=lsp.ReferenceContext(True),
+        )
+
+
+@asynccontextmanager
+async def session_in(folder, *gates):
+    session = Session(folder)
+    try:
+        async with asyncio.timeout(60):
+            yield session
+    finally:
+        for gate in gates:
+            gate.opened.set()
+        session.server.check_thread.shutdown()
+        session.server.navigation_thread.shutdown()
+
+
+@pytest.fixture(autouse=True)
+def without_delays(monkeypatch):
+    monkeypatch.setattr(server, "PAUSE_SECONDS", 0)
+    monkeypatch.setattr(server.sys, "setswitchinterval", lambda _: None)
+
+
+def test_errors_come_first_and_cost_warnings_stay_on_screen(tmp_path, monkeypatch):
+    costs = Gate(monkeypatch, "diagnostics")
+
+    async def run():
+        async with session_in(tmp_path, costs) as session:
+            session.write(1, TEXT)
+            await costs.reached()
+            assert session.published == [(1, [])]
+            costs.opened.set()
+            await session.server.checked(session.uri)
+            assert session.published[1:] == [(1, [("A470", 2)])]
+
+            costs.opened.clear()
+            session.write(2, MISSPELT)
+            await costs.reached()
+            [(version, [warning, (code, line)])] = session.published[2:]
+            assert (version, warning, code[0], line) == (2, ("A470", 3), "E", 2)
+            costs.opened.set()
+            await session.server.checked(session.uri)
+            assert len(session.published) == 3
+
+            session.write(3, TEXT.replace("orders.values", "orders.values |> take(3)"))
+            await session.server.checked(session.uri)
+            assert session.published[-1] == (3, [])
+
+    asyncio.run(run())
+
+
+@pytest.mark.parametrize("phase", ["early_diagnostics", "diagnostics"])
+def test_an_edit_stops_a_check_after_its_current_phase(tmp_path, monkeypatch, phase):
+    gates = {name: Gate(monkeypatch, name) for name in ("early_diagnostics", "diagnostics")}
+    for name, gate in gates.items():
+        if name != phase:
+            gate.opened.set()
+
+    async def run():
+        async with session_in(tmp_path, gates[phase]) as session:
+            session.write(1, TEXT)
+            await gates[phase].reached()
+            session.published.clear()
+            session.write(2, MISSPELT)
+            gates[phase].opened.set()
+            await session.server.checked(session.uri)
+            assert [version for version, _ in session.published] == [2, 2]
+
+    asyncio.run(run())
+    assert (TEXT in gates["diagnostics"].texts) == (phase == "diagnostics")
+
+
+def test_navigation_does_not_wait_for_a_check(tmp_path, monkeypatch):
+    errors = Gate(monkeypatch, "early_diagnostics")
+
+    async def run():
+        async with session_in(tmp_path, errors) as session:
+            ls = session.server
+            session.write(1, TEXT)
+            await errors.reached()
+            completions = await server.completion(ls, session.at(TEXT, "twice(2)"))
+            assert "twice" in [item.label for item in completions.items]
+
+            text = "\n\n" + TEXT
+            session.write(2, text)
+            call = session.at(text, "twice(2)")
+            assert (await server.definition(ls, call)).range.start.line == 5
+            assert len(await server.references(ls, call)) == 2
+            assert "cost: " in (await server.on_hover(ls, call)).contents.value
+            [cell] = await server.on_document_symbol(ls, call)
+            assert cell.range.start.line == 2
+            assert session.published == []
+
+    asyncio.run(run())

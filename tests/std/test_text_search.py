@@ -1,0 +1,133 @@
+"""What `text_search` finds and how it ranks, and the order of `collation_key`."""
+
+import hashlib
+import sys
+from random import Random
+
+import pytest
+
+from somart import SomaError, std
+from somart.core.values.search_words import TextSearch, indexed_words
+from somart.core.values.text_folding import folded_words
+
+
+def titles(query, *texts):
+    rows = std.text_search([{"title": text} for text in texts], query, "title")
+    return [row["title"] for row in rows]
+
+
+@pytest.mark.parametrize(
+    ("query", "text"),
+    [
+        ("invo", "Wrong INVOICE!"),
+        ("invoice wro", "Wrong invoice"),
+        ("cafe", "Café"),
+        ("CAFÉ", "cafe\u0301"),
+        ("strasse", "Straße"),
+        ("lodz", "Łódź"),
+        ("oystein", "Øystein"),
+        ("istanbul", "İSTANBUL"),
+        ("ecole", "l\u2019école"),
+        ("οδος", "ΟΔΌΣ"),
+        ("елка", "Ёлка"),
+        ("example.com", "ann@example.com"),
+        ("abc123", "\uff21\uff22\uff23\uff11\uff12\uff13"),
+        ("東京", "私は東京都に住んでいます"),
+        ("都", "私は東京都"),
+        ("ぷりんた", "新しいプリンター"),
+        ("プリンタ", "ﾌﾟﾘﾝﾀｰ"),
+        ("iphone", "新しいiPhoneです"),
+        ("서울", "서울에서 만나요"),
+        ("ไทย", "ภาษาไทยง่าย"),
+        ("محمد", "مُحَمَّد"),
+        ("thanks", "🙏thanks"),
+        ("山田太郎", "山田 太郎"),
+        ("山田 太郎", "山田太郎"),
+        ("ジョンスミス", "ジョン・スミス"),
+        ("obrien", "O'Brien"),
+        ("brien", "O\u2019Brien"),
+        ("wifi down", "Wi-Fi is down"),
+        ('" OR 1=1 -- *', "or 1"),
+    ],
+)
+def test_a_text_is_found(query, text):
+    assert titles(query, text, "something else") == [text]
+
+
+@pytest.mark.parametrize(
+    ("query", "text"),
+    [
+        ("voice", "Wrong invoice"),
+        ("wro invoice", "Wrong invoice"),
+        ("wrong bill", "Wrong invoice"),
+        ("京東", "東京"),
+        ("東京都", "東京 京都"),
+        ("かき", "がき"),
+        ("мой", "мои"),
+        ("कल", "काल"),
+    ],
+)
+def test_a_text_is_not_found(query, text):
+    assert titles(query, text) == []
+
+
+@pytest.mark.parametrize("query", ["", "  ", "?!", None])
+def test_a_query_without_words_keeps_all_rows_in_their_order(query):
+    assert titles(query, "b", "a") == ["b", "a"]
+
+
+def test_earlier_fields_and_closer_matches_come_first():
+    ranked = [
+        {"title": "Paper jam", "body": None},
+        {"title": "A paper jam again", "body": None},
+        {"title": "Paper jammed", "body": None},
+        {"title": "Jam on paper", "body": None},
+        {"title": "Paper", "body": ["jam"]},
+        {"title": "Printer", "body": "Paper jam"},
+    ]
+    assert std.text_search(ranked[::-1], "paper jam", "title", "body") == ranked
+
+
+def test_bad_arguments_are_rejected_even_without_rows():
+    for query, message in ("x" * 257, "at most 256 characters"), (7, "expects a String"):
+        with pytest.raises(SomaError, match=message) as failure:
+            std.text_search([], query, "title")
+        assert failure.value.status == 422
+    with pytest.raises(SomaError, match=r"cannot search 1\.5"):
+        titles("1", 1.5)
+
+
+def test_the_index_has_what_each_matching_row_is_looked_up_by():
+    rng, alphabet, matches = Random(0), "ab É東京タ -1", 0
+    for _ in range(3000):
+        fields = ["".join(rng.choices(alphabet, k=rng.randrange(12))) for _ in range(2)]
+        search = TextSearch("".join(rng.choices(alphabet, k=rng.randrange(1, 5))))
+        if not search.is_blank and search.matches(fields):
+            matches += 1
+            items = indexed_words(*fields)
+            assert {*search.items} <= {*items}
+            assert all(any(x.startswith(prefix) for x in items) for prefix in search.prefixes)
+    assert matches > 300
+
+
+@pytest.mark.parametrize(
+    "names",
+    [
+        "adam|Ærø|Åsa|de la Cruz|Dean|Đorđe|Əli|Émile|Eva|Łukasz|Lulu",
+        "Nyman|O\u2019Brien|Oakes|Øystein|Zoë",
+        "Галина|Ґонта|Ева|Ёж|Євген|Жанна|Игорь|Іван|Йосип|Јован|Карл|Яна",
+        "Άννα|βασίλης|Γιώργος|Ωρίων",
+        "あい|カキ|さし",
+    ],
+)
+def test_names_sort_as_people_expect(names):
+    names = names.split("|")
+    assert sorted(Random(0).sample(names, len(names)), key=std.collation_key) == names
+
+
+@pytest.mark.slow
+def test_folding_is_the_same_in_every_version():
+    """Indexes store its results. If this must change, raise `index_expressions.REVISION`."""
+    characters = (chr(code) for code in range(sys.maxunicode + 1) if not 0xD800 <= code < 0xE000)
+    folded = " ".join(folded_words(" ".join(characters)))
+    assert hashlib.sha256(folded.encode()).hexdigest()[:16] == "c49072565a00a2ae"

@@ -1,0 +1,174 @@
+"""`check` reports each argument of a builtin with which the call always fails, and no other."""
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from argument_trials import A_UUID, MANIFEST, SAMPLES, Template, failing, reported, templates, typed
+from typed_programs import loaded
+
+from somac.check import check
+from somac.frontend.builtin_signatures import kinds_in, parse_signature
+from somac.frontend.builtins import BUILTINS, IN_TESTS, ROUND_PLACES, TEST_REQUEST, parse_row
+from somac.manifest import Manifest, parse_manifest
+from somac.reference.entries import entries
+from somac.typecheck import infer
+from somart.core.bus.channel import LinkError
+from somart.core.http.auth import passwords
+from somart.core.std.client_sockets import ConnectionFailed
+from somart.http_client.client import Cause, HTTPFailure
+
+RELEASED_CALLS = Path(__file__).with_name("released_calls.txt")
+
+DEPEND_ON_THE_VALUE = {
+    # Another record, with the names of options as its fields, would work.
+    *("format_number.record", "from_csv.record", "read_csv.record", "http_request.record"),
+    *("format_number.file", "from_csv.file", "read_csv.file", "http_request.file"),
+    *("send_request.record", "send_request.file"),
+    *("word_count.records", "par_word_count.records"),  # records with a `content` work
+    "agg.lambda",  # it is a key unless it comes last, which A484 reports
+    "delegate.variant",  # it works if a cell has the variant's name
+    *("hand_over.date", "hand_over.datetime", "hand_over.uuid"),  # Strings that name no workflow
+    *("parse_time.datetime", "parse_time.uuid"),  # as a format, each matches only itself
+}
+"""The builtins and samples that fail here, although the type alone does not decide that."""
+
+
+@pytest.fixture
+def offline(tmp_path, monkeypatch):
+    """Give the builtins files and a secret, and let every connection fail before it is opened."""
+
+    def failing(error):
+        async def fail(*_):
+            raise error
+
+        return fail
+
+    no_request = failing(HTTPFailure(Cause.CONNECT, "offline"))
+    monkeypatch.setattr("somart.http_client.get_post.send", no_request)
+    monkeypatch.setattr("somart.http_client.request.send", no_request)
+    no_socket, no_link = failing(ConnectionFailed("offline")), failing(LinkError("offline"))
+    monkeypatch.setattr("somart.core.std.connections.WebSocket.connect", no_socket)
+    links = type("Links", (), {"connect": no_link})()
+    monkeypatch.setattr("somart.core.std.connections._links_of", lambda _app: links)
+    monkeypatch.setenv("TRIAL_SECRET", "s" * 32)
+    monkeypatch.chdir(tmp_path)
+    for name in ("rows.csv", "2028-01-02", "1970-01-01T00:00:00.000Z", A_UUID):
+        (tmp_path / name).write_text("id,name\n1,a\n")
+    quick = passwords.QUICK.set(True)
+    yield tmp_path
+    passwords.QUICK.reset(quick)
+
+
+def accepted_failures(chosen, folder):
+    """Return the calls that fail for each value of a type, and that `check` does not report."""
+    trials = [(template, sample) for template in chosen for sample in SAMPLES]
+    rejected = reported(trials)
+    accepted = [trial for trial in trials if trial not in rejected]
+    return [
+        template.call(typed(sample))
+        for template, sample in failing(accepted, folder)
+        if f"{template.builtin}.{sample}" not in DEPEND_ON_THE_VALUE
+    ]
+
+
+@pytest.mark.slow
+def test_check_reports_each_type_that_always_fails(offline):
+    hint = "narrow the signature, or give the other parameters valid values in `VALID`"
+    assert accepted_failures(templates(), offline) == [], hint
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("signature", "call"),
+    [
+        ("sign_in(user: String | Int) -> Unit", "sign_in(s_int())"),
+        ("issue_token(user: Any) -> String", "issue_token(s_record())"),
+        ("trim(text: as String) -> String", "trim(s_bytes())"),
+    ],
+)
+def test_a_wrong_declaration_is_found(signature, call, offline, monkeypatch):
+    wrong = parse_signature(signature)
+    planted = replace(BUILTINS[wrong.name], signatures=(wrong,))
+    monkeypatch.setitem(BUILTINS, wrong.name, planted)
+    assert call in accepted_failures(templates([planted]), offline)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("edition", ["2027", "2028"])
+def test_a_call_that_worked_in_a_release_is_no_error(edition):
+    trials = []
+    for line in RELEASED_CALLS.read_text("utf-8").splitlines():
+        if line.startswith(edition):
+            text, samples = line.removeprefix(f"{edition} ").split(" with ")
+            trials += [(Template(text, ""), sample) for sample in samples.split()]
+    assert trials
+    assert [trial for trial, is_error in reported(trials, edition).items() if is_error] == []
+
+
+@pytest.mark.parametrize(
+    ("handler", "edition"),
+    [
+        ("on f(text: String) { str_at(text, len(text) / 2) }", "2028"),
+        ("on f(ms: Int) { format_time(ms / 2) }", "2028"),
+        ('on f(at: Float) { str_at("a", at) }', "2027"),
+        ("on _f<T>(value: T, rows: List<T>) { escape_html(value) + to_csv(rows) }", "2028"),
+        ("on f(items: List<Int>?) { let g = x => x  map(items, g) }", "2027"),
+    ],
+)
+def test_a_value_that_may_fit_at_run_time_is_accepted(handler, edition):
+    types = infer(loaded(f"cell A {{ {handler} }}", edition))
+    assert types.mismatches == []
+    assert [trap for trap in types.traps if trap.message] == []
+
+
+def test_each_builtin_has_typed_parameters():
+    callable_by_programs = [*BUILTINS.values(), *IN_TESTS.values(), ROUND_PLACES]
+    for builtin in callable_by_programs:
+        assert builtin.signatures or not builtin.supported or builtin.name == TEST_REQUEST
+        for signature in builtin.signatures:
+            assert signature.name == builtin.name
+            for parameter in signature.parameters:
+                if not parameter.is_any:
+                    assert kinds_in(parameter.type)
+                    kinds_in(parameter.tolerated)
+                    kinds_in(parameter.item_type)
+
+
+@pytest.mark.parametrize("signature", ["f(text) -> Int", "f(text: String)", "f 1..1 Int"])
+def test_a_declaration_without_types_is_rejected(signature):
+    with pytest.raises(ValueError, match=r"with a type|with a result"):
+        parse_row(f"{signature}\n    - ---", "core")
+
+
+def test_the_manual_shows_the_declaration_without_its_leniencies():
+    assert entries()["issue_token"].signatures == [
+        "issue_token(user: String, roles: List<String> | String = [], claims: Map = {}) -> String"
+    ]
+    assert entries()["concat"].signatures == ["concat(a: Any, b: Any) -> String"]
+    assert len(entries()["random"].signatures) == 3
+
+
+@pytest.mark.parametrize("edition", ["2027", "2028"])
+@pytest.mark.parametrize("call", ["sign_in(user.id)", "issue_token(id)", "sign_out(id)"])
+def test_an_int_as_the_user_is_reported_with_a_way_out(call, edition):
+    text = f"cell type User {{ id: Int }}\ncell A {{ on f(user: User, id: Int) {{\n{call} }} }}"
+    manifest, _ = parse_manifest(MANIFEST, Path("soma.toml"), "trials")
+    (mismatch,) = (d for d in check(loaded(text, edition), manifest) if d.code in ("A370", "A501"))
+    assert mismatch.span.line == 3
+    assert "to_string(…)" in mismatch.fix
+    assert mismatch.severity.name == "WARNING"  # the program's other handlers keep working
+
+
+@pytest.mark.parametrize("call", ["render(5)", "sign_in(5)", "sqrt(decimal(2))", "date(uuid())"])
+def test_a_released_program_may_catch_the_failure(call):
+    diagnostics = check(loaded(f"cell A {{ on f() {{ try {{ {call} }}.error }} }}"), Manifest())
+    assert [d.code for d in diagnostics if d.code in ("A370", "A501")] == ["A501"]
+
+
+def test_variants_as_roles_get_a_warning():
+    text = """cell type Role { variants { Admin } }
+        cell A { on f(roles: List<Role>) { sign_in("ann", roles) } }"""
+    (warning,) = (d for d in check(loaded(text), Manifest()) if d.code in ("A370", "A501"))
+    assert (warning.code, warning.severity.name) == ("A501", "WARNING")
+    assert "to_string" in warning.fix

@@ -1,0 +1,211 @@
+"""A policy is not proved while a hidden row may decide a check, even if no calls show it."""
+
+import pytest
+from verify_programs import manifest_of
+
+from somac.check import check
+from somac.explore import SearchBudget
+from somac.explore.access_search import AccessResults
+from somac.frontend.diagnostics import Severity
+from somac.load import load_text
+from somac.reports import policy_verdicts
+from somart.core.base.editions import LATEST
+
+pytestmark = pytest.mark.slow
+
+OFFICE = """cell type Booking { desk: Int, user: String }
+cell Office [user] {
+    memory { bookings: Map<Int, Booking> [persistent] }
+    policy "private" for b in bookings { b.user == caller.user || contains(caller.roles, "admin") }
+    on book(req: Request, desk: Int) [POST "/bookings" NOTES] {
+        BODY
+        bookings.set(next_id(), { desk, user: req.user })
+    }
+    MORE
+}"""
+IS_FREE = 'require !(bookings.values |> any(b => b.desk == desk)) else 409 "taken"'
+QUOTA = 'require bookings.len < 3 else 409 "too many"'
+IS_ADMIN = 'contains(req.roles, "admin")'
+FIRST_LINE = 6
+
+
+def office(body, notes="", more=""):
+    return OFFICE.replace("BODY", body).replace("NOTES", notes).replace("MORE", more)
+
+
+def diagnostics_of(source):
+    loaded = load_text(source, "app.cell", edition=LATEST)
+    assert loaded.program, loaded.diagnostics
+    return loaded.program, check(loaded.program, manifest_of(""))
+
+
+def verdicts_of(source):
+    program, diagnostics = diagnostics_of(source)
+    assert not [x.message for x in diagnostics if x.severity is Severity.ERROR]
+    return policy_verdicts.policy_verdicts(program, manifest_of(""), SearchBudget(0.1))
+
+
+@pytest.fixture
+def no_search(monkeypatch):
+    monkeypatch.setattr(policy_verdicts, "find_faults", lambda *_: AccessResults([], []))
+
+
+def warned_lines(verdicts):
+    findings = (*(finding for finding, _ in verdicts.results), *verdicts.warnings)
+    return [finding.location.line for finding in findings if finding.status != "pass"]
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        IS_FREE,
+        QUOTA,
+        "if bookings.values |> any(b => b.desk == desk) { return }",
+        'for b in bookings.values { require b.desk != desk else 409 "taken" }',
+    ],
+)
+def test_an_open_query_gets_a_warning_without_calls(no_search, body):
+    verdicts = verdicts_of(office(body))
+    [(finding, proof)] = verdicts.results
+    assert (finding.verdict, set(warned_lines(verdicts))) == ("enforced", {FIRST_LINE})
+    assert "[per_user]" in dict(finding.remarks)["fix"]
+    assert proof.proved  # so `[proved]` accepts it
+    assert not finding.fails_strict
+
+
+def test_the_warning_has_calls_if_the_search_finds_some():
+    [(finding, _)] = verdicts_of(office(IS_FREE)).results
+    assert (finding.verdict, finding.location.line) == ("enforced", FIRST_LINE)
+    assert len(finding.calls) >= 2
+
+
+def test_each_open_query_has_its_own_warning(no_search):
+    verdicts = verdicts_of(office(f"{IS_FREE}\n{QUOTA}"))
+    assert warned_lines(verdicts) == [FIRST_LINE, FIRST_LINE + 1]
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        office(QUOTA, ", per_user"),
+        office("_limit()", more=f"on _limit() [per_user] {{ {QUOTA} }}"),
+        office("_limit()", ", per_user", f"on _limit() {{ {QUOTA} }}"),
+        office(IS_FREE, ", role(admin)"),
+        office(f"for b in bookings.values |> filter(b => {IS_ADMIN}) {{ ensure b.desk != desk }}"),
+    ],
+    ids=["handler", "helper", "caller of a helper", "sees all rows", "loop"],
+)
+def test_an_accepted_or_closed_query_is_proved(source):
+    verdicts = verdicts_of(source)
+    assert (verdicts.results[0][0].verdict, verdicts.warnings) == ("proved", [])
+
+
+def test_the_guard_of_an_action_on_each_item_is_no_open_query(no_search):
+    drop = 'on _drop(id: Int) { require id > 1 else 409 "fixed"\n bookings.delete(id) }'
+    assert warned_lines(verdicts_of(office("for k in bookings.keys { _drop(k) }", more=drop))) == []
+
+
+def test_an_annotated_helper_accepts_only_its_own_check(no_search):
+    source = office(f"_limit()\n{IS_FREE}", more=f"on _limit() [per_user] {{ {QUOTA} }}")
+    assert warned_lines(verdicts_of(source)) == [FIRST_LINE + 1]
+
+
+def test_the_annotation_accepts_no_lookup_of_a_hidden_row(no_search):
+    source = office(f'{QUOTA}\nrequire !bookings.has(desk) else 409 "taken"', ", per_user")
+    assert verdicts_of(source).results[0][0].verdict == "enforced"
+
+
+def test_an_annotation_that_accepts_nothing_is_reported():
+    _, diagnostics = diagnostics_of(office("", ", per_user"))
+    assert ["has no effect" in x.message for x in diagnostics if x.code == "A107"] == [True]
+
+
+SHOP = """cell type Hold { reason: String, days: Int }
+cell type Parcel { user: String, is_held: Bool }
+cell Shop [user] {
+    memory {
+        holds: Map<String, Hold> [persistent]
+        parcels: Map<String, Int> [persistent, public]
+    }
+    policy "staff" for h in holds { contains(caller.roles, "staff") }
+    on hold(user: String, hold: Hold) [PUT "/holds/{user}", role(staff)] { holds.set(user, hold) }
+    on order(user: String, others: List<String>) [POST "/orders"] { BODY }
+    on ship(user: String, note: Any) { if note == false { parcels.set(user, 1) } }
+    MORE
+}"""
+ORDER_LINE = 10
+SHIP = "if !is_held { parcels.set(id, 1) }"
+FOUND = 'holds[user] ?? fail(404, "none")'
+
+
+def shop(body, more=""):
+    return SHOP.replace("BODY", body).replace("MORE", more)
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "later ship(user, holds.has(user)) [caller]",
+        "later ship(user, holds[user]?.days ?? 0) [caller]",
+        "later ship(user, Parcel { user, is_held: holds.has(user) }) [caller]",
+        "later ship(user, [{ held: holds.has(user) }]) [caller]",
+        "later ship(user, holds.keys) [caller]",
+        "later ship(user, to_json(holds.values)) [caller]",
+        "for other in others { later ship(other, holds.has(other)) [caller] }",
+        "let held = false  for k in holds.keys { if k == user { held = true } }"
+        "  later ship(user, held) [caller]",
+    ],
+)
+def test_an_argument_that_hidden_rows_change_has_no_proof(no_search, body):
+    [(finding, _)] = verdicts_of(shop(body)).results
+    assert finding.verdict == "enforced"
+    assert f"app.cell:{ORDER_LINE}" in dict(finding.remarks)["hint"]
+
+
+@pytest.mark.parametrize(
+    ("body", "more"),
+    [
+        (
+            "flow(user, holds.has(user))",
+            f"workflow flow(id: String, is_held: Bool) [public] {{ step a: sleep 1h\n {SHIP} }}",
+        ),
+        (
+            "flow(user)",
+            "workflow flow(id: String) [public] { step a: sleep 1h\n let is_held = holds.has(id)\n"
+            f" step b: sleep 1h\n {SHIP} }}",
+        ),
+        (
+            "flow(user)",
+            "workflow flow(id: String) [public] { step a: ship(id, holds.has(id)) }",
+        ),
+        (
+            "emit ordered(user, holds.has(user))",
+            "} cell Depot { memory { parcels: Map<String, Int> [persistent, public] }\n"
+            f"on ordered(id: String, is_held: Bool) {{ {SHIP} }}",
+        ),
+        (
+            "later look(user) [caller]",
+            "on look(id: String) -> Bool [outside] { holds.has(id) }\n"
+            f"on look_done(id: String, is_held: Bool) {{ {SHIP} }}",
+        ),
+    ],
+    ids=["run", "variable", "step", "event", "result"],
+)
+def test_a_value_is_followed_into_other_code(no_search, body, more):
+    assert verdicts_of(shop(body, more)).results[0][0].verdict == "enforced"
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        f"let hold = {FOUND}  later ship(hold.reason, hold) [caller]",
+        f"later ship(user, to_json({FOUND})) [caller]",
+        "let hold = holds[user]  if hold == () { return }"
+        "  for k in others { later ship(k, hold) [caller] }",
+        "for k in holds.keys { later ship(k, holds[k]?.days) [caller] }",
+        'let hold = (holds.values |> find(h => h.days == 1)) ?? fail(404, "none")'
+        "  later ship(user, hold.reason) [caller]",
+    ],
+)
+def test_the_fields_of_a_row_that_the_call_needs_may_be_passed(no_search, body):
+    assert verdicts_of(shop(body)).results[0][0].verdict == "proved"
