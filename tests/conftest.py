@@ -52,6 +52,19 @@ def seeded_random(request):
     random.seed(f"{SEED} {request.node.nodeid}")
 
 
+@pytest.fixture(scope="module", autouse=True)
+def own_import_path():
+    """Remove the projects that Python handlers have put on `sys.path`.
+
+    A `use lib::…` in a later test would find their `lib` folder as an installed library.
+    """
+    before = set(sys.path)
+    yield
+    for folder in set(sys.path) - before:
+        if os.path.exists(os.path.join(folder, "soma.toml")):
+            sys.path.remove(folder)
+
+
 @pytest.fixture(scope="session", autouse=True)
 def light_nested_pytest(tmp_path_factory):
     """Keep a pytest that a test starts from deleting older runs' files and loading big plugins."""

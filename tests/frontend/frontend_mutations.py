@@ -92,7 +92,7 @@ def _mutate_tokens(text: str, rng: random.Random) -> str:
 
 
 def assert_only_diagnostics(text: str) -> LoadResult:
-    """Assert that loading yields a program, or renderable errors located inside `text`."""
+    """Assert that loading yields a program, or renderable errors located inside their files."""
     _assert_loads(text, LATEST)
     return _assert_loads(text, None)
 
@@ -104,7 +104,7 @@ def _assert_loads(text: str, edition: str | None) -> LoadResult:
     for diagnostic in loaded.diagnostics:
         span = diagnostic.span
         assert span is not None
-        assert 0 <= span.start <= span.end <= len(text)
+        assert 0 <= span.start <= span.end <= len(span.source.text)
         assert render(diagnostic)
         assert to_json(diagnostic)["code"] == diagnostic.code
     return loaded
