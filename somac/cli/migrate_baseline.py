@@ -13,7 +13,6 @@ from somart.core.schema.model import Schema, schema_of
 
 from ..check import check
 from ..data.missing_migrations import History, MissingMigrations, Previous, migrations_in
-from ..data.removals import removals_between, without_removals
 from ..data.schema_entries import entries_of, schema_from
 from ..data.schema_file import SchemaFile, parse_schema_file, read_schema_file, schema_path
 from ..frontend import nodes as n
@@ -54,10 +53,7 @@ class Version:
     def missing_since(
         self, previous: Previous, forced: Collection[str] = (), ignored: Collection[Source] = ()
     ) -> MissingMigrations:
-        """Return the missing migrations. Removed jobs, workflows and state machines need none."""
-        old, new = previous.schema, self.schema
-        stored = previous._replace(schema=without_removals(old, new, removals_between(old, new)))
-        return MissingMigrations(stored, new, self.program, forced, ignored)
+        return MissingMigrations(previous, self.schema, self.program, forced, ignored)
 
     def follows(self, recorded: SchemaFile) -> bool:
         """Return whether it has every migration that the data of a recorded version needs."""

@@ -14,6 +14,7 @@ from somart.core.backends.placement import SCHEMA
 from somart.core.errors import SomaError
 from somart.core.migrations.history import Fence
 from somart.core.model.slot_properties import SlotRules
+from somart.core.schema.comparison import differences
 from somart.core.schema.difference import Difference
 from somart.core.schema.migrated import PendingMigrations
 from somart.core.schema.model import KEY, SLOT, Schema, decode_record, schema_of
@@ -23,7 +24,7 @@ from ..check.names.visibility import use_edit
 from ..data.field_changes import removals
 from ..data.findings import NOTHING_COMPARED, finding_of
 from ..data.missing_migrations import Previous, migrations_in
-from ..data.removals import Removal, removable_names, removals_between
+from ..data.removals import JOB, Removal, removable_names, removals_between
 from ..data.schema_entries import entries_of, schema_from
 from ..data.schema_file import SchemaFile, read_schema_file, schema_path
 from ..frontend import nodes as n
@@ -85,7 +86,8 @@ def _write(baseline: Baseline, version: Version, forced: Sequence[str], replaces
     unsettled = missing.unsettled
     if (finished := _checked(version.unit)) is not None:
         version = Version(replace(version.unit, program=finished), version.spec)
-        unsettled = [*unsettled, *_misfits(version, previous.schema)]
+        unsettled = _with_migrations(version, previous.schema, unsettled)
+        unsettled += _misfits(version, previous.schema)
         if not (changed or unsettled):
             print_stdout("nothing to write: no change needs a further migration")
         _print_files(finished, previous.schema, changed)
@@ -162,7 +164,7 @@ def _outdated(
     """Return the files to write again. `changed` are the cells whose migrations do not suffice."""
     outdated: dict[Source, str] = {}
     for path, _, migration in migrations_in(program):
-        drops = (step.name for step in migration.steps if isinstance(step, n.Drop))
+        drops = (step.stored for step in migration.steps if isinstance(step, n.Drop))
         is_stale = path in changed or any(f"{path}.{name}" in new.tables for name in drops)
         is_new = migration.number > old.schema.migrations.get(path, 0)
         # Only a version from before a migration has what it takes to write that again.
@@ -236,6 +238,16 @@ def _checked(unit: CompilationUnit) -> Program | None:
     return loaded.program
 
 
+def _with_migrations(
+    version: Version, old: Schema, unsettled: list[Difference]
+) -> list[Difference]:
+    """Return what remains of some differences, given that runs follow the migrations of rows."""
+    if not (unsettled and any(table.workflow for table in old.tables.values())):
+        return unsettled
+    remaining = {x.text for x in differences(old, schema_of(compile_in_memory(version.unit)))}
+    return [difference for difference in unsettled if difference.text in remaining]
+
+
 def _misfits(version: Version, old: Schema) -> list[Difference]:
     """Return the rows of `old` that the pending migrations do not expect, as after a merge."""
     migrations = [(path, migration) for path, _, migration in migrations_in(version.program)]
@@ -286,6 +298,9 @@ def _record_schema(
     removed = (recorded.removed if recorded else {}) | (working.removed if working else {})
     earlier = [previous, *([schema_from(recorded.cells)] if recorded else [])]
     gone = {x.name: x for old in earlier for x in removals_between(old, version.schema)}
+    for removal in gone.values():  # the migration has asked already
+        if removal.kind != JOB and removal.table in version.history.dropped:
+            removed[removal.name] = removal.kind
     unclear = [x for x in gone.values() if x.heir and x.name not in removed]
     for removal in unclear:
         _ask_about(removal, path)

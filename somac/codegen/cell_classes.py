@@ -56,7 +56,7 @@ from .lowering import (
     RoutineLowering,
     StraightLineLowering,
 )
-from .migrations import Migration, migrations_of
+from .migrations import Migration, drops_workflow, migrations_of
 from .native_handlers import NativeHandler, NativeLowering
 from .parameter_facts import declared_param
 from .policies import runs_as
@@ -274,7 +274,7 @@ class CellLowering:
             awaits=[
                 d.name for d in declarations if isinstance(d, n.Signature) and d.kind == "await"
             ],
-            enqueues_jobs=bool(enqueuing),
+            enqueues_jobs=bool(enqueuing) or drops_workflow(cell),
             counters=self._former_cells(),
             has_unique_jobs=any(map(is_unique, enqueuing))
             or any(owner is cell for owner, _ in batched_jobs(self._routines.program)),

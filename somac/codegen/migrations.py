@@ -13,6 +13,7 @@ from ..frontend.migrations import next_conversion, signature_name, steps_of, typ
 from ..frontend.printer import type_text
 from ..frontend.program import LIVE_KINDS, handlers_of, sections, slots_of
 from ..resolve.copied_fields import copied_fields, irreversible_slots, unwritable_slots
+from ..resolve.job_conversions import is_converted_on_read
 from ..resolve.meaning import migration_digests
 from ..resolve.runtime_types import runtime_type
 from ..resolve.scale_settings import consistency_of
@@ -65,6 +66,12 @@ def migrations_of(routines: Routines, cell: n.Cell) -> list[Migration] | None:
         )
         for migration in declared
     ]
+
+
+def drops_workflow(cell: n.Cell) -> bool:
+    """Return whether a migration needs the cell's outbox, to delete the jobs of a workflow."""
+    steps = (step for migration in sections(cell, n.Migration) for step in migration.steps)
+    return any(isinstance(step, n.Drop) and step.kind == "workflow" for step in steps)
 
 
 class _Conversions:
@@ -143,7 +150,9 @@ class _Conversions:
             new = step.source if following is None else following.name
             new = signature_name(step) if signature_name(step) in handlers_of(cell) else new
             if step.source in handlers_of(cell):  # a file outlives its handler or machine
-                yield self._spec(step, handler)._replace(kind="jobs", old=handler.name, new=new)
+                spec = self._spec(step, handler)._replace(kind="jobs", old=handler.name, new=new)
+                on_read = is_converted_on_read(self._routines.program, cell, step)
+                yield spec._replace(on_read=on_read)
         machines = {machine.name for machine in sections(cell, n.Machine)}
         for one in self._migration.steps:
             if isinstance(one, n.RunConversion):

@@ -89,19 +89,19 @@ def parsing_findings(versions: Versions) -> Iterator[MigrationFinding]:
 
 
 def rekeying_findings(versions: Versions) -> Iterator[MigrationFinding]:
-    """Warn of each new conversion of keys that separates rows from their states or runs."""
+    """Say which states and runs each new conversion of keys takes along."""
     for cell in versions.spec.all_cells:
         deployed = versions.old.migrations.get(cell.soma_path, 0)
         pending = (x for x in cell.soma_migrations or () if x.number > deployed)
         for number, slot in ((x.number, slot) for x in pending for slot in x.rekeyed):
-            for machine in cell.soma_machines.values():
-                if any(prop.name == "rows" and prop.args == (slot,) for prop in machine.props):
-                    yield warning(
-                        f"migration {number} of '{cell.soma_name}' changes the keys of '{slot}' but"
-                        f" not the ids in '{machine.name}', so its rows will be in"
-                        f" '{machine.initial}' again",
-                        "keep the keys, and add the new one as a `unique` field",
-                    )
+            title = f"migration {number} of '{cell.soma_name}'"
+            for machine in (x for x in cell.soma_machines.values() if x.followed_slot == slot):
+                text = f"{title} gives the new keys of '{slot}' to the ids in '{machine.name}' too"
+                if cell.soma_steps(machine.name):
+                    hint = "its runs pass the new id to their later calls, also in `undo`"
+                    yield warning(f"{text}, and does not start while a run is at a call", hint)
+                else:
+                    yield MigrationFinding("adds", text)
 
 
 def _keeping(versions: Versions, cell: type[Cell]) -> set[str]:
@@ -132,8 +132,10 @@ def _has_later_values(types: StoredTypes, step: ConversionSpec) -> bool:
 def rollout_finding(
     title: str, migration: MigrationSpec, is_held: bool, types: StoredTypes
 ) -> MigrationFinding:
-    if migration.rewrites:
+    if migration.is_offline:
         text = f"{title} runs once the old nodes have stopped, before the new ones serve"
+        if all(step.kind == "jobs" for step in migration.rewrites):
+            text += ", since its jobs are cancelled, or enqueued under another `consistency`"
         return MigrationFinding("stop", text, f"{DEPENDS_ON_DATA} whether every row converts")
     for slot in migration.irreversible:
         effect = "writes may fail under [hold]" if is_held else "old nodes must stop first"

@@ -89,7 +89,9 @@ class FieldChanges:
 def removals(program: Program, cell: n.Cell, migration: n.Migration) -> Iterator[str]:
     """Yield each slot, field and parameter that the migration in a file removes."""
     types = stored_types(program)
-    yield from (f"slot '{step.name}'" for step in migration.steps if isinstance(step, n.Drop))
+    for drop in (step for step in migration.steps if isinstance(step, n.Drop)):
+        title = f"{drop.kind} '{drop.name}'"
+        yield title if drop.kind == "slot" else f"the states and histories of {title}"
     for step, handler in steps_of(cell, migration, "rows"):
         if step.source == step.target and (result := result_of(step)):
             old = parse_type(runtime_type(handler.params[0].type))

@@ -175,8 +175,10 @@ class MigrationFile:
         """Add a `todo` that the user deletes to confirm a removal."""
         self._questions.append(todo(f"delete this line to delete {removal}, or else {alternative}"))
 
-    def drop(self, slot: str, is_encrypted: bool) -> None:
-        self._steps.append(f"drop {slot} [encrypted]" if is_encrypted else f"drop {slot}")
+    def drop(self, name: str, is_encrypted: bool, kind: str = "") -> None:
+        """Add the `drop` of a slot, or of the `kind` "machine" or "workflow"."""
+        properties = ", ".join(filter(None, [kind, "encrypted" if is_encrypted else ""]))
+        self._steps.append(f"drop {name} [{properties}]" if properties else f"drop {name}")
 
     def text(self) -> str:
         """Return the formatted source."""

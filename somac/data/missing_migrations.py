@@ -9,7 +9,7 @@ from typing import NamedTuple, TypeVar
 from somart.core.migrations.later_fields import declaring_later_fields
 from somart.core.model.migration_spec import unmarked
 from somart.core.model.stored_types import StoredTypes, TypeName, parse_type
-from somart.core.model.workflow_spec import is_generated
+from somart.core.model.workflow_spec import generated_name, is_generated
 from somart.core.schema.comparison import differences, is_validated_later
 from somart.core.schema.difference import CONTINUES, Difference
 from somart.core.schema.file_changes import STREAMED_FILES
@@ -34,6 +34,7 @@ from ..resolve.stored_forms import stored_types
 from ..resolve.stored_names import stored_names
 from .field_changes import FieldChanges, Member
 from .migration_file import MigrationFile
+from .removals import JOB, Removal, removals_between, without_removals
 
 T = TypeVar("T")
 
@@ -98,8 +99,8 @@ class History:
     def _add(self, path: str, cell: n.Cell, migration: n.Migration, step: n.Node) -> None:
         subjects = self.subjects.setdefault((path, migration.number), [])
         if isinstance(step, n.Drop):
-            self.dropped.add(f"{path}.{step.name}")
-            subjects.append(f"{path}.{step.name}")
+            self.dropped.add(f"{path}.{step.stored}")
+            subjects.append(f"{path}.{step.stored}")
         elif isinstance(step, n.Conversion):
             member = (handlers_of if step.kind == "jobs" else slots_of)(cell).get(step.target)
             name = f"{path}.{step.target}" if member is None else self._names.of(cell, member)
@@ -130,7 +131,9 @@ class MissingMigrations:
         forced: Collection[str],
         ignored: Collection[Source] = (),
     ) -> None:
-        self._old, self._shared, self._is_recorded = previous
+        stored, self._shared, self._is_recorded = previous
+        removals = removals_between(stored, new)
+        self._old = without_removals(stored, new, removals)
         self._new = new
         self._program = program
         self._forced = forced
@@ -156,6 +159,8 @@ class MissingMigrations:
         self._losses: list[_Loss] = []
         self._drops: dict[str, MigrationFile] = {}
         self._compare()
+        for removal in (removal for removal in removals if removal.kind != JOB):
+            self._of_removed_machine(removal, stored)
         self._confirm_removals()
         self.unsettled: list[Difference] = [
             difference for difference in self._differences if difference.table not in self._settled
@@ -310,6 +315,16 @@ class MissingMigrations:
                 self._file(after.cell, name, reasons).convert_states(
                     name.rpartition(".")[2], states
                 )
+
+    def _of_removed_machine(self, removal: Removal, old: Schema) -> None:
+        home, _, name = removal.name.rpartition(".")
+        if removal.table in self._history.dropped or not self._can_migrate(home):
+            return
+        file = self._file(home, removal.table, [f"{removal.kind} '{name}' was removed"])
+        if removal.heir:
+            file.confirm(f"the states of '{name}'", f"declare `{removal.heir} [was {name}]`")
+        runs = old.tables.get(f"{home}.{generated_name(name, 'runs')}")
+        file.drop(name, bool(runs and runs.encrypted), "workflow" if runs else "machine")
 
     def _will_move(self, machine: str, state: str) -> bool:
         """Return whether a migration that the previous version has not run empties a state."""

@@ -1,7 +1,8 @@
 """The jobs, workflows and state machines that a version no longer has. No I/O.
 
-No migration removes those, and only stored data can tell whether any is left. The schema file
-therefore acknowledges a removal for the comparison of sources. A start still counts the rows.
+No migration deletes a job or an unfinished run, and only stored data can tell whether any is left.
+The schema file therefore acknowledges a removal for the comparison of sources. A start still counts
+the rows.
 """
 
 from __future__ import annotations
@@ -28,6 +29,12 @@ class Removal(NamedTuple):
     def __str__(self) -> str:
         cell, _, name = self.name.rpartition(".")
         return f"{self.kind} '{name}' of '{cell}'"
+
+    @property
+    def table(self) -> str:
+        """The table with the states of a workflow or state machine."""
+        cell, _, name = self.name.rpartition(".")
+        return f"{cell}.#machine.{name}"
 
     @property
     def finding(self) -> MigrationFinding:

@@ -17,6 +17,8 @@ from .access_findings import SIGN_IN_AGAIN, exposure
 from .background_findings import interrupted_loops
 from .findings import Versions
 
+_JOBS_WAIT = "jobs that only the new version can run wait for its return"
+
 
 def rollback_of(versions: Versions, migrations: Sequence[MigrationSpec]) -> str:
     """Return the plan's line about a rollback, given the migrations that the deploy will run."""
@@ -31,7 +33,10 @@ def rollback_of(versions: Versions, migrations: Sequence[MigrationSpec]) -> str:
         verdict = "until a row is written that the old version cannot read"
     else:
         verdict = "yes"
-    caveats = ", and ".join(dict.fromkeys(_caveats(versions, changes)))
+    effects = [*_caveats(versions, changes)]
+    if any(step.on_read for migration in migrations for step in migration.rewrites):
+        effects.append(_JOBS_WAIT)
+    caveats = ", and ".join(dict.fromkeys(effects))
     return f"{verdict}, but {caveats}" if caveats else verdict
 
 
@@ -53,7 +58,7 @@ def _caveats(versions: Versions, changes: Sequence[Difference]) -> Iterator[str]
     for change in (change for change in changes if change.harm == ORPHANS):
         table = new.tables[change.table]
         if table.kind == JOBS and not change.subject:
-            yield "jobs that only the new version can run wait for its return"
+            yield _JOBS_WAIT
         elif table.kind == MACHINE and change.subject:
             yield f"the old version does not know the state '{table.states[change.subject]}'"
     if versions.deployed and any(interrupted_loops(versions.spec, new, versions.deployed)):

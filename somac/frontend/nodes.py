@@ -1039,10 +1039,20 @@ class RunConversion(Node):
 
 
 class Drop(Node):
-    """`drop name`, with the properties that the slot had."""
+    """`drop name`, with the properties that the slot had, or `[machine]` or `[workflow]`."""
 
     name: str
     properties: tuple[Property, ...] = ()
+
+    @property
+    def kind(self) -> str:
+        kinds = (prop.name for prop in self.properties if prop.name in ("machine", "workflow"))
+        return next(kinds, "slot")
+
+    @property
+    def stored(self) -> str:
+        """The name of its table, without the cell."""
+        return self.name if self.kind == "slot" else f"#machine.{self.name}"
 
 
 class Todo(Node):

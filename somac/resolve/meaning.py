@@ -49,7 +49,7 @@ def _step(
     step: n.Conversion | n.StateConversion | n.RunConversion | n.Drop,
 ) -> object:
     if isinstance(step, n.Drop):
-        return "drop", step.name
+        return "drop", step.stored
     if isinstance(step, n.StateConversion):
         machines = [one for one in sections(cell, n.Machine) if one.name == step.machine]
         stored = {one.name: stored_name(one) for machine in machines for one in machine.renamed}

@@ -8,8 +8,10 @@ digest of `close()` is followed by one of its condition. `f(n)` and `log(n)` are
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from hashlib import sha256
 from itertools import takewhile
 
@@ -23,6 +25,8 @@ from ..frontend.slot_operations import WRITES
 from ..frontend.source import Span
 from .control_flow import Code, free_names, has_boundary, steps_in, stored_name, with_explicit_ends
 from .outline import Point
+
+_FIELD = re.compile(r"(?<=\.)\w+")
 
 Branches = tuple[tuple[Span, str], ...]
 """The branches and loop bodies around a statement, each with a digest of what leads into it."""
@@ -144,9 +148,7 @@ class Fingerprints:
 
     def undo_code(self, undo: Point) -> tuple[str, ...]:
         """Return the effects of an `undo` block, and a digest of the values that it computes."""
-        values = (node.value for node in walk(undo.node) if isinstance(node, n.Let))
-        items = (step.items for step in steps_in(undo.node) if step.items)
-        return *self._inside(undo), digest(*map(expr_text, (*values, *items)))
+        return *self._inside(undo), _values_in(undo.node)
 
     def arguments(self, step: n.Step, params: Iterable[n.Param]) -> str:
         """Return a digest of what a call passes to each parameter, whatever their order."""
@@ -160,18 +162,31 @@ class Fingerprints:
         return digest(sorted((name, expr_text(rewrite(x, by_role))) for name, x in passed.items()))
 
     def equivalents(
-        self, params_of: Callable[[str], Sequence[n.Param]]
+        self,
+        params_of: Callable[[str], Sequence[n.Param]],
+        former_names: Mapping[str, str],
+        points: Iterable[Point],
     ) -> tuple[tuple[str, str], ...]:
-        """Pair the digests of the calls that pass defaults with those that they have without."""
+        """Pair digests with those of the same code under `former_names` and without defaults."""
+        renamed = partial(_with_former_names, former_names)
+        former = Fingerprints(rewrite(self._flow, renamed), self._stored_callee)
         pairs = {}
-        for statement in self._placed:
-            call = getattr(statement, "value", None)
-            if isinstance(statement, n.Let | n.ExprStmt | n.Step) and isinstance(call, n.Call):
+        for statement, plain in zip(self._placed, former._placed, strict=True):
+            call = getattr(plain, "value", None)
+            if isinstance(plain, n.Let | n.ExprStmt | n.Step) and isinstance(call, n.Call):
                 params = params_of(call.name)
-                short = replace(statement, value=without_defaults(call, params))
-                pairs[self._effect(statement)] = self._effect(short)
-                if isinstance(statement, n.Step) and isinstance(short, n.Step):
-                    pairs[self.arguments(statement, params)] = self.arguments(short, params)
+                plain = replace(plain, value=without_defaults(call, params))
+                if isinstance(statement, n.Step) and isinstance(plain, n.Step):
+                    pairs[self.arguments(statement, params)] = self.arguments(plain, params)
+            if statement.span in self._effects:
+                pairs[self._effect(statement)] = self._effect(plain)
+            branches = self._branches[statement.span], former._branches[statement.span]
+            pairs.update((now, was) for (_, now), (_, was) in zip(*branches, strict=True))
+        for point in points:
+            if isinstance(point.node, n.Undo):
+                pairs[_values_in(point.node)] = _values_in(rewrite(point.node, renamed))
+            elif former_names and isinstance(point.node, n.Step):
+                pairs.update((self.origin(x, point), former.origin(x, point)) for x in point.scope)
         return tuple(sorted(pair for pair in pairs.items() if pair[0] != pair[1]))
 
     def conditions(self, step: Point) -> tuple[str, ...]:
@@ -196,6 +211,26 @@ class Fingerprints:
                     values.append((name, operator, *map(expr_text, sources), conditions))
                     needed |= free_names(sources)
         return digest(values)
+
+
+def _values_in(undo: n.Node) -> str:
+    values = (node.value for node in walk(undo) if isinstance(node, n.Let))
+    items = (step.items for step in steps_in(undo) if step.items)
+    return digest(*map(expr_text, (*values, *items)))
+
+
+def _with_former_names(former: Mapping[str, str], node: n.Node) -> n.Node:
+    """Return a node as it was written before the fields in it were renamed."""
+    match node:
+        case n.Field(_, name) if name in former:
+            return replace(node, name=former[name])
+        case n.Record(_, fields) if former:
+            return replace(node, fields=tuple((former.get(name, name), x) for name, x in fields))
+        case n.Str(value) if value in former:  # the key of a literal, or as in `sort_by("qty")`
+            return replace(node, value=former[value])
+        case n.Str(value, parts) if former and any(isinstance(part, n.Hole) for part in parts):
+            return replace(node, value=_FIELD.sub(lambda name: former.get(name[0], name[0]), value))
+    return node
 
 
 def _may_leave(branch: n.If) -> bool:

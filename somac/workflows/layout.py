@@ -221,6 +221,13 @@ class Layout:
         named = getattr(accepts.args[0], "value", "") if accepts else ""
         return named == w.digest_of_calls(step.spec for step in self.steps.values())
 
+    @property
+    def equivalents(self) -> tuple[tuple[str, str], ...]:
+        """See `WorkflowSpec`."""
+        records = self.resolution.program.records.values()
+        former = {x.name: x.was.name for record in records for x in record.fields if x.was}
+        return self.fingerprints.equivalents(self.params_of, former, self.outline.points.values())
+
     def _stored_callee(self, name: str) -> str:
         callee = self.handler(name)
         return _queue(*callee) if callee else ""

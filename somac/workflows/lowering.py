@@ -78,7 +78,7 @@ class WorkflowLowering:
             secret=self._secret,
             encrypts=self._encrypts,
             accepts_edit=layout.accepts_edit,
-            equivalents=layout.fingerprints.equivalents(layout.params_of),
+            equivalents=layout.equivalents,
         )
         names = (*self._code.handlers, *(slot.name for slot in self._memory.slots))
         return LoweredWorkflow(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 from dataclasses import replace
 from pathlib import Path
@@ -245,11 +246,14 @@ def test_a_removal_is_acknowledged_but_its_rows_still_prevent_the_start(reposito
     shop.commit()
     shop.migrate("--check", code=1)
     assert "acknowledges" in shop.migrate("--check", "base", code=1)
-    assert f"removes: {title} of 'Shop'" in shop.migrate("--write")
+    assert re.search(f"removes: .*{title.removeprefix('state ')}", shop.migrate("--write"))
     shop.migrate("--check")
     shop.change(GIFT)
     assert f"{title} of 'Shop' is removed" in shop.migrate("--require-rolling", "base")
-    assert "(1 row)" in shop.refusal()
+    # The migration deletes states, but neither jobs nor unfinished runs.
+    assert (shop.soma("run", "show", 1)[0] == 0) == title.startswith("state")
+    for file in shop.files:
+        file.write_text("migrate 1 of Shop {}\n")
     shop.change({"    on show": f"{BACKGROUND[title]}\n    on show"})
     assert SCHEMA.read_text().endswith("[removed]\n")
 

@@ -44,5 +44,5 @@ def test_new_keys_for_rows_that_have_states(tmp_path, capsys, follows):
     shop.write()
     shop.fill('"order_{key}"')
     plan = shop.soma("migrate", "--check", tmp_path / "old" / "main.cell", shop.main)[1]
-    warns = "its rows will be in 'open' again" in " ".join(plan.split())
-    assert warns == (follows != "public"), plan
+    moves_states = "to the ids in 'payment' too" in " ".join(plan.split())
+    assert moves_states == (follows != "public"), plan

@@ -20,6 +20,7 @@ from ...frontend.settings import setting_read
 from ...manifest import Manifest
 from ...resolve.bodies import Body, handler_body
 from ...resolve.copied_fields import irreversible_slots
+from ...resolve.job_conversions import is_converted_on_read
 from ...resolve.scale_settings import consistency_of, is_replicated, scale_of
 from ...resolve.stored_names import MACHINE, stored_names
 from ..context import CheckContext, advice, error
@@ -140,7 +141,7 @@ def _unsupported(cell: n.Cell, first: n.Migration, context: CheckContext) -> Ite
 
 
 def _slots(cell: n.Cell, migration: n.Migration, context: CheckContext) -> Iterator[Diagnostic]:
-    dropped = {one.name for one in _steps_from(cell, migration.number) if isinstance(one, n.Drop)}
+    dropped = {x.stored for x in _steps_from(cell, migration.number) if isinstance(x, n.Drop)}
     for step, handler in (*steps_of(cell, migration, "rows"), *steps_of(cell, migration, "keys")):
         has_key = step.kind == "keys" or step.source != step.target or len(handler.params) > 1
         for name in dict.fromkeys((step.source, step.target)):
@@ -153,8 +154,9 @@ def _slots(cell: n.Cell, migration: n.Migration, context: CheckContext) -> Itera
         if isinstance(drop, n.Drop) and (user := _user_of(drop, cell, context.program)):
             message = f"cannot drop '{drop.name}': {user}"
             fix = "remove the slot from `memory`, or the `drop`"
-            if migration.cell:
-                fix = "give the slot another name, or delete this migration if it has run nowhere"
+            if migration.cell or drop.kind != "slot":
+                renaming = f"give the {drop.kind} another name"
+                fix = f"{renaming}, or delete this migration if it has run nowhere"
             yield _error("E392", message, drop, fix)
 
 
@@ -250,10 +252,12 @@ def _hold(cell: n.Cell, migration: n.Migration, context: CheckContext) -> Iterat
         return
     lists = {name for name, slot in slots_of(cell).items() if slot.type.name == "List"}
     for step in _steps_from(cell, migration.number):
-        if isinstance(step, n.StateConversion | n.RunConversion) or (
-            isinstance(step, n.Conversion)
-            and (step.kind in ("keys", "jobs") or step.source in lists)
-        ):
+        is_offline = isinstance(step, n.StateConversion | n.RunConversion)
+        if isinstance(step, n.Conversion) and step.kind == "jobs":
+            is_offline = not is_converted_on_read(context.program, cell, step)
+        elif isinstance(step, n.Conversion):
+            is_offline = step.kind == "keys" or step.source in lists
+        if is_offline:
             message = (
                 f"this step runs before the node serves, but migration {migration.number} is held"
             )
@@ -267,14 +271,16 @@ def _hold(cell: n.Cell, migration: n.Migration, context: CheckContext) -> Iterat
 
 
 def _user_of(drop: n.Drop, cell: n.Cell, program: Program) -> str:
-    """Say which slot of the program has the name that a migration drops, if any has."""
-    if drop.name in slots_of(cell):
+    """Say which slot or state machine has the name that a migration drops, if any has."""
+    if drop.stored in slots_of(cell):
         return f"cell '{cell.name}' still declares it"
     names = stored_names(program)
     for owner in program.all_cells:
-        for slot in slots_of(owner).values():
-            if names.of(owner, slot) == f"{names.path(cell)}.{drop.name}":
-                return f"slot '{slot.name}' of cell '{owner.name}' is stored under that name"
+        members: list[n.Slot | n.Machine] = [*slots_of(owner).values(), *sections(owner, n.Machine)]
+        for member in members:
+            if names.of(owner, member) == f"{names.path(cell)}.{drop.stored}":
+                user = f"{drop.kind} '{member.name}' of cell '{owner.name}'"
+                return f"{user} is stored under that name"
     return ""
 
 

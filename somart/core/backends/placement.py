@@ -212,8 +212,9 @@ def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
         if any(one.rewrites for one in cell.soma_migrations):
             found[f"{cell.soma_path}.{STAGING}"] = location
         for drop in (drop for one in cell.soma_migrations for drop in one.drops):
-            table, *logs = drop.tables(cell.soma_path)
-            found |= {table: location, **dict.fromkeys(logs, location._replace(stamped=True))}
+            table, *others = drop.tables(cell.soma_path)
+            beside = location._replace(stamped=not drop.is_machine)  # those of a slot are logs
+            found |= {table: location, **dict.fromkeys(others, beside)}
     if cell.soma_streams:
         found[cell.soma_path + PROGRESS] = Placement(cell.soma_path, scale.consistency)
     return found

@@ -26,6 +26,7 @@ from ..base.startup_status import StartupStatus
 from ..context.call_context import CAUSE, PYTHON, CallContext, CallerIdentity, call_scope
 from ..errors import SomaError, no_handler
 from ..migrations.coordinator import Migrations
+from ..migrations.job_conversions import JobConversions
 from ..model.program_spec import KEY_METHOD, HandlerInfo
 from ..model.slot_properties import SlotRules, rules_of
 from ..storage.interface import (
@@ -166,6 +167,7 @@ class App:
         self.progress: ProgressStreams | None = None
         self.deploy = DeployLink()
         self.migrations: Migrations | None = None
+        self.job_conversions = JobConversions()
         self.rules: Rules | None = None
         self.policies: Policies | None = None
         self.workflows: Workflows | None = None
@@ -181,6 +183,8 @@ class App:
         self.former_handlers: dict[str, tuple[Cell, str]] = {}
         """The cell and name of each renamed handler, by its former name `Cell.handler`."""
         self.continued_runs = ContinuedRuns(self, self.loop)
+        self.run_readers: dict[str, Callable[[Value], Value]] = {}
+        """By the table of their runs (`schema/run_reader.py`)."""
         self.changed_calls: set[str] = set()
         """The job stems of other versions' workflow steps that make another call in this one."""
         self._resolved: dict[tuple[str, str], BoundHandler] = {}
@@ -250,6 +254,7 @@ class App:
             self.progress = ProgressStreams(self, self.loop, streaming)
         if fenced := [c for c in self._every_cell(cells) if c.soma_migrations is not None]:
             self.migrations = Migrations(self, fenced, lambda: self.deploy.is_open)
+            self.job_conversions = JobConversions(self.migrations.cells)
             if self.migrations.guarded or self.migrations.rewriting:
                 self.loop.attach(self.migrations)
         if self.spec.state_rules or any(map(self._has_constraints, self.cells.values())):

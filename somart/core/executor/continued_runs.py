@@ -11,7 +11,6 @@ from dataclasses import replace
 from functools import partial
 
 from ..model import workflow_spec as w
-from ..model.stored_types import StoredRecord
 from ..storage.interface import TableHandle
 from ..storage.rows import Key, TableEntry
 from ..txn.host import Host
@@ -20,8 +19,6 @@ from ..txn.job_ranks import RANK, position_of
 from ..txn.loop_extension import LoopExtension, Stage
 from ..txn.slot import Slot
 from ..txn.transaction import Transaction, fetched
-from ..validation.codecs import Codecs
-from ..validation.removed_fields import with_pruned_fields
 from ..values import Value
 from .transaction_loop import TransactionLoop
 
@@ -41,14 +38,28 @@ class ContinuedRuns(LoopExtension):
         self._own_stems: dict[str, str] = {}
         self._slots: dict[str, Slot] = {}
         """The slot of the runs, by this version's job stem of each step that continues some."""
-        self._pruned_tables: set[str] = set()
+        self._converted_tables: set[TableHandle] = set()
         self.on_change: Callable[[], None] = lambda: None
 
-    def drop_removed_fields(self, table: str, codecs: Codecs, row: StoredRecord) -> None:
-        """Read the variables of the runs in a table without the fields that this version lacks."""
-        if table not in self._pruned_tables:
-            self._pruned_tables.add(table)
-            self._slot_of(table).convert_reads(partial(with_pruned_fields, codecs, row))
+    def read_through(self, table: str, reader: Callable[[Value], Value]) -> None:
+        """Have a function give the variables of the runs in a table the types of this version."""
+        self._app.run_readers[table] = reader
+        self._convert_reads(self._slot_of(table))
+
+    def _convert_reads(self, slot: Slot) -> None:
+        if slot.table not in self._converted_tables:
+            self._converted_tables.add(slot.table)
+            slot.convert_reads(partial(self._as_own, slot.table))
+
+    def _as_own(self, table: TableHandle, run: Value) -> Value:
+        """Return a stored run with this version's types, position and flags."""
+        if reader := self._app.run_readers.get(table.name):
+            run = reader(run)
+        if (own := self._positions.get(table, {}).get(run[w.POSITION])) is None:
+            return run
+        flags = self._flags[table.name][run[w.POSITION]]
+        renamed = {name: run.get(stored) for name, stored in flags.items()}
+        return {**run, **renamed, w.POSITION: own}
 
     def admit(self, table: str, positions: Mapping[str, str], flags: Flags) -> None:
         """Continue the runs in a table at each of `positions` as if they were at its value."""
@@ -58,12 +69,8 @@ class ContinuedRuns(LoopExtension):
             return
         if not self._positions:
             self._loop.attach(self)
-        if slot.table not in self._positions:
-            self._positions[slot.table] = {}
-            slot.convert_reads(
-                partial(_at_own_position, self._positions[slot.table], self._flags[table])
-            )
-        self._positions[slot.table].update(positions)
+        self._convert_reads(slot)
+        self._positions.setdefault(slot.table, {}).update(positions)
         for other, own in positions.items():
             self._own_stems[w.queue_at(table, other)] = w.queue_at(table, own)
             self._slots[w.queue_at(table, own)] = slot
@@ -116,10 +123,3 @@ class ContinuedRuns(LoopExtension):
         if self._own_stems.get(stored) == stem:
             job = replace(decode_job(row), handler=stored.rpartition(".")[2] + role)
             transaction.write(outbox, key, job_entry(key, job, position_of(row.get(RANK, ""))))
-
-
-def _at_own_position(positions: Mapping[str, str], flags: Flags, run: Value) -> Value:
-    if (own := positions.get(run[w.POSITION])) is None:
-        return run
-    renamed = {name: run.get(stored) for name, stored in flags[run[w.POSITION]].items()}
-    return {**run, **renamed, w.POSITION: own}

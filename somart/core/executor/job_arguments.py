@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from ..context.call_context import CAUSE
 from ..model.normalizer import Convert
 from ..model.program_spec import HandlerInfo
-from ..model.stored_types import parse_type
+from ..model.stored_types import TypeName, parse_type
+from ..model.workflow_spec import is_generated
 from ..txn.stored_callers import StoredCallers
 from ..txn.translation import Translator
 from ..validation.codecs import Codecs
@@ -21,6 +24,8 @@ class JobArguments:
         self._codecs, self._callers = codecs, callers
         self._reading = Translator(codecs.types, reads=True)
         self._storing = Translator(codecs.types, reads=False)
+        self.convert_copies: Callable[[TypeName, Value], Value] | None = None
+        """Converts the rows in the arguments of a workflow's step (`schema/row_copies.py`)."""
 
     def read(self, info: HandlerInfo, args: list[Value]) -> list[Value]:
         """Return stored arguments as the handler takes them. They may hold a row that predates a
@@ -37,11 +42,19 @@ class JobArguments:
     def validated(self, info: HandlerInfo, args: list[Value]) -> list[Value]:
         """Do what `read` does, but tolerate only what stored rows may still have."""
         args = _with_requests(self._callers.read, info, args)
+        args = self.with_current_copies(info, args)
         if self._codecs.types.has.enforced_types:
             typed = zip(map(parse_type, info.types), args, strict=False)
             pruned = [without_removed_fields(self._codecs, kind, arg) for kind, arg in typed]
             args = pruned + args[len(pruned) :]
         return self._codecs.arguments(info, _translated(self._reading, info, args))
+
+    def with_current_copies(self, info: HandlerInfo, args: list[Value]) -> list[Value]:
+        """Return stored arguments after `convert_copies`, if they are those of a step."""
+        if self.convert_copies is None or not is_generated(info.name):
+            return args
+        converted = list(map(self.convert_copies, map(parse_type, info.types), args))
+        return converted + args[len(converted) :]
 
     def stored(self, info: HandlerInfo, args: list[Value]) -> list[Value]:
         """Return a handler's arguments as they are stored."""

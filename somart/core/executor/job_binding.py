@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..context.external_effects import OUTCOME_UNKNOWN
 from ..errors import SomaError, no_handler
+from ..migrations.job_conversions import STAMP
 from ..model.job_parameters import bind_arguments
 from ..txn.job_outbox import CALL, FAILURE, Job
 
@@ -41,8 +42,12 @@ def is_outside(app: App, job: Job) -> bool:
 def missing_for(app: App, job: Job) -> str:
     """Return what this version lacks to run a job and report its outcome, or "" if nothing."""
     for suffix in ("", *job.callbacks):
-        if find_handler(app, job, job.handler + suffix) is None:
+        if not suffix.startswith(STAMP) and find_handler(app, job, job.handler + suffix) is None:
             return str(no_handler(job.handler + suffix, job.cell))
+    if missing := app.job_conversions.missing_for(job):
+        return missing
+    if app.job_conversions.has_old_parameters(job):
+        return ""
     try:
         bind_arguments(_own_info(app, job), job.params, job.args)
     except SomaError as error:

@@ -8,6 +8,7 @@ checks that the attempt is still this runner's.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -49,6 +50,7 @@ if TYPE_CHECKING:
     from random import Random
 
     from ..executor.app import App
+    from ..model.program_spec import HandlerInfo
     from ..storage.hints import Pacer
     from ..txn.cell import Cell, Handler
     from ..txn.ledger_records import AttemptRecord
@@ -211,11 +213,15 @@ class RunningJob:
 
     async def _arguments(self, job: Job, handler: Handler) -> list[Value]:
         """Return the arguments of a job before any transaction of its own. Raises SomaError."""
-        read = partial(arguments_for, self._app, job, handler[0])
-        try:
-            return read()
-        except SomaError:  # only a transaction can look up the fields that other versions added
-            return list(await commit(self._app, cell_of(handler[1]), partial(fetched, read)))
+        read = partial(self._read_arguments, job, handler[0])
+        # Only a transaction can look up migrations, and the fields that other versions added.
+        if not self._app.job_conversions.concern(job):
+            with suppress(SomaError):
+                return read()
+        return list(await commit(self._app, cell_of(handler[1]), partial(fetched, read)))
+
+    def _read_arguments(self, job: Job, info: HandlerInfo) -> list[Value]:
+        return arguments_for(self._app, self._app.job_conversions.current(self.ref.key, job), info)
 
     def _failure(self, job: Job, error: SomaError) -> dict[str, Value]:
         """Return the outcome for an error, and log what job listings cannot or must not show."""
@@ -298,7 +304,7 @@ class RunningJob:
 
         async def run() -> Value:
             warnings.clear()  # a conflict repeats the transaction
-            args = await fetched(arguments_for, self._app, job, info)
+            args = await fetched(self._read_arguments, job, info)
             if not await fetched(remove):
                 return None
             await fetched(resume_run, self._app, job)

@@ -4,6 +4,6 @@ Handlers never see an old row, because `reader.py` converts rows on read. Meanwh
 backfills the tables in small transactions (`steps.py`). One row per cell, the fence (`history.py`),
 records how far that has come and keeps outdated versions of the program from committing.
 
-A migration that rewrites keys, Lists, states or jobs is *offline*: it must finish before the cell
-serves (`rewrites.py`). See design/schemas.md.
+A migration that rewrites keys, Lists or states is *offline*: it must finish before the cell serves
+(`rewrites.py`). Jobs are converted like rows (`job_conversions.py`). See design/schemas.md.
 """

@@ -14,6 +14,8 @@ from ..base import limits
 from ..errors import UNAVAILABLE, too_many_bytes
 from ..model.migration_spec import FENCE, MIGRATIONS, STAGING, DropSpec, WrongVersion
 from ..model.slot_properties import SlotRules, rules_of
+from ..model.workflow_spec import NEW, RUNTIME
+from ..storage.entities import MachineLayout
 from ..storage.interface import KeyRange, Reader, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..storage.value_codec import encode
@@ -82,11 +84,12 @@ class CellMigrations:
         self.is_shared = self.table.strong or self.table.remote
         """Whether the fence is replicated or in an external store, where other nodes use it too."""
         self.converter = Converter(cell, self.slots, types)
-        self.offline = max(
-            (number for number, migration in self.migrations.items() if migration.rewrites),
-            default=0,
-        )
-        if self.offline:
+        rewriting = [migration for migration in self.migrations.values() if migration.rewrites]
+        self.last_rewrite = max((migration.number for migration in rewriting), default=0)
+        self.offline = max((x.number for x in rewriting if x.is_offline), default=0)
+        self.is_serving = False
+        """Whether its migrations run beside requests and jobs."""
+        if self.last_rewrite:
             is_encrypted = is_encrypted or any(
                 outbox.rules.encrypted for outbox in cell.app.outboxes.values()
             )
@@ -115,16 +118,27 @@ class CellMigrations:
             for step in migration.conversions + migration.rewrites
         ]
         for drop in (drop for migration in self.migrations.values() for drop in migration.drops):
-            if any(drop.name in (step.source, step.target) for step in steps):
+            if any(drop.stored in (step.source, step.target) for step in steps):
                 table = self._tables_of(drop)[0].name
                 self.slots[drop.name] = Slot(SlotSpec(drop.name, "Map", table=table), self.cell)
 
     def _tables_of(self, drop: DropSpec) -> list[TableHandle]:
-        """Return the tables of a dropped slot, that of its rows first."""
+        """Return the tables of a dropped slot or state machine, that of its rows first."""
         rules = replace(rules_of(drop.props), persistent=True)
         names = drop.tables(self.cell.soma_path)
+        if drop.is_machine:
+            return self._machine_tables(names, rules)
         # All but the first table of a slot are logs.
         return [self.cell.app.engine.table(name, rules, name != names[0]) for name in names]
+
+    def _machine_tables(self, names: list[str], rules: SlotRules) -> list[TableHandle]:
+        """Return the tables of a dropped machine. Only the records of runs can be encrypted."""
+        engine, plain = self.cell.app.engine, SlotRules(persistent=True)
+        states = engine.table(names[0], plain)
+        # A store ends the history of a deleted state only in a table that it knows as a machine's.
+        layout = MachineLayout(self.cell.soma_path, NEW, (NEW,), frozenset(), None, {})
+        engine.entities(states, layout)
+        return [engine.table(name, rules if name.endswith(RUNTIME) else plain) for name in names]
 
     def fence(self, reader: Reader) -> tuple[Fence, bool]:
         """Return the fence, and whether it is stored together with the digests of its migrations.

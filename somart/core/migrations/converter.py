@@ -148,13 +148,13 @@ class Converter:
         converted = {}
         for step in migration.conversions:
             if step.source in old:
-                value = self._convert_row(migration.number, step, key, old)
+                value = self.convert_row(migration.number, step, key, old)
                 # A conversion into another slot returns `()` to create no row there.
                 if value is not None or step.target == step.source:
                     converted[step.target] = value
         return converted
 
-    def _convert_row(self, number: int, step: ConversionSpec, key: Key, rows: Rows) -> Value:
+    def convert_row(self, number: int, step: ConversionSpec, key: Key, rows: Rows) -> Value:
         """Do what `convert` does, but let the fields that a migration file lacks bypass it."""
         if not step.later:
             return self.convert(number, step, key, rows)
@@ -227,9 +227,11 @@ class Converter:
 
     def failure(self, number: int, slot: str, key: Key, reason: str, *others: Key) -> RowFailure:
         """Return the error that names a row. `others` are the rows that it conflicts with."""
-        is_declared = self.has_declared_keys(slot, number)
-        visible_key = self._slots[slot].visible_key(key) if is_declared else unescaped(key)
-        location = f"row {excerpt(visible_key)} of slot '{slot}'"
+        location = f"a run's copy of a row of slot '{slot}'"
+        if key is not None:
+            is_declared = self.has_declared_keys(slot, number)
+            visible_key = self._slots[slot].visible_key(key) if is_declared else unescaped(key)
+            location = f"row {excerpt(visible_key)} of slot '{slot}'"
         failure = RowFailure(
             f"migration {number} of {self._cell.soma_name} cannot convert {location}: {reason}"
         )

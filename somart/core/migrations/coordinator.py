@@ -60,8 +60,8 @@ class Migrations(LoopExtension):
             ):
                 if table is not None and (table.strong or table.remote):
                     self.guarded[table] = cell, ""
-        self.rewriting = [cell for cell in self.cells if cell.offline]
-        """The cells with offline migrations, whose states and jobs also need a first fence."""
+        self.rewriting = [cell for cell in self.cells if cell.last_rewrite]
+        """The cells with rewrites, whose states and jobs also need a first fence."""
         self.transactions = 0
         self.status: dict[str, dict[str, Any]] = {}
 
@@ -81,10 +81,12 @@ class Migrations(LoopExtension):
         hints = self._app.engine.hints
         try:
             for cell in self.cells:
-                if not (cell.offline or affected_rules(cell, 0)):
+                if not (cell.last_rewrite or affected_rules(cell, 0)):
                     continue
                 fence, _ = cell.fence(hints())
                 if fence.done < cell.offline or affected_rules(cell, fence.done):
+                    return True
+                if fence.done < fence.floor <= cell.last_rewrite:  # see `_resume_rewrite`
                     return True
             return False
         except (NotFetched, SomaError):

@@ -147,19 +147,19 @@ def known_rows(
 ) -> dict[str, Value]:
     """Return `rows`, each reduced to the fields of its slot's type in `snapshots`, if any."""
     return {
-        slot: _narrowed(types, parse_type(snapshots[slot]), row) if slot in snapshots else row
+        slot: narrowed(types, parse_type(snapshots[slot]), row) if slot in snapshots else row
         for slot, row in rows.items()
     }
 
 
-def _narrowed(types: StoredTypes, declared: TypeName, value: Value) -> Value:
+def narrowed(types: StoredTypes, declared: TypeName, value: Value) -> Value:
     """Return a stored value without the fields that its type lacks, at any depth."""
     if type(value) is dict and declared.name in types.records:
         return _narrowed_record(types, types.records[declared.name], value)
     if type(value) is dict and declared.name == "Map":
-        return {key: _narrowed(types, declared.item, item) for key, item in value.items()}
+        return {key: narrowed(types, declared.item, item) for key, item in value.items()}
     if type(value) is list and declared.name == "List":
-        return [_narrowed(types, declared.item, item) for item in value]
+        return [narrowed(types, declared.item, item) for item in value]
     if type(value) is Variant:
         for variant in types.parts(declared.name):
             if variant.fields and variant.stored == value.name:
@@ -170,4 +170,4 @@ def _narrowed(types: StoredTypes, declared: TypeName, value: Value) -> Value:
 def _narrowed_record(types: StoredTypes, record: StoredRecord, row: Value) -> dict[str, Value]:
     """Return a stored record with only the fields of `record`, each narrowed in turn."""
     fields = {field.stored: field.declared for field in record.fields}
-    return {name: _narrowed(types, fields[name], row[name]) for name in row if name in fields}
+    return {name: narrowed(types, fields[name], row[name]) for name in row if name in fields}

@@ -9,14 +9,11 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
-from dataclasses import replace
-from functools import partial
+from functools import cached_property, partial
 from hashlib import blake2b
 
-from ..backends.placement import outboxes_beside
 from ..context.call_context import CallContext
-from ..errors import FAILURES, SomaError, as_soma_error
-from ..model.job_parameters import bind_arguments
+from ..errors import FAILURES, as_soma_error
 from ..model.migration_spec import ConversionSpec, stranding, unmarked
 from ..model.stored_types import parse_type
 from ..storage.fetching import gather
@@ -24,9 +21,7 @@ from ..storage.interface import TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..txn.arrivals import arrival_key
 from ..txn.entity_state_machine import Machine, timed_states
-from ..txn.job_outbox import decode_job, job_entry, job_id_of, job_key
-from ..txn.job_ranks import RANK, position_of
-from ..txn.job_status import status_row
+from ..txn.job_outbox import decode_job, job_id_of
 from ..txn.transaction import CURRENT, prefetch
 from ..values import Value
 from ..values.file_references import described_text
@@ -35,7 +30,9 @@ from ..values.string_format import excerpt
 from ..values.tuple_keys import decode_key
 from .cell_migrations import CellMigrations, TablePass, storage_problem
 from .converter import RowFailure
+from .job_conversions import JobConversion, replacing_row
 from .later_fields import with_later_fields, without_later_fields
+from .row_dependents import RowDependents
 from .workflow_runs import WorkflowRewrite
 
 
@@ -49,9 +46,8 @@ def rewrite_passes(cell: CellMigrations, number: int, checks: bool) -> Iterator[
         elif step.kind == "keys":
             rewrites = [_Keys(cell, number, step, cell.slots[step.source].table)]
         elif step.kind == "jobs":
-            tables = {outbox.name: outbox for outbox in app.outboxes.values()}
-            names = outboxes_beside(cell.converter.types.spec, type(cell.cell))
-            rewrites = [_Jobs(cell, number, step, tables[name]) for name in names]
+            outboxes = JobConversion(cell, number, step).outboxes()
+            rewrites = [_Jobs(cell, number, step, outbox) for outbox in outboxes]
         elif step.kind == "runs":
             yield from WorkflowRewrite(cell, number, step, partial(_set_state, number)).passes(
                 checks
@@ -73,6 +69,9 @@ def rewrite_passes(cell: CellMigrations, number: int, checks: bool) -> Iterator[
             else:
                 yield TablePass(rewrite.table, rewrite.move_to_staging)
                 yield TablePass(cell.staging, rewrite.move_from_staging)
+    # These come last, because the progress that Soma 0.5 has stored counts only the others.
+    for slot in cell.migrations[number].rekeyed:
+        yield from RowDependents(cell, number, slot).passes(checks)
 
 
 def _note_jobs(cell: CellMigrations, page: list[Item]) -> None:
@@ -130,7 +129,8 @@ def _set_state(number: int, machine: Machine, key: Key, state: str) -> None:
 class _StagedRewrite(ABC):
     """A rewrite of one table through the staging table. Its passes raise RowFailure.
 
-    A staged row has its new key, and the value `[old key, new value, written, expires]`.
+    A staged row has its new key, and the value `[old key, new value, written, expires]`, to
+    which a conversion of keys appends what belongs to the row.
     """
 
     def __init__(
@@ -171,19 +171,25 @@ class _StagedRewrite(ABC):
             if problem := storage_problem(self.table, value):
                 raise self._failure(key, problem)
 
+    def _take_dependents(self, _key: Key) -> list[Value]:
+        """Delete what has to move with a row, and return that for its staged row."""
+        return []
+
     def move_to_staging(self, page: list[Item]) -> None:
         """Convert the rows of a page, and move them to the staging table under their new keys."""
         transaction = CURRENT.get()
         staging = self._cell.staging
         rows = self._converted(page)
         prefetch((staging, new_key) for _, _, new_key, _ in rows)
+        keys = [key for key, *_ in rows]
+        taken = gather(partial(self._take_dependents, key) for key in keys)
+        dependents = dict(zip(keys, taken, strict=True))
         for key, entry, new_key, value in rows:
             if (other := transaction.get(staging, new_key)) is not None:
                 other_key, *_ = other.value
                 raise self._failure(key, f"{self._name(other_key)} gets the same key")
-            transaction.write(
-                staging, new_key, TableEntry([key, value, entry.written, entry.expires])
-            )
+            staged = [key, value, entry.written, entry.expires, *dependents[key]]
+            transaction.write(staging, new_key, TableEntry(staged))
             transaction.write(self.table, key, None)
 
     def move_from_staging(self, page: list[Item]) -> None:
@@ -193,7 +199,7 @@ class _StagedRewrite(ABC):
         store = self._cell.cell.app.engine
         for key, entry in page:
             final = store.record_key(table) if table.log else key
-            transaction.write(table, final, TableEntry(*entry.value[1:]))
+            transaction.write(table, final, TableEntry(*entry.value[1:4]))
             transaction.write(self._cell.staging, key, None)
 
 
@@ -222,6 +228,18 @@ class _Keys(_StagedRewrite):
     def _convert(self, key: Key, value: Value) -> tuple[str, Value]:
         return self._converter.new_key(self._step, key, value), value
 
+    @cached_property
+    def _dependents(self) -> RowDependents:
+        return RowDependents(self._cell, self._number, self._step.source)
+
+    def _take_dependents(self, key: Key) -> list[Value]:
+        return [self._dependents.take(key)] if self._dependents.machines else []
+
+    def move_from_staging(self, page: list[Item]) -> None:
+        super().move_from_staging(page)
+        taken = ((key, dependents) for key, entry in page for dependents in entry.value[4:])
+        gather(partial(self._dependents.put, *row) for row in taken)
+
     def check(self, page: list[Item]) -> None:
         """Raise RowFailure if a key cannot be converted, or two rows would get the same key."""
         slot = self._step.source
@@ -241,58 +259,20 @@ class _Keys(_StagedRewrite):
 class _Jobs(_StagedRewrite):
     """The conversion of the arguments of one handler's pending jobs."""
 
+    @cached_property
+    def _conversion(self) -> JobConversion:
+        return JobConversion(self._cell, self._number, self._step)
+
     def _name(self, key: Key) -> str:
         return f"job {job_id_of(key)} of '{self._step.source}'"
 
     def _convert(self, key: Key, value: Value) -> tuple[str, Value] | None:
-        cell = self._cell.cell
-        step = self._step
         job = decode_job(value)
-        handler, old_signature, new_signature = (
-            cell.soma_handlers[name] for name in (step.source, step.old, step.new)
-        )
-        if job.queue != (handler.was or f"{cell.soma_path}.{handler.name}"):
-            # The outbox also has the jobs of other handlers.
+        if not self._conversion.applies_to(job):
             return None
-        types = self._converter.types
-        old_types, new_types = (
-            dict(zip(signature.params, map(parse_type, signature.types), strict=False))
-            for signature in (old_signature, new_signature)
-        )
-        bound = bind_arguments(old_signature, job.params, job.args)
-        given = dict(zip(old_types, bound, strict=False))
-        sides = {
-            name: (types.spec.types, declared, new_types.get(name, declared))
-            for name, declared in old_types.items()
-        }
-        sources = [
-            types.read(without_later_fields(*sides[name], given[name]), name, old_types[name].text)
-            for name in given
-        ]
-        named = self._converter.call(step, sources)
-        if type(named) is not dict or not named.keys() <= {*new_signature.params}:
-            raise SomaError(f"the result must be a record of {', '.join(new_signature.params)}")
-        bound = bind_arguments(new_signature, list(named), list(named.values()))
-        args = [  # a job that violates the constraint of a parameter itself could never run
-            types.write(value, name, declared, () if parse_type(declared).constraints else sources)
-            for value, name, declared in zip(
-                bound, new_signature.params, new_signature.types, strict=False
-            )
-        ]
-        args = [
-            with_later_fields(*sides[name], given[name], value) if name in given else value
-            for name, value in zip(new_signature.params, args, strict=False)
-        ]
-        job = replace(job, args=args, params=new_signature.params[: len(args)])
-        new_key = job_key(job, key.partition(".")[2])
-        return new_key, job_entry(new_key, job, position_of(value.get(RANK, ""))).value
+        return replacing_row(key, value, self._conversion.converted(job))
 
     def move_from_staging(self, page: list[Item]) -> None:
-        gather(partial(self._move_status, key, *entry.value[:2]) for key, entry in page)
+        move_status = partial(self._conversion.move_status, self.table)
+        gather(partial(move_status, key, *entry.value[:2]) for key, entry in page)
         super().move_from_staging(page)
-
-    def _move_status(self, key: Key, old_key: Key, value: Value) -> None:
-        """Point a job's status row, if it has one, to the job's new key."""
-        app = self._cell.cell.app
-        if (row := status_row(app, (self.table, old_key), decode_job(value))) is not None:
-            CURRENT.get().write(app.status_tables[self.table], row, TableEntry({"job": key}))

@@ -34,6 +34,7 @@ from .rule_check import NOT_VALIDATED, VALID, RuleCheck, RuleVerdict, affected_r
 from .steps import (
     CHECKING,
     PROGRESS,
+    REWRITING,
     WAITING,
     MigrationProgress,
     MigrationStep,
@@ -235,6 +236,7 @@ class CellRunner:
 
     async def work(self) -> None:
         """Make steps until all migrations are done. Raises WrongVersion."""
+        self._cell.is_serving = True
         is_shared = self._cell.is_shared
         min_rows = (
             limits.MIGRATION_FEWEST_SHARED_ROWS if is_shared else limits.MIGRATION_FEWEST_ROWS
@@ -287,6 +289,8 @@ class CellRunner:
         SomaError.
         """
         self._recheck = True
+        if self._cell.offline < self._cell.last_rewrite:
+            await self._transact(self._resume_rewrite)
         while (0 if self._fence is None else self._fence.done) < self._cell.offline:
             if self._must_wait():
                 await trio.sleep(0 if self._fence is None else limits.MIGRATION_POLL_SECONDS)
@@ -303,6 +307,12 @@ class CellRunner:
                 await gate()
                 gate = None
             await yield_to_requests()
+
+    def _resume_rewrite(self, transaction: Transaction) -> None:
+        """Finish offline a conversion of jobs that Soma 0.5 has begun so, since it stamps none."""
+        entry, cell = transaction.get(self._cell.table, PROGRESS), self._cell
+        if entry is not None and entry.value["phase"] == REWRITING:
+            cell.offline = max(cell.offline, min(entry.value["number"], cell.last_rewrite))
 
     async def check_rules_before_serving(self) -> None:
         """Raise WrongVersion if requests would be the first to see rows that violate a rule."""

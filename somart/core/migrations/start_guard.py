@@ -90,7 +90,8 @@ def _unmigrated(cell: CellMigrations, done: int) -> Iterator[TableHandle]:
         if number > done
         for step in migration.rewrites
     ]
-    if any(step.kind not in ("keys", "records") for step in steps):
+    followed = {machine.decl.followed_slot for machine in cell.cell.soma_bound}
+    if any(step.kind not in ("keys", "records") or step.source in followed for step in steps):
         yield from cell.tables  # the index of any slot may contain states
         return
     for name in {*cell.converter.pending(done), *(step.source for step in steps)}:

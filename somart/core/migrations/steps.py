@@ -6,6 +6,8 @@ A migration goes through these phases. A step processes one page of one table, o
     waiting      wait for [hold] and the deploy, and validate the rules; then set `Fence.started`
     converting   store the converted rows with a stamp (the backfill); then set `Fence.floor`
     cleaning up  remove the stamps, and empty the dropped slots
+    converting jobs
+                 store the jobs that are converted on read, and delete those of dropped workflows
     rewriting    only offline: convert List records, keys, states and jobs
 
 `Fence.done` is set after the last phase.
@@ -26,6 +28,8 @@ from .cell_migrations import CellMigrations, TablePass, storage_problem, values_
 from .constraints import Constraints
 from .converter import RowFailure
 from .history import Fence
+from .job_conversions import JobConversion, JobIsRunning
+from .leftover_jobs import leftover_job_passes
 from .rewrites import rewrite_passes
 from .rule_check import RuleVerdict
 from .stamps import VERSION, stamp_of, unstamped
@@ -36,6 +40,7 @@ CHECKING = "checking"
 WAITING = "waiting"
 CONVERTING = "converting"
 CLEANING = "cleaning up"
+CONVERTING_JOBS = "converting jobs"
 REWRITING = "rewriting"
 
 
@@ -103,6 +108,8 @@ class MigrationStep:
             progress = self._advance(before, size, may_start)
             if before.phase == CHECKING and not recheck and self._must_restart_check(runner):
                 progress = MigrationProgress(self._number, runner=runner)
+        except JobIsRunning:
+            progress = before  # The rest of the page is converted, and the next step looks again.
         except RowFailure as failure:
             self._transaction.rollback(mark)
             progress = replace(before, error=failure.message, failed=list(failure.keys))
@@ -164,8 +171,8 @@ class MigrationStep:
     def _process(self, progress: MigrationProgress, table: TableHandle, page: list[Item]) -> None:
         """Do the work of the current phase on one page of `table`."""
         phase = progress.phase
-        # In `tables_of`, the converted slots come first, except in the phase that has none.
-        source_count = 0 if phase == REWRITING else len(self._sources)
+        # In `tables_of`, the converted slots come first, except in the phases that have none.
+        source_count = 0 if phase in (CONVERTING_JOBS, REWRITING) else len(self._sources)
         if progress.part < source_count:
             slot = self._sources[progress.part]
             if phase == CLEANING:
@@ -206,7 +213,9 @@ class MigrationStep:
         elif progress.phase == CONVERTING:
             fence = fence._replace(floor=number)
             phase = CLEANING
-        elif progress.phase == CLEANING and self._migration.rewrites:
+        elif progress.phase == CLEANING and _job_passes(self._cell, number):
+            phase = CONVERTING_JOBS
+        elif progress.phase in (CLEANING, CONVERTING_JOBS) and self._migration.is_offline:
             phase = REWRITING
         else:
             self._cell.store(self._transaction, fence._replace(done=number))
@@ -318,15 +327,27 @@ def tables_of(cell: CellMigrations, progress: MigrationProgress) -> list[TableHa
         WAITING: [],
         CONVERTING: [*sources, *_versioned(cell, progress.number)],
         CLEANING: sources + cell.dropped[progress.number],
+        CONVERTING_JOBS: rewritten,
         REWRITING: rewritten,
     }[progress.phase]
 
 
 def _rewrite_passes(cell: CellMigrations, progress: MigrationProgress) -> list[TablePass]:
     """Return the passes of a migration's rewrites, which write nothing while it is checking."""
+    if progress.phase == CONVERTING_JOBS:
+        return _job_passes(cell, progress.number)
     if not cell.migrations[progress.number].rewrites:
         return []
     return list(rewrite_passes(cell, progress.number, progress.phase == CHECKING))
+
+
+def _job_passes(cell: CellMigrations, number: int) -> list[TablePass]:
+    """Return the passes over outboxes that a migration makes while the program serves."""
+    migration, passes = cell.migrations[number], list(leftover_job_passes(cell, number))
+    if not migration.is_offline:
+        for step in migration.rewrites:
+            passes += JobConversion(cell, number, step).passes()
+    return passes
 
 
 def _versioned(cell: CellMigrations, number: int) -> dict[TableHandle, str]:

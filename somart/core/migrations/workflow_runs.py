@@ -62,7 +62,7 @@ class WorkflowRewrite:
 
     def _target(self, run: Value) -> str:
         """Return the state in which a run continues, or "" if it is not to be moved."""
-        if (run.get(w.SKIPPED) or {}).get(_MOVED_BY) == self._migrations.offline:
+        if (run.get(w.SKIPPED) or {}).get(_MOVED_BY) == self._migrations.last_rewrite:
             return ""
         return self._targets.get(w.step_at(run[w.POSITION]), "")
 
@@ -118,13 +118,20 @@ class WorkflowRewrite:
             elif old.get(name) is None and name in step.required:
                 raise SomaError(f"it has not stored '{name}'; add `{{ {name}: … }}` to the move")
             else:
-                converter.types.read(row.setdefault(name, old.get(name)), name, declared)
+                converter.types.read(row.setdefault(name, self._kept(run, name)), name, declared)
         # A skipped step gets its result from the variables that the run had.
         skipped = old | given if any(map(w.is_skip_mark, given)) else {}
         row[w.SKIPPED] = (
-            (run.get(w.SKIPPED) or {}) | skipped | {_MOVED_BY: self._migrations.offline}
+            (run.get(w.SKIPPED) or {}) | skipped | {_MOVED_BY: self._migrations.last_rewrite}
         )
         return {w.POSITION: step.position, **row}
+
+    def _kept(self, run: Value, name: str) -> Value:
+        """Return a variable in the present form, since the run loses the position that tells it."""
+        reader = self._cell.app.run_readers.get(self._runs.table.name)
+        if reader is None:
+            return run.get(name)
+        return reader({w.POSITION: run[w.POSITION], name: run.get(name)})[name]
 
     def _move_jobs(self, page: list[Item]) -> None:
         """Delete the jobs of moved runs, or rename them if the run keeps them.

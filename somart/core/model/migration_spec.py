@@ -8,6 +8,7 @@ from typing import NamedTuple
 from ..errors import SomaError
 from .program_spec import Prop
 from .stored_types import REMOVED
+from .workflow_spec import RUNTIME, generated_name
 
 MIGRATIONS = "#migrations"
 """The suffix of the table that holds a cell's fence and the progress of its migrations."""
@@ -17,6 +18,8 @@ STAGING = "#staging"
 """The suffix of the table through which a migration moves rows that get another key."""
 STAMP = "#migration"
 """The field and variant type that mark a converted row, see `migrations/stamps.py`."""
+MACHINE, WORKFLOW = "machine", "workflow"
+"""The properties of a `drop` that names no slot."""
 
 
 class WrongVersion(SomaError):
@@ -37,6 +40,7 @@ class ConversionSpec(NamedTuple):
     `new` name the handlers that have the parameters. For runs, `source` is their slot and `target`
     their workflow. `awaited` has each new state that waits for a job, and that job.
     If `new` belongs to a migration file, `later` is the type as which the row is read next.
+    Jobs are converted `on_read` unless the program could then miss one, as `cancel` would.
     """
 
     source: str
@@ -51,6 +55,7 @@ class ConversionSpec(NamedTuple):
     kind: str = ""
     awaited: tuple[tuple[str, str], ...] = ()
     later: str = ""
+    on_read: bool = False
 
 
 def unmarked(state: str) -> str:
@@ -72,15 +77,33 @@ class DropSpec(NamedTuple):
     name: str
     props: tuple[Prop, ...] = ()
 
+    @property
+    def is_workflow(self) -> bool:
+        return any(prop.name == WORKFLOW for prop in self.props)
+
+    @property
+    def is_machine(self) -> bool:
+        """Whether it drops the states of a machine or workflow, and not a slot."""
+        return any(prop.name in (MACHINE, WORKFLOW) for prop in self.props)
+
+    @property
+    def stored(self) -> str:
+        """The name of its first table, without the cell."""
+        return f"#machine.{self.name}" if self.is_machine else self.name
+
     def tables(self, cell_path: str) -> list[str]:
-        """Return the names of the slot's tables. All but the first are logs."""
-        return [f"{cell_path}.{self.name}{suffix}" for suffix in ("", "#log", "#versions")]
+        """Return the names of its tables. All but the first of a slot are logs."""
+        suffixes = (".#history", ".#since") if self.is_machine else ("#log", "#versions")
+        names = [f"{cell_path}.{self.stored}{suffix}" for suffix in ("", *suffixes)]
+        if self.is_workflow:  # not the runs themselves: an unfinished one prevents the start
+            names.append(f"{cell_path}.{generated_name(self.name, 'runs')}{RUNTIME}")
+        return names
 
 
 class MigrationSpec(NamedTuple):
     """`migrate number [hold] { … }`.
 
-    `rewrites` are the steps that cannot run beside requests. `digests` identify it, the current one
+    `rewrites` are the steps for all but the rows of Maps. `digests` identify it, the current one
     first. `irreversible` are the slots for which it has no way back, and `unwritable` those of
     them that accept no new row before it starts.
     """
@@ -97,9 +120,14 @@ class MigrationSpec(NamedTuple):
     skip_rules: bool = False
 
     @property
+    def is_offline(self) -> bool:
+        """Whether it has a step that cannot run beside requests."""
+        return not all(step.on_read for step in self.rewrites)
+
+    @property
     def is_rolling(self) -> bool:
         """Whether the previous version can serve beside this one until it starts."""
-        return not (self.rewrites or self.irreversible)
+        return not (self.is_offline or self.irreversible)
 
     @property
     def rekeyed(self) -> list[str]:
@@ -116,4 +144,4 @@ class MigrationSpec(NamedTuple):
         conversions = (
             f"convert {table(c.source)} into {table(c.target)}" for c in self.conversions
         )
-        return (*conversions, *(f"drop {one.name}" for one in self.drops))
+        return (*conversions, *(f"drop {drop.stored}" for drop in self.drops))

@@ -109,7 +109,7 @@ class WorkflowSpec(NamedTuple):
     compiler therefore `encrypts` them, its slots have a property that the source lacks.
 
     It `accepts_edit` if its `accepts` names the `digest_of_calls` of its steps. `equivalents` pairs
-    the digest of each call that passes defaults with the digest that it has without them.
+    the digest of code that passes defaults or uses renamed fields with the one that it had before.
     """
 
     name: str

@@ -39,10 +39,11 @@ class RowLifetime:
         """Return the token of a row, which is created if necessary."""
         if not (token := self.token(key)):
             token = "trial" if CURRENT.get().trial else self._app.new_key()  # for equal states
-            self._store_token(key, token)
+            self.store_token(key, token)
         return token
 
-    def _store_token(self, key: Key, token: str) -> None:
+    def store_token(self, key: Key, token: str) -> None:
+        """Give a row a token, which expires with it."""
         assert self._tokens is not None
         row = CURRENT.get().get(self._table, key)
         CURRENT.get().write(self._tokens, key, row and TableEntry(token, row.written, row.expires))
@@ -63,7 +64,7 @@ class RowLifetime:
                 machine.discard(entity)
 
     def end(self, key: Key) -> None:
-        """Note a deletion by the program. A migration that moves a row leaves its state alone."""
+        """Note a deletion by the program. A migration that moves a row moves its state too."""
         notes_of(CURRENT.get(), self)[key] = True
 
     def before_commit(self) -> None:
@@ -80,7 +81,7 @@ class RowLifetime:
             if self._tokens is not None:
                 CURRENT.get().write(self._tokens, key, None)
         elif row.expires and (token := self.token(key)):
-            self._store_token(key, token)
+            self.store_token(key, token)
 
 
 def is_written(table: TableHandle, key: Key) -> bool:

@@ -71,8 +71,10 @@ class _Table:
         if source.slot is not None:
             return source.value(entry)
         job = decode_job(entry.value)
-        is_own = self._app.own_queue(job.queue) == self._name
-        return dict(zip(self._details, job.args, strict=False)) if is_own else MISSING
+        if self._app.own_queue(job.queue) != self._name:
+            return MISSING
+        job = self._app.job_conversions.current("", job)
+        return dict(zip(self._details, job.args, strict=False))
 
     def key(self, stored: Key, row: Value) -> str:
         if self.kind == "pending":  # it counts the jobs by their first argument
@@ -128,7 +130,7 @@ class _RowTypes(Check):
     async def problem(self, source: Source, key: Key, entry: TableEntry) -> str:
         if not self._table.has_valid_key(key):
             return f"assumes that the keys of {source.name} have their declared type"
-        row = self._table.row(source, entry)
+        row = await fetched(self._table.row, source, entry)
         if row is not MISSING:
             for path, types in self._paths:
                 for stored_type in map(type_name, values_at(row, path)):
@@ -152,7 +154,8 @@ class _Lemma(Check):
         ids = []
         for _, name, path, *_ in self._columns:
             table = self._tables[name]
-            if source in table.sources and (row := table.row(source, entry)) is not MISSING:
+            row = await fetched(table.row, source, entry) if source in table.sources else MISSING
+            if row is not MISSING:
                 values = (x for x in values_at(row, path) if type(x) in (str, int, Variant))
                 ids += [table.key(key, row), *map(described_text, values)]
         for one in dict.fromkeys(ids):

@@ -57,6 +57,7 @@ class JobCheck(Check):
         if (info := self._handlers.get(self._app.own_queue(job.queue))) is None:
             return ""
         try:
+            job = await fetched(self._app.job_conversions.current, key, job)
             args = bind_arguments(info, job.params, job.args)
             await fetched(self._app.job_arguments.validated, info, args)
         except ConstraintViolation as error:

@@ -14,7 +14,6 @@ from ..errors import SomaError
 from ..executor.imported_ids import apply_reserved_ids
 from ..executor.schema_tables import is_shared
 from ..jobs.transactions import transact
-from ..model.stored_types import parse_type
 from ..model.workflow_spec import queue_at
 from ..storage.hints import checkpoint
 from ..storage.interface import NotFetched, Reader, TableHandle
@@ -33,6 +32,7 @@ if TYPE_CHECKING:
     from ..executor.app import App
     from .judge import Verdict
     from .other_versions import OtherVersions
+    from .run_reader import RunReader
     from .start_hook import StartHook
     from .survey import Finding
 
@@ -149,12 +149,10 @@ class SchemaCheck:
 
         runs = self._app.continued_runs
         schemas = [*running, *(x for text in records if text for x in decode_record(text).schemas)]
-        own_fields, types = self.schema.stored_fields(), self.schema.types
-        has_removed_fields = any(old.stored_fields() - own_fields for old in schemas)
+        if retyped := [old for old in schemas if to_json(old.types) != to_json(self.schema.types)]:
+            for reader in self._run_readers:
+                reader.learn(retyped)
         for table in self._workflows:
-            if has_removed_fields:
-                row = types.records[parse_type(self.schema.tables[table].type).row.name]
-                runs.drop_removed_fields(table, self._app.codecs, row)
             changes = [x for old in schemas for x in step_changes(old, self.schema, table)]
             targets = [(change.was.position, change.continues_at) for change in changes]
             # Versions that differ only below a step share its position, and all must fit.
@@ -166,6 +164,20 @@ class SchemaCheck:
                 for change in changes
                 if change.invalidates_jobs
             )
+
+    @cached_property
+    def _run_readers(self) -> list[RunReader]:
+        """Have the app read runs and their jobs through readers, which cost time at each step."""
+        from .row_copies import RowCopies
+        from .run_reader import RunReader
+
+        app, readers = self._app, []
+        copies = RowCopies(app, self.schema)
+        app.job_arguments.convert_copies = copies.current
+        for table in self._workflows:
+            readers.append(reader := RunReader(app.codecs, copies, self.schema, table))
+            app.continued_runs.read_through(table, reader.read)
+        return readers
 
     @property
     def must_migrate(self) -> bool:

@@ -137,7 +137,8 @@ def _gone(old: Schema, new: Schema, name: str, before: Table) -> Difference:
         if home != before.cell or home not in new.cells:
             advice += f" in cell '{home}', which may be otherwise empty"
     else:
-        advice = "keep it until `forget` has deleted its entities, and `soma purge` their history"
+        kind = "workflow" if _steps_of(old, before) else "machine"
+        advice = f"delete its states by `migrate N {{ drop {stored} [{kind}] }}`"
     if heir is not None and _is_renamed(old, new, before.cell, heir.cell):
         text = f"cell '{before.cell_name}' was removed, along with {before}"
         line = f"cell {heir.cell_name} [was {before.cell.rpartition('.')[2]}]"

@@ -27,6 +27,7 @@ class Difference:
     `subject` names the field, variant or state concerned, if there is one. `suffix` names
     the table beside `table` that has the rows. Unless it `can_wait`, rejecting the affected writes
     during a deploy would not help, because they follow from a login or a call that has happened.
+    If it `is_converted`, the rows are runs or their jobs, and fit only if a conversion succeeds.
     """
 
     table: str
@@ -41,6 +42,7 @@ class Difference:
     subject: str = ""
     suffix: str = ""
     can_wait: bool = True
+    is_converted: bool = False
 
     @property
     def remedy(self) -> str:

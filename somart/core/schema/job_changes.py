@@ -13,6 +13,7 @@ from ..model.retry_policy import DONE, FAILED
 from ..model.stored_types import TypeName, parse_type
 from ..model.workflow_spec import (
     PREFIX,
+    generated_name,
     in_steps,
     is_generated,
     is_of_step,
@@ -39,11 +40,28 @@ def job_differences(
 
     `stems` has the new names of the jobs of workflow steps.
     """
+    moved = tuple(_migrated_workflows(old, new))
     for stored, count in old.tables[table].calls:
+        if stored.startswith(moved):
+            continue
         stem, role = split_role(stored)
         now = new.handlers.get(stems.get(stem, stem) + role)
         if now is not None or not is_of_step(stored):  # else its run is reported
             yield from _JobComparison(old, new, table, stored, count).differences(now)
+
+
+def _migrated_workflows(old: Schema, new: Schema) -> Iterator[str]:
+    """Yield the prefix of the jobs of each workflow that a migration drops or gives new ids.
+
+    It deletes or converts the jobs of ended and waiting runs. Any other run prevents the start.
+    """
+    for table, source in new.rekeyed_runs.items():
+        if source.is_after(old):
+            yield table.removesuffix("runs")
+    for table in new.migrated(old.migrations) - new.tables.keys():
+        path, is_machine, name = table.partition(".#machine.")
+        if is_machine:
+            yield f"{path}.{generated_name(name, '')}__"
 
 
 def positions(old: Signature, new: Signature, count: int) -> list[int | None]:
@@ -120,12 +138,18 @@ class _JobComparison:
         old, new = parse_type(given), parse_type(declared)
         if not given or (old.name, new.name) == ("Int", "Float"):
             return
-        changes = TypeChanges(self._old.types, self._new.types)
+        converted = self._new.converted_since(self._old) if is_generated(now.name) else {}
+        changes = TypeChanges(self._old.types, self._new.types, converted)
         param = f"'{self._was.params[at]}: {given}'"
         whole = TypeChange(f"pending jobs would pass {param} to '{name}: {declared}'")
 
         for change, affects in changes.with_tests(old, new, whole):
             test = partial(_has_argument, at, affects)
+            if change.converted_by:
+                text = f"{change.text}, so it is read through migration {change.converted_by}"
+                difference = self._difference(CONTINUES, text, test=test, advice="")
+                yield replace(difference, is_converted=True)
+                continue
             # A new parameter may be meant to take over the field.
             if change.is_dropped_on_read and len(now.params) <= len(self._was.params):
                 text = f"{change.text}, so pending jobs run without it"

@@ -12,6 +12,7 @@ from .comparison import EXPIRES, REUSES_IDS, VOLATILE, differences, is_validated
 from .difference import CONTINUES, Difference
 from .file_changes import DIVERGES, MISPLACES_FILES
 from .model import Schema, SchemaRecord
+from .row_copies import if_conversion_fails
 from .survey import Finding, Survey
 from .type_changes import ORPHANS, WIDENS
 from .withdrawn import Leftovers, as_leftover
@@ -68,6 +69,7 @@ class Judge:
         for old in schemas:
             changes = [x for x in differences(old, self._schema) if self._is_in(x, shared)]
             changes = [x for x in changes if not is_validated_later(old, x)]
+            changes += [if_conversion_fails(self._app, x) for x in changes if x.is_converted]
             # Nodes of another version may still fill what is empty now.
             is_written = is_rollback or (self._has_other_writers and shared is not False)
             unsettled = {x.table for x in changes if is_written}

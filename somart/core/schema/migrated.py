@@ -147,12 +147,13 @@ def _as_misfit(difference: Difference, number: int, step: ConversionSpec) -> Dif
 
 
 def in_old_forms(spec: ProgramSpec, new: Schema, old: Schema) -> Schema:
-    """Return only the slots that migrations since `old` convert, with the types that they take."""
+    """Return only the tables that migrations since `old` convert, with the types that they take."""
     stored, converted = new, set[str]()
     for cell in spec.all_cells:
         known = old.migrations.get(cell.soma_path, 0)
         pending = (x for x in reversed(cell.soma_migrations or ()) if x.number > known)
-        for step in (step for migration in pending for step in migration.conversions):
+        steps = (step for x in pending for step in (*x.conversions, *x.rewrites))
+        for step in (step for step in steps if step.on_read or not step.kind):
             for name in old.tables.keys() & converted_tables(spec, cell, step):
                 stored = _before(stored, old, name, cell, step)
                 converted.add(name)

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, fields, replace
 from functools import partial
 from hashlib import sha256
 from itertools import takewhile
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from ..backends.placement import database_scale, outboxes_beside
 from ..base import limits
@@ -33,6 +33,8 @@ _OMITTED |= {"ttl", "expires_existing", "constraints", "rules", "declarations", 
 _OMITTED |= {"conditions", "has_secrets", "access", "is_streamed", "is_form"}
 _OMITTED |= {"accepts_edit", "equivalents"}
 """Members that are written only if they are set, so that a schema of 0.2.0 keeps its digest."""
+_NOT_STORED = {"converted_records", "rekeyed_runs"}
+"""Members that matter only in the schema of the program that reads the data."""
 
 
 @dataclass(frozen=True)
@@ -190,6 +192,17 @@ class Declaration:
     timeouts: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
 
 
+class SlotMigration(NamedTuple):
+    """A slot of a cell, and the `number` of the last migration that converts it in some way."""
+
+    cell: str
+    slot: str
+    number: int
+
+    def is_after(self, old: Schema) -> bool:
+        return self.number > old.migrations.get(self.cell, 0)
+
+
 @dataclass(frozen=True)
 class Schema:
     """The tables and handlers of a program by their stored names, and the types that they use.
@@ -198,6 +211,9 @@ class Schema:
     migration of each cell that has any, and `steps` the steps of each of its migrations.
     `rules` are the keys of its validations. None means version 0.2.0, which recorded no `ttl`.
     Versions before 0.4.0 recorded no `declarations`, and those before 0.5.0 no `access`.
+
+    Runs read their copies of the `converted_records` through the migrations of a slot. The tables
+    of `rekeyed_runs` follow a slot whose keys are converted.
     """
 
     tables: Mapping[str, Table] = field(default_factory=dict)
@@ -211,6 +227,8 @@ class Schema:
     rules: tuple[str, ...] | None = None
     declarations: Mapping[str, Declaration] | None = None
     access: Access | None = None
+    converted_records: Mapping[str, SlotMigration] = field(default_factory=dict, compare=False)
+    rekeyed_runs: Mapping[str, SlotMigration] = field(default_factory=dict, compare=False)
 
     @property
     def has(self) -> Behaviours:
@@ -243,6 +261,10 @@ class Schema:
                 if not rest or rest[-1] == source:
                     found.add(f"{path}.{source}" if verb == "drop" else source)
         return found
+
+    def converted_since(self, old: Schema) -> dict[str, int]:
+        """Return the last migration of each of the `converted_records`, if `old` lacks that."""
+        return {name: x.number for name, x in self.converted_records.items() if x.is_after(old)}
 
     def stored_fields(self) -> set[str]:
         """Return the stored names of all fields, as `Record.field`."""
@@ -280,7 +302,35 @@ def schema_of(spec: ProgramSpec) -> Schema:
         (),
         dict(pair for cell in cells for pair in _declarations(cell)),
         access_of(spec, cells),
+        dict(_converted_records(spec, cells)),
+        dict(pair for cell in cells for pair in _rekeyed_runs(cell)),
     )
+
+
+def _converted_records(
+    spec: ProgramSpec, cells: list[type[Cell]]
+) -> Iterator[tuple[str, SlotMigration]]:
+    """A copy does not say where it is from, so only one converted slot may have its type."""
+    sources: dict[str, dict[str, SlotMigration]] = {}
+    for cell in cells:
+        for migration in cell.soma_migrations or ():
+            for step in migration.conversions:
+                slot = cell.soma_slots.get(step.source)
+                if slot and step.source == step.target and not step.keyed:
+                    source = SlotMigration(cell.soma_path, slot.name, migration.number)
+                    sources.setdefault(slot.declared.row.name, {})[slot.table] = source
+    for record, slots in sources.items():
+        if record in spec.types.records and len(slots) == 1:
+            yield record, next(iter(slots.values()))
+
+
+def _rekeyed_runs(cell: type[Cell]) -> Iterator[tuple[str, SlotMigration]]:
+    for flow in cell.soma_workflows:
+        slot = cell.soma_machines[flow.name].followed_slot
+        for migration in cell.soma_migrations or ():
+            if slot in migration.rekeyed:
+                source = SlotMigration(cell.soma_path, slot, migration.number)
+                yield cell.soma_table(flow.runs), source
 
 
 def _declarations(cell: type[Cell]) -> Iterator[tuple[str, Declaration]]:
@@ -386,6 +436,7 @@ def _members(value: object) -> dict[str, object]:
     return {
         name: member
         for name, member in vars(value).items()
+        if name not in _NOT_STORED
         if name not in _OMITTED or member != getattr(type(value), name)
     }
 

@@ -78,7 +78,7 @@ async def read_fences(app: App) -> Fences:
 def _needs_rehearsal(fences: Fences) -> bool:
     pending = [(cell, fence) for cell, fence in fences.items() if fence.done < cell.offline]
     has_started = any(
-        migration.rewrites and fence.done < number <= fence.started
+        migration.is_offline and fence.done < number <= fence.started
         for cell, fence in pending
         for number, migration in cell.migrations.items()
     )

@@ -9,14 +9,18 @@ from ..model.stored_types import parse_type
 from ..model.workflow_spec import ITEMS, RECORD, SEPARATOR, VARIANT
 from ..values import Value, Variant
 from .model import StoredStep
+from .reshaping import DeclaredPart, Reshaping, steps_of
 from .type_changes import TypeChange, TypeChanges, ValueTest
 
 
 def shape_changes(
-    types: TypeChanges, was: StoredStep, now: StoredStep, name: str
+    types: TypeChanges, reshaping: Reshaping, was: StoredStep, name: str
 ) -> Iterator[tuple[TypeChange, ValueTest]]:
     """Yield each change of a variable's shape, with the test of whether it affects a value."""
-    old, new = was.shapes.get(name, {}), now.shapes.get(name, {})
+    for declared in reshaping.declared:
+        for change, test in types.with_tests(declared.old, declared.new, TypeChange("")):
+            yield change, partial(_has_affected_part, reshaping, declared, test)
+    old, new = reshaping.before, reshaping.after
     changed = {path: x for path, x in new.items() if old.get(path) not in (x, x.rstrip("?"))}
     gained = {_parent(path) for path in new if path not in old}
     for path in (path for path in old if path not in new and not path.endswith(ITEMS)):
@@ -26,12 +30,22 @@ def shape_changes(
     for path, kind in changed.items():
         part = name + path.replace(SEPARATOR + ITEMS, ITEMS).replace(SEPARATOR, ".")
         text = f"{part} must be {kind.lstrip(VARIANT)}" if kind else f"{part} was removed"
-        affects = partial(_has_misfit, types, path.split(SEPARATOR)[1:], kind)
+        affects = partial(_has_misfit, types, reshaping, path, kind)
         yield TypeChange(text, is_legacy=not was.is_described), affects
 
 
-def _has_misfit(types: TypeChanges, path: list[str], kind: str, value: Value) -> bool:
-    return not all(_fits(types, kind, part) for part in _parts(value, path))
+def _has_misfit(
+    types: TypeChanges, reshaping: Reshaping, path: str, kind: str, value: Value
+) -> bool:
+    parts = _parts(reshaping.with_new_fields(value), steps_of(path))
+    return not all(_fits(types, kind, part) for part in parts)
+
+
+def _has_affected_part(
+    reshaping: Reshaping, declared: DeclaredPart, affects: ValueTest, value: Value
+) -> bool:
+    parts = _parts(reshaping.with_new_fields(value), steps_of(declared.path))
+    return any(affects(declared.stored(part)) for part in parts)
 
 
 def _parent(path: str) -> str:

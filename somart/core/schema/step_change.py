@@ -12,6 +12,7 @@ from ..model import workflow_spec as w
 from ..model.stored_types import parse_type
 from .job_changes import callbacks
 from .model import Schema, StoredStep
+from .reshaping import Reshaping
 from .type_changes import WIDENS, TypeChange, TypeChanges
 
 
@@ -37,18 +38,19 @@ def moved_ahead(was: StoredStep, now: StoredStep) -> Counter[str]:
     return _surplus(was.behind, now.behind) & _surplus(now.ahead, was.ahead)
 
 
-def _without_defaults(step: StoredStep, equivalents: Mapping[str, str]) -> StoredStep:
-    """Return a step with the digests that its calls have without the defaults that they pass."""
+def _normalized(step: StoredStep, equivalents: Mapping[str, str]) -> StoredStep:
+    """Return a step with the digests of its code without passed defaults and renamed fields."""
 
     def plain(entries: Iterable[str]) -> tuple[str, ...]:
-        words = (entry.partition(" ") for entry in entries)
-        return tuple(equivalents.get(effect, effect) + gap + rest for effect, gap, rest in words)
+        return tuple(" ".join(equivalents.get(x, x) for x in entry.split()) for entry in entries)
 
     return replace(
         step,
         arguments=equivalents.get(step.arguments, step.arguments),
         behind=plain(step.behind),
         ahead=plain(step.ahead),
+        conditions=plain(step.conditions),
+        origins={name: equivalents.get(origin, origin) for name, origin in step.origins.items()},
         trailing=plain(step.trailing),
         undo_contents={name: plain(contents) for name, contents in step.undo_contents.items()},
         undo_code={name: plain(code) for name, code in step.undo_code.items()},
@@ -63,9 +65,9 @@ class StepChange:
         assert before is not None
         assert after is not None
         self.old, self.new = before, after
-        equivalents = dict(after.equivalents)
+        equivalents = dict(before.equivalents + after.equivalents)
         self.old_steps, self.new_steps = (
-            {step.stored: _without_defaults(step, equivalents) for step in flow.steps}
+            {step.stored: _normalized(step, equivalents) for step in flow.steps}
             for flow in (before, after)
         )
         self.was = self.old_steps[was.stored]
@@ -78,6 +80,13 @@ class StepChange:
         accepted = copy(self)
         accepted._is_accepted = True
         return accepted
+
+    def reshaping(self, variable: str) -> Reshaping:
+        """Return how a variable is read at the new step, or else at any that it may be moved to."""
+        steps = [self.now] if self.now and variable in self.now.variables else self.new.steps
+        shape = next((step.shapes[variable] for step in steps if variable in step.shapes), {})
+        old, new = self._schemas
+        return Reshaping(old.types, new.types, self.was.shapes.get(variable, {}), shape)
 
     @property
     def continues_at(self) -> str:
@@ -122,7 +131,7 @@ class StepChange:
         """Whether the parts that have ended may have results that the new step would misread."""
         if self.now is None or not (self.was.result and self.now.result):
             return False
-        types = TypeChanges(*(schema.types for schema in self._schemas))
+        types = TypeChanges(self._schemas[0].types, self._schemas[1].types)
         old, new = (parse_type(step.result) for step in (self.was, self.now))
         return any(change.harm != WIDENS for change in types.between(old, new, TypeChange("")))
 

@@ -64,6 +64,13 @@ class TypeChange(NamedTuple):
     """See `Difference`."""
     is_dropped_on_read: bool = False
     """It removes an optional field that nothing replaces, so jobs and runs can do without it."""
+    converted_by: int = 0
+    """The migration through which a run reads the record that has changed, if there is one."""
+
+    @property
+    def needs_conversion(self) -> bool:
+        """Whether a run can read an affected value only through a conversion."""
+        return self.harm in (MISREADS, ORPHANS, LACKS) and not self.is_dropped_on_read
 
 
 def retyped(prefix: str, old: TypeName, new: TypeName) -> TypeChange:
@@ -89,9 +96,12 @@ def _swaps(what: str, *versions: Iterable[StoredField | StoredRecord]) -> Iterat
 
 
 class TypeChanges:
-    """The changes between the types of two programs."""
+    """The changes between the types of two programs. See `Schema.converted_since`."""
 
-    def __init__(self, old: StoredTypes, new: StoredTypes) -> None:
+    def __init__(
+        self, old: StoredTypes, new: StoredTypes, converted: Mapping[str, int] | None = None
+    ) -> None:
+        self._converted = converted or {}
         self._old = old
         self._new = new
         self._codecs = Codecs(replace(new, unchecked_sums=()))
@@ -112,7 +122,8 @@ class TypeChanges:
 
         def affects(change: TypeChange, value: Value) -> bool:
             changes = self.between(old, new, whole, value)
-            return any((x.text, x.harm) == (change.text, change.harm) for x in changes)
+            wanted = change.text, change.harm, change.converted_by
+            return any((x.text, x.harm, x.converted_by) == wanted for x in changes)
 
         return [(change, partial(affects, change)) for change in self.between(old, new, whole)]
 
@@ -158,7 +169,13 @@ class TypeChanges:
             if was.stored != now.stored and (is_any or value.get(RECORD_MARK) == was.stored):
                 line = f"cell type {now.name} [was {was.stored}]"
                 yield TypeChange(f"type '{was.name}' is '{now.name}' now", line, MISNAMES)
-            yield from self._fields(was, now, value, declarable=True)
+            entered = set(self._entered)
+            for change in self._fields(was, now, value, declarable=True):
+                if new.name in self._converted and change.needs_conversion:
+                    change = change._replace(converted_by=self._converted[new.name])
+                yield change
+            if new.name in self._converted:  # outside it, the types inside it are not converted
+                self._entered = entered
         elif kind == "sum" and (is_any or type(value) in (Variant, str)):
             self._entered.add((old.name, new.name))
             yield from self._variants(old.name, new.name, value)

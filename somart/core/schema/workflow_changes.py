@@ -25,7 +25,7 @@ def workflow_differences(old: Schema, new: Schema, table: str) -> Iterator[Diffe
     before, after = old.tables[table].workflow, new.tables[table].workflow
     assert before is not None
     assert after is not None
-    title, types = new.tables[table], TypeChanges(old.types, new.types)
+    title, types = new.tables[table], TypeChanges(old.types, new.types, new.converted_since(old))
     for change in step_changes(old, new, table):
         runs = f"{title}: runs at step '{change.was.name}'"
         if change.was.stored in before.moved:
@@ -77,8 +77,18 @@ def _of_variables(
     for name in sorted(was.variables.keys() & now.variables.keys()):
         old, new = (parse_type(step.variables[name]) for step in (was, now))
         retyped = types.with_tests(old, new, TypeChange(f"it was {old}, and is {new}"))
-        for misfit, affects in (*retyped, *shape_changes(types, was, now, name)):
+        for misfit, affects in (*retyped, *shape_changes(types, change.reshaping(name), was, name)):
             has_misfit = partial(_has_misfit, was, name, affects)
+            if misfit.converted_by:
+                text = f"{runs} read '{name}' through migration {misfit.converted_by}"
+                yield Difference(
+                    table,
+                    CONTINUES,
+                    f"{text}, since {misfit.text}",
+                    affects=has_misfit,
+                    is_converted=True,
+                )
+                continue
             if misfit.is_dropped_on_read:
                 text = f"{runs} continue, although in '{name}' {misfit.text}"
                 yield Difference(table, CONTINUES, text, affects=has_misfit)

@@ -231,6 +231,14 @@ test_block.__test__ = False  # type: ignore[attr-defined]
 test_property.__test__ = False  # type: ignore[attr-defined]
 
 
+class JobForms(Protocol):
+    """See `migrations/job_conversions.py`."""
+
+    def stamped(self, job: Job) -> Job: ...
+
+    def current(self, key: Key, job: Job) -> Job: ...
+
+
 class CellHost(StorageHost, TransactionHost, Protocol):
     """What a cell needs of its app. See `App` for the meaning of the members."""
 
@@ -244,12 +252,16 @@ class CellHost(StorageHost, TransactionHost, Protocol):
     signal_log: list[tuple[str, int, int]] | None
     new_key: Callable[[], str]
     changed_calls: set[str]
+    run_readers: dict[str, Callable[[Value], Value]]
 
     @property
     def policies(self) -> PolicyHost | None: ...
 
     @property
     def workflows(self) -> RunHost | None: ...
+
+    @property
+    def job_conversions(self) -> JobForms: ...
 
     def lookup(self, cell: str, handler: str, near: Cell | None = None) -> Handler: ...
 
@@ -502,6 +514,7 @@ class Cell:
             params=handlers[handler].params[: len(args)],
             callbacks=[suffix for suffix in (DONE, FAILED) if handler + suffix in handlers],
         )
+        call = self.app.job_conversions.stamped(call)
         if self.app.policies is not None:
             if (owned := self.app.policies.owned(call, to)) is None:
                 return

@@ -290,6 +290,11 @@ class MachineDecl:
         self.final = frozenset(s for s in self.states if s not in left)
         """The states with no outgoing transition, ignoring `*` transitions."""
 
+    @property
+    def followed_slot(self) -> str:
+        """The slot in its `rows(…)`, whose keys are the ids of its entities, or ""."""
+        return next((str(prop.args[0]) for prop in self.props if prop.name == "rows"), "")
+
     def stored(self, state: str) -> str:
         """Return the name under which a state is stored."""
         return self.stored_states.get(state, state)

@@ -101,7 +101,8 @@ class Job:
     * `unique`: the key under which its status is kept, if any.
     * `fair`: the key by which it takes turns with the other jobs under its limits.
     * `params` and `callbacks`: the names of its arguments, and the suffixes of the handlers that
-      wait for its outcome. Jobs of version 0.1 have neither.
+      wait for its outcome. Jobs of version 0.1 have neither. The latter may also have a stamp
+      (`migrations/job_conversions.py`).
     * `crashes`: how many attempts in a row have ended with their node.
     * `delay`: the backoff in ms that the handler or a server has demanded.
     * `attempts`: how many attempts it took to get its result.

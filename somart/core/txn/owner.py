@@ -92,6 +92,7 @@ class RowGuard(Protocol):
 
     table: TableHandle
     slot: Any
+    lifetime: Any
 
     def hides_rows(self) -> bool:
         """Return whether any row may be hidden."""

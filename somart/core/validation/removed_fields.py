@@ -34,7 +34,7 @@ def _pruned(codecs: Codecs, declared: TypeName, value: Value) -> Value:
     if type(value) is Variant:
         for variant in codecs.types.parts(declared.name):
             if variant.fields and variant.stored == value.name:
-                return value.with_payload(with_pruned_fields(codecs, variant, value.payload))
+                return value.with_payload(_with_pruned_fields(codecs, variant, value.payload))
     return value
 
 
@@ -45,10 +45,10 @@ def _record(codecs: Codecs, record: StoredRecord, value: dict[str, Value]) -> Va
         for name, item in value.items()
         if name in known or codecs.may_be_newer(record, name)
     }
-    return with_pruned_fields(codecs, record, kept)
+    return _with_pruned_fields(codecs, record, kept)
 
 
-def with_pruned_fields(codecs: Codecs, record: StoredRecord, value: Value) -> Value:
+def _with_pruned_fields(codecs: Codecs, record: StoredRecord, value: Value) -> Value:
     """Apply `without_removed_fields` to each declared field of a record, and keep the others."""
     pruned = dict(value)
     for field in record.fields:

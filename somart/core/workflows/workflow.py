@@ -37,6 +37,7 @@ from .condition_reads import ConditionReads
 from .fan_out import FanOut, NewParts
 from .run_jobs import RunJobs
 from .run_table import RunRecord, RunTable, key_beside, uncounted
+from .run_transfer import RunTransfer
 from .watches import Watches
 
 if TYPE_CHECKING:
@@ -93,6 +94,8 @@ class Workflow:
         self.table = RunTable(self.records, app.spec.callers)
         self.jobs = RunJobs(cell, spec)
         self.watches = Watches(spec, self.table, self.jobs)
+        transfer = RunTransfer(self.runs, self.table, self.jobs, self.watches)
+        self.take, self.put = transfer.take, transfer.put
         self._owners = RunOwners(app.policies.owners, self.machine) if app.policies else None
         self._steps = {step.stored: step for step in spec.steps}
 
