@@ -1,6 +1,7 @@
 """`convert jobs` runs beside requests, and each job runs once with the arguments that it means."""
 
 import pytest
+import trio
 from deploy_law import SHORTER_SECONDS, compiled
 from deployments import SIZES, Deployment, request, wait_for
 from migration_programs import spec_of
@@ -11,6 +12,7 @@ from version_pairs import SCALE
 from somac.data.migration_check import compare
 from somart.core.base import limits
 from somart.core.executor.job_binding import missing_for
+from somart.core.jobs.job_admin import retry_jobs
 from somart.core.model.migration_spec import MigrationSpec
 from somart.core.schema.start import check_schema_blocking
 from somart.core.storage.rows import TableEntry
@@ -170,3 +172,15 @@ def test_jobs_that_the_program_cancels_are_converted_before_it_serves(tmp_path):
     with TestApp(spec_of(new), tmp_path) as app:
         app.Shop.stop()
         assert app.Shop.status(1) == "cancelled"
+
+
+def test_a_job_that_cannot_be_converted_waits_for_a_corrected_conversion(tmp_path):
+    started(shop(0), tmp_path, "plan", 1)
+    failing = shop(1).replace("amount * 10 }", "10 % (amount - 1) }")
+    with TestApp(spec_of(failing), tmp_path) as app, pytest.raises(Exception, match="convert job"):
+        app.clock.move(minutes=1)
+    with opened(shop(1), tmp_path) as app:
+        jobs = [decode_job(row) for row in stored(app, "#outbox").values()]
+        assert [(job.stage, job.tried, job.stopped) for job in jobs] == [("call", 1, True)] * 2
+        trio.run(retry_jobs, app, "")
+    assert run_jobs(shop(1), tmp_path) == billed(1)

@@ -59,6 +59,7 @@ def test_steps_under_raft_fit_into_a_transaction(deploy, monkeypatch):
         on pack(id: Int) {{ 1 }}
     }}"""
     step = "migrate 1 { convert jobs pack(id: Int) { { text: _text() } } }\non put"
+    step = f'on stop() {{ cancel pack("") }}\n{step}'  # which makes it an offline migration
     new = old.replace("pack(id: Int)", "pack(text: String)").replace("pack(id)", 'pack("")')
     new = new.replace(
         "on put", 'on _text() { range(0, WIDTH) |> map(_ => "x") |> join("") }\n' + step

@@ -280,8 +280,8 @@ def test_a_draft_neither_repeats_nor_skips_plain_code(tmp_path, old, new, reason
         ("{ a: { n: 1 } }", '{ a: { n: "1" } }', "q.a.n must be String"),
         ("push([], 1)", 'push([], "1")', "q[] must be String"),
         ("push([], { n: 1 })", "push([], { n: 1, m: 2 })", "q[].m must be Int"),
-        ("push([], Line { n: 1 })", "push([], Line { m: 1 })", "q[].m must be Int"),
-        ("{ s: Big(1) }", '{ s: Big("1") }', "q.s.Big.0 must be String"),
+        ("push([], Line { n: 1 })", "push([], Line { m: 1 })", "write `m: Int [was n]`"),
+        ("{ s: Big(1) }", '{ s: Big("1") }', "'0' of 'Big': Int is String now"),
     ],
 )
 def test_the_parts_of_an_undeclared_value_are_compared(tmp_path, old, new, reason):

@@ -22,6 +22,7 @@ from ..errors import SomaError
 from ..executor.concealment import shown_error, without_values
 from ..executor.job_binding import arguments_for, cell_of, find_handler
 from ..executor.workflow_jobs import admission_of, failure_of, resume_run, run_of
+from ..migrations.converter import RowFailure
 from ..model.error_location import trace_lines
 from ..model.retry_policy import DEFAULT, FAILED
 from ..model.step_labels import handler_label
@@ -128,6 +129,10 @@ class RunningJob:
             if not (self.record.outside and job.has_begun and _has_failure_handler(self._app, job)):
                 return await self._remove(job)
             job = self._after_failure(job, {"error": job.error} if job.error else CANCELLED_ERROR)
+        elif problem := await self._conversion_problem(job):
+            # Failed attempts would end in its `_failed` handler, although it has never run.
+            _report(self._app, self.outbox, job, parked := job.parked(problem))
+            return await self._store(parked)
         elif self.record.outside and found is not None:
             try:
                 if admit := admission_of(self._app, job):
@@ -150,6 +155,18 @@ class RunningJob:
         is_atomic = not (found and found[0].steps)
         job = job.attempted(is_atomic and self._transaction.effects.is_rejected(why))
         await self._store(self._after_failure(job, why, retry_after))
+
+    async def _conversion_problem(self, job: Job) -> str:
+        """Return why a migration cannot convert the arguments of a job, or ""."""
+        conversions = self._app.job_conversions
+        if not conversions.may_convert(job):
+            return ""
+        read = partial(fetched, conversions.current, self.ref.key, job)
+        try:
+            await commit(self._app, self.outbox.owner, read)
+        except RowFailure as failure:
+            return public_error(self._failure(job, failure))
+        return ""
 
     async def _park(self, job: Job) -> None:
         """Park the job of a run whose user has lost access, unless that has changed meanwhile."""
@@ -215,7 +232,7 @@ class RunningJob:
         """Return the arguments of a job before any transaction of its own. Raises SomaError."""
         read = partial(self._read_arguments, job, handler[0])
         # Only a transaction can look up migrations, and the fields that other versions added.
-        if not self._app.job_conversions.concern(job):
+        if not self._app.job_conversions.may_convert(job):
             with suppress(SomaError):
                 return read()
         return list(await commit(self._app, cell_of(handler[1]), partial(fetched, read)))

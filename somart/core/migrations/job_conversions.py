@@ -52,6 +52,8 @@ class JobConversion:
         self.cell, self.number, self._step = cell, number, step
         self._app, self._path = cell.cell.app, cell.cell.soma_path
         self.queue = cell.cell.soma_handlers[step.source].was or f"{self._path}.{step.source}"
+        self.is_done = False
+        """Whether the migration is known to have finished, after which no old job exists."""
 
     def outboxes(self) -> list[TableHandle]:
         tables = {outbox.name: outbox for outbox in self._app.outboxes.values()}
@@ -60,7 +62,10 @@ class JobConversion:
 
     def is_pending(self) -> bool:
         """Return whether the migration has yet to finish. May raise NotFetched."""
-        fence, _ = self.cell.fence(CURRENT.get())
+        if self.is_done:
+            return False
+        fence, is_stored = self.cell.fence(CURRENT.get())
+        self.is_done = is_stored and fence.done >= self.number
         return fence.done < self.number
 
     def applies_to(self, job: Job) -> bool:
@@ -173,9 +178,9 @@ class JobConversions:
                     if not migration.is_offline:
                         self._on_read.setdefault(conversion.queue, []).append(conversion)
 
-    def concern(self, job: Job) -> bool:
+    def may_convert(self, job: Job) -> bool:
         """Return whether `current` needs a transaction for a job."""
-        return job.queue in self._on_read
+        return any(not conversion.is_done for conversion in self._on_read.get(job.queue, ()))
 
     def stamped(self, job: Job) -> Job:
         """Return a new job with the stamp that tells it from old ones, as long as any may exist."""

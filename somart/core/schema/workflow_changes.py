@@ -98,7 +98,7 @@ def _of_variables(
                 misfit.harm,
                 f"{runs} have another '{name}': {misfit.text}",
                 misfit.line or draft(change, name),
-                _WAIT,
+                f"write `{draft(change, name)}`, or {_WAIT}" if misfit.line else _WAIT,
                 has_misfit,
                 misfit.is_legacy,
                 subject=misfit.subject,
