@@ -19,7 +19,7 @@ from .core.errors import (
 from .core.executor.app import App, current_app
 from .core.executor.python import call_python
 from .core.model.calendar_schedule import Calendar
-from .core.model.migration_spec import ConversionSpec, DropSpec, MigrationSpec
+from .core.model.migration_spec import BackfillSlotSpec, ConversionSpec, DropSpec, MigrationSpec
 from .core.model.policy_spec import AudienceSpec, PolicySpec
 from .core.model.program_spec import (
     EtcdSpec,
@@ -70,6 +70,7 @@ __all__ = [
     "FAILURES",
     "App",
     "AudienceSpec",
+    "BackfillSlotSpec",
     "Calendar",
     "Cell",
     "ConversionSpec",

@@ -6,7 +6,7 @@
   (#any-of? @keyword
     "memory" "face" "scale" "rules" "runtime" "cost" "invariant" "initial" "guard" "effect"
     "signal" "emit" "each" "later" "cancel" "property" "forall" "ensures" "protocol" "rule"
-    "const" "setting" "test" "policy" "migrate" "convert" "into" "drop"
+    "const" "setting" "test" "policy" "migrate" "convert" "into" "drop" "backfill"
     "workflow" "step" "until" "undo" "abort"))
 
 (program (identifier) @keyword (#any-of? @keyword "type" "as"))

@@ -59,6 +59,16 @@ def revisions_of(path: Path) -> list[str]:
     return commits.decode().split()
 
 
+def revisions_mentioning(word: str, program: str, most: int) -> list[str]:
+    """Return the latest commits that have added or removed a line of source with a word."""
+    options = "--format=%H", "--no-patch", f"-n{most}", f"-G{word}"
+    try:
+        commits = _git(Path(program).parent, "log", *options, "--", ":/*.cell")
+    except (OSError, subprocess.CalledProcessError):
+        return []
+    return commits.decode().split()
+
+
 @contextmanager
 def checked_out(revision: str, program: str) -> Iterator[Path]:
     """Yield the main file of a program in a temporary copy of a revision. Raises CliUsageError."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property, reduce
 from pathlib import Path
@@ -52,12 +52,16 @@ class Version:
         return schema_of(self.spec)
 
     def missing_since(
-        self, previous: Previous, forced: Collection[str] = (), ignored: Collection[Source] = ()
+        self,
+        previous: Previous,
+        forced: Collection[str] = (),
+        ignored: Collection[Source] = (),
+        backfill: Sequence[str] = (),
     ) -> MissingMigrations:
         """Return the missing migrations. Removed jobs, workflows and state machines need none."""
         old, new = previous.schema, self.schema
         stored = previous._replace(schema=without_removals(old, new, removals_between(old, new)))
-        return MissingMigrations(stored, new, self.program, forced, ignored)
+        return MissingMigrations(stored, new, self.program, forced, ignored, backfill)
 
     def follows(self, recorded: SchemaFile) -> bool:
         """Return whether it has every migration that the data of a recorded version needs."""
@@ -108,7 +112,9 @@ def source_baseline(old: Version, new: Version) -> Baseline:
     """Return the baseline that the source of an earlier version gives."""
     files = {Path(source.path).resolve() for source in old.program.migration_files}
     shared = [x.path for x in new.program.migration_files if Path(x.path).resolve() in files]
-    previous = Previous(replace(old.schema, migrations=old.history.numbers), shared)
+    previous = Previous(
+        replace(old.schema, migrations=old.history.numbers), shared, program=old.program
+    )
     return Baseline(previous, is_itself=is_same_version(old.program, new.program))
 
 

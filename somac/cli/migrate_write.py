@@ -39,6 +39,7 @@ from .compile_pipeline import CompilationUnit, compile_in_memory
 from .data_copy import copy_data
 from .migrate import is_source_file
 from .migrate_baseline import Baseline, Version, default_baseline, read_version, source_baseline
+from .migrate_removals import ask_about_jobs
 from .terminal import print_error, print_stdout, report_diagnostics
 
 if TYPE_CHECKING:
@@ -55,6 +56,7 @@ def write_migrations(
     key_file: Path | None,
     forced: Sequence[str],
     replaces: bool,
+    backfill: Sequence[str] = (),
 ) -> int:
     """Write the migrations from `old` to `new`. Return 1 if an error or a breaking change remains.
 
@@ -67,20 +69,27 @@ def write_migrations(
         if not version.program.has.file_scopes:
             raise SomaError("it needs edition 2028: run `soma fix`, or print one with --draft")
         baseline = _baseline(old, version, key_file, replaces)
-        return 1 if baseline is None else _write(baseline, version, forced, replaces)
+        return 1 if baseline is None else _write(baseline, version, forced, replaces, backfill)
     except (SomaError, OSError) as error:
         print_error(f"cannot write the migration: {error}")
         return 1
 
 
-def _write(baseline: Baseline, version: Version, forced: Sequence[str], replaces: bool) -> int:
+def _write(
+    baseline: Baseline,
+    version: Version,
+    forced: Sequence[str],
+    replaces: bool,
+    backfill: Sequence[str],
+) -> int:
     previous, program, schema = baseline.previous, version.program, version.schema
     working = read_schema_file(version.unit.path)
     _check_request(previous.schema, schema, program, forced)
-    missing = version.missing_since(previous, forced)
+    missing = version.missing_since(previous, forced, (), backfill)
     outdated = _outdated(previous, schema, program, missing.files, replaces)
     if outdated:
-        missing = version.missing_since(previous, forced, outdated)
+        missing = version.missing_since(previous, forced, outdated, backfill)
+    ask_about_jobs(missing, program, previous.program)
     changed = _save(program, missing.files.values(), outdated)
     unsettled = missing.unsettled
     if (finished := _checked(version.unit)) is not None:

@@ -224,6 +224,7 @@ class CellClass(NamedTuple):
             "MigrationSpec": self.migrations,
             "ConversionSpec": any(one.conversions for one in self.migrations or ()),
             "DropSpec": drops,
+            "BackfillSlotSpec": any(x.backfill_slots for x in self.migrations or ()),
             "WorkflowSpec": self.workflows,
             "StepSpec": self.workflows,
             "SlotDecl": self.slots,

@@ -5,19 +5,21 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from somart.core.model.migration_spec import ConversionSpec
+from somart.core.model.migration_spec import BackfillSlotSpec, ConversionSpec
 from somart.core.model.stored_types import parse_type
 
 from ..frontend import nodes as n
 from ..frontend.migrations import next_conversion, signature_name, steps_of, type_after
 from ..frontend.printer import type_text
-from ..frontend.program import LIVE_KINDS, handlers_of, sections, slots_of
+from ..frontend.program import LIVE_KINDS, Program, handlers_of, sections, slots_of
+from ..resolve.backfills import backfills_of
 from ..resolve.copied_fields import copied_fields, irreversible_slots, unwritable_slots
 from ..resolve.meaning import migration_digests
 from ..resolve.runtime_types import runtime_type
 from ..resolve.scale_settings import consistency_of
 from ..resolve.state_exits import awaited_jobs
 from ..resolve.stored_forms import stored_types
+from ..resolve.stored_names import stored_names
 from .literals import value_of
 from .routines import Routines
 
@@ -37,6 +39,9 @@ class Migration(NamedTuple):
     digests: list[str]
     irreversible: list[str]
     unwritable: list[str]
+    backfill_slots: list[BackfillSlotSpec]
+    superseded_by: str
+    waits_for: list[tuple[str, int]]
 
 
 def migrations_of(routines: Routines, cell: n.Cell) -> list[Migration] | None:
@@ -48,6 +53,7 @@ def migrations_of(routines: Routines, cell: n.Cell) -> list[Migration] | None:
         return None
     if not (declared or any(map(routines.is_persistent, slots_of(cell).values()))):
         return None
+    backfills = backfills_of(routines.program)
     return [
         Migration(
             migration.number,
@@ -62,9 +68,21 @@ def migrations_of(routines: Routines, cell: n.Cell) -> list[Migration] | None:
             migration_digests(routines.program, cell, migration),
             irreversible_slots(routines.program, cell, migration),
             unwritable_slots(routines.program, cell, migration),
+            list(_backfill_slots(routines.program, cell, migration)),
+            backfills.superseded_by(backfills.id_of(cell, migration)),
+            sorted(backfills.waits_for[backfills.id_of(cell, migration)]),
         )
         for migration in declared
     ]
+
+
+def _backfill_slots(
+    program: Program, cell: n.Cell, migration: n.Migration
+) -> Iterator[BackfillSlotSpec]:
+    for slot in backfills_of(program).slots_of(cell, migration):
+        owner = stored_names(program).path(slot.cell)
+        declared = runtime_type(slot.use.type)
+        yield BackfillSlotSpec(slot.use.name, owner, slot.name, declared, slot.is_written)
 
 
 class _Conversions:
@@ -79,11 +97,19 @@ class _Conversions:
         rows = [self._of_rows(*one) for one in self._steps("rows")]
         slots = {name for one in rows for name in (one.source, one.target)}
         found = {
+            "backfills": list(self._backfills()),
             "conversions": rows,
             "reverts": [self._revert(*one, slots) for one in self._steps("revert")],
             "rewrites": list(self._rewrites()),
         }
         return {name: steps for name, steps in found.items() if steps}
+
+    def _backfills(self) -> Iterator[ConversionSpec]:
+        slots = backfills_of(self._routines.program).slots_of(self._cell, self._migration)
+        current = {slot.use.name: slot.name for slot in slots}
+        for step in self._migration.backfills:
+            method = self._routines.names.of(self._cell).handlers[step.handler]
+            yield ConversionSpec(current[step.source], current[step.source], method)
 
     def _steps(self, kind: str) -> list[tuple[n.Conversion, n.Handler]]:
         return steps_of(self._cell, self._migration, kind)

@@ -40,6 +40,7 @@ RUNTIME_NAMES = frozenset(
         "RuleSpec",
         "DeferredCells",
         "DropSpec",
+        "BackfillSlotSpec",
         "StepSpec",
         "WorkflowSpec",
         "ServeSpec",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from somart.core.migrations.backfill_order import order_conflict
 from somart.core.migrations.history import Fence, conflict, held_back, readiness_obstacle
 from somart.core.migrations.row_types import type_as_read
 from somart.core.model.migration_spec import ConversionSpec, MigrationSpec, stranding
@@ -28,6 +29,7 @@ def migration_findings(versions: Versions) -> Iterator[MigrationFinding]:
     """Judge the migrations as a start does, on data where all old ones have run or are held."""
     deployed = versions.deployed.all_cells if versions.deployed else ()
     earlier = {cell.soma_path: cell.soma_migrations or () for cell in deployed}
+    fences = {}
     for cell in (cell for cell in versions.spec.all_cells if cell.soma_path in earlier):
         before, after = earlier[cell.soma_path], cell.soma_migrations or ()
         last = max((migration.number for migration in before), default=0)
@@ -40,11 +42,15 @@ def migration_findings(versions: Versions) -> Iterator[MigrationFinding]:
             )
             yield MigrationFinding("adds", text, f"{DEPENDS_ON_DATA} whether it has")
             done = own
+        fences[cell.soma_path] = Fence(done, done, done)
         applied = {str(x.number): x.digests for x in before if x.number <= done}
         if problem := conflict(cell.soma_name, after, Fence(done, done, done), applied):
             yield version_finding(problem)
         else:
             yield from _pending_findings(versions, cell, done)
+    declared = {cell.soma_path: cell.soma_migrations or () for cell in versions.spec.all_cells}
+    if problem := order_conflict(declared, fences):
+        yield version_finding(problem)
 
 
 def _pending_findings(
@@ -63,7 +69,11 @@ def _pending_findings(
         else:
             yield rollout_finding(title, migration, migration in held, versions.new.types)
         has_rules = any(owner.soma_rules for owner in versions.spec.all_cells)
-        if has_rules and migration.conversions and not migration.skip_rules:
+        if (
+            has_rules
+            and (migration.conversions or migration.backfills)
+            and not migration.skip_rules
+        ):
             hint = f"{DEPENDS_ON_DATA} whether one does"
             yield MigrationFinding("adds", f"{title} stops if a row violates a rule", hint)
 
@@ -135,6 +145,14 @@ def rollout_finding(
     if migration.rewrites:
         text = f"{title} runs once the old nodes have stopped, before the new ones serve"
         return MigrationFinding("stop", text, f"{DEPENDS_ON_DATA} whether every row converts")
+    if migration.superseded_by:
+        successor = "it" if migration.superseded_by == title else migration.superseded_by
+        text = (
+            f"the backfill in {title} runs once the old nodes have stopped, before the new ones"
+            f" serve, because {successor} then changes its slots"
+        )
+        hint = "for a rolling deploy, first deploy a version with the backfill but not that change"
+        return MigrationFinding("stop", text, hint)
     for slot in migration.irreversible:
         effect = "writes may fail under [hold]" if is_held else "old nodes must stop first"
         text = f"{title} has no way back for '{slot}', so {effect}"
@@ -145,6 +163,8 @@ def rollout_finding(
     )
     effect = "gets status 422" if is_held else "gets status 503 until the deploy is complete"
     hint = f"{NO_OLD_FORM} {effect}" if is_partial else ""
+    if migration.backfills and not hint:
+        hint = "until its backfill is done, handlers also see rows that it has not reached"
     text = f"{title} will run"
     if is_held:
         text += " once [hold] is removed"

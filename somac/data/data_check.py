@@ -165,6 +165,13 @@ class DataCheck:
             for migration in cell.soma_migrations or ()
             for step in migration.conversions
         }
+        targets.update(
+            self._app.cells[slot.cell].soma_table(slot.slot)
+            for cell in self._app.spec.all_cells
+            for migration in cell.soma_migrations or ()
+            for slot in migration.backfill_slots
+            if slot.is_written
+        )
         empty_slots = [
             f"'{table.name}'"
             for name, table in new.tables.items()
@@ -246,7 +253,7 @@ class DataCheck:
                     found += hold_findings(one.cell.soma_name, held)
                 await run_pending(self._app, lines.append)
         except SomaError as error:
-            hint = "correct the row, or let the conversion handle it"
+            hint = "correct the row, or let the migration handle it"
             return [MigrationFinding("breaks", f"dry run: {error.message}", hint)]
         last = {line.partition(":")[0]: line for line in lines}
         return found + [MigrationFinding("adds", f"dry run: {line}") for line in last.values()]

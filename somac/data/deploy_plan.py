@@ -130,7 +130,8 @@ def _migration_steps(
     old: Deployed, spec: ProgramSpec, cell: type[Cell], migration: MigrationSpec, title: str
 ) -> Iterator[PlanStep]:
     steps = (*migration.conversions, *migration.rewrites)
-    work = [("convert", name) for step in steps for name in converted_tables(spec, cell, step)]
+    work = [("backfill", cell.soma_table(step.source)) for step in migration.backfills]
+    work += [("convert", name) for step in steps for name in converted_tables(spec, cell, step)]
     work += [("drop", drop.tables(cell.soma_path)[0]) for drop in migration.drops]
     for action, name in work:
         if name in old.schema.tables:

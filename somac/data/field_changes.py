@@ -17,10 +17,15 @@ from ..resolve.stored_forms import stored_types
 
 
 class Member(NamedTuple):
-    """A field, parameter or slot. `owner` is the new record, variant or handler, if it has one."""
+    """A field, parameter or slot. `owner` is the new record, variant or handler, if it has one.
+
+    A field also has its `name`, and the one under which it is `stored`.
+    """
 
     text: str
     owner: str = ""
+    name: str = ""
+    stored: str = ""
 
 
 def is_reshaped(was: StoredRecord, now: StoredRecord) -> bool:
@@ -83,7 +88,8 @@ class FieldChanges:
                 self.of_value(field.declared, after[stored].declared)
             else:
                 changed = self.lost if stored in before else self.gained
-                changed.append(Member(f"field '{field.name}' of '{owner}'", owner))
+                text = f"field '{field.name}' of '{owner}'"
+                changed.append(Member(text, owner, field.name, stored))
 
 
 def removals(program: Program, cell: n.Cell, migration: n.Migration) -> Iterator[str]:

@@ -99,6 +99,8 @@ class MigrationFile:
         self.reasons: list[str] = []
         self._types = _Snapshots(old, new, written)
         self._questions: list[str] = []
+        self._uses: dict[str, str] = {}
+        self._backfills: dict[str, list[str]] = {}
         self._steps: list[str] = []
         self._helpers: dict[str, str] = {}
         self._arguments: list[str] = []
@@ -106,7 +108,8 @@ class MigrationFile:
     @property
     def name(self) -> str:
         """A file name after the first step, so that two branches rarely choose the same."""
-        first = next(step for step in self._steps if not step.startswith(HOLE))
+        steps = [*self._steps, *(f"backfill {slot}" for slot in self._backfills)]
+        first = next(step for step in steps if not step.startswith(HOLE))
         words = re.findall("[A-Z]?[a-z0-9]+|[A-Z]+", self.cell)
         subject = re.split(r"[({\[]", first)[0].split()
         return "_".join([*words, f"{self.number:03}", *subject]).lower() + ".cell"
@@ -171,6 +174,16 @@ class MigrationFile:
         self._steps.append(todo(f"replace each `{_NO_STATE}` by a state, and delete this line"))
         self._add(f"convert state {machine}", _LINES.join(f"{x} -> {_NO_STATE}" for x in states))
 
+    def use(self, slot: str, declared: TypeName, is_old: bool, after: int | None) -> None:
+        """Declare a slot for backfills. One of another cell is seen `after` a migration of that."""
+        types = self._types.before if is_old else self._types.after
+        order = "" if after is None else f" [after {after}]"
+        self._uses[slot] = f"use {slot}: {types.type(declared)}{order}"
+
+    def backfill(self, slot: str, task: str) -> None:
+        """Add a `todo` to the backfill that goes through a slot."""
+        self._backfills.setdefault(slot, []).append(todo(task))
+
     def confirm(self, removal: str, alternative: str) -> None:
         """Add a `todo` that the user deletes to confirm a removal."""
         self._questions.append(todo(f"delete this line to delete {removal}, or else {alternative}"))
@@ -186,6 +199,9 @@ class MigrationFile:
         header += (f"// * {reason}" for reason in dict.fromkeys(self.reasons))
         parts = [_LINES.join(header)]
         parts += (f"// {title}\n\n" + "\n\n".join(own) for title, own in groups.items() if own)
-        steps = _LINES.join([*self._questions, *self._steps, *self._helpers.values()])
+        backfills = [*self._uses.values()]
+        for slot, tasks in self._backfills.items():
+            backfills.append(f"backfill (key, row) in {slot} {{\n{_LINES.join(tasks)}\n}}")
+        steps = _LINES.join([*self._questions, *backfills, *self._steps, *self._helpers.values()])
         text = "\n\n".join([*parts, f"migrate {self.number} of {self.cell} {{\n{steps}\n}}\n"])
         return format_text(text).text or text

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple, TypeVar
 
@@ -32,6 +32,7 @@ from ..frontend.source import Source
 from ..resolve.runtime_types import runtime_type
 from ..resolve.stored_forms import stored_types
 from ..resolve.stored_names import stored_names
+from .backfill_drafts import BackfillDrafts
 from .field_changes import FieldChanges, Member
 from .migration_file import MigrationFile
 
@@ -47,6 +48,7 @@ class Previous(NamedTuple):
     schema: Schema
     shared: Collection[str] = ()
     is_recorded: bool = False
+    program: Program | None = None
 
 
 class _LastStep(NamedTuple):
@@ -64,7 +66,7 @@ class _Loss(NamedTuple):
     """What a file removes from a slot. It already asks whether that has moved to the `heirs`."""
 
     file: MigrationFile
-    slot: str
+    table: str
     member: Member
     heirs: Collection[str]
 
@@ -119,7 +121,7 @@ class MissingMigrations:
     """The `files` that `program`, whose schema is `new`, needs if it loses the `ignored` ones.
 
     Each slot in `forced` gets a conversion even if its type is the same. `unsettled` are the
-    differences that no file settles.
+    differences that no file settles. The first slot in `backfill` gets one that uses them all.
     """
 
     def __init__(
@@ -129,8 +131,9 @@ class MissingMigrations:
         program: Program,
         forced: Collection[str],
         ignored: Collection[Source] = (),
+        backfill: Sequence[str] = (),
     ) -> None:
-        self._old, self._shared, self._is_recorded = previous
+        self._old, self._shared, self._is_recorded, _ = previous
         self._new = new
         self._program = program
         self._forced = forced
@@ -153,9 +156,13 @@ class MissingMigrations:
             if name not in self._old.tables and ("rows", name) not in self._history.last
         }
         self._gains = [(name, Member(f"slot '{x.name}'")) for name, x in self._added.items()]
+        self._converted: set[str] = set()
         self._losses: list[_Loss] = []
         self._drops: dict[str, MigrationFile] = {}
+        self.drafts = BackfillDrafts(self._old, new, self._history.numbers)
+        self._requested = [self.drafts.find(slot) for slot in backfill]
         self._compare()
+        self._draft_backfills()
         self._confirm_removals()
         self.unsettled: list[Difference] = [
             difference for difference in self._differences if difference.table not in self._settled
@@ -185,16 +192,48 @@ class MissingMigrations:
                 if stored in self._new.handlers and not is_generated(stored.rpartition(".")[2]):
                     self._of_jobs(name, stored)
 
+    def _draft_backfills(self) -> None:
+        """Draft the requested backfill, and one for each removed field that may have moved."""
+        for source in self._requested[:1]:
+            table = self.drafts.slots[source]
+            task = f"what to store for each row of '{table.name}', with `slot.set(key, value)`"
+            self.drafts.draft(self._file(table.cell, "", ()), self._requested, task)
+        for index, (file, source, lost, heirs) in enumerate(self._losses):
+            gains = {
+                name: member
+                for name, member in self._gains
+                if name in self._added or (lost.name and member.name == lost.name)
+                if self.drafts.can_fill(source, name)
+            }
+            if source in self._requested[:1]:
+                self._losses[index] = _Loss(file, source, lost, [*heirs, *self._requested])
+            elif gains and not heirs:
+                removal = f"{lost.text} in slot '{source.rpartition('.')[2]}'"
+                task = f"delete this line to delete {removal}, or else {_moving(gains.values())}"
+                self.drafts.draft(file, [source, *gains], f"{task}, by a `set` in its place")
+                self._losses[index] = _Loss(file, source, lost, gains)
+
+    def discarded(self) -> Iterator[tuple[MigrationFile, str, Member]]:
+        """Yield each field and slot that a file removes without a step to move it, and its table."""
+        for file, table, lost, heirs in self._losses:
+            if lost.stored and not heirs:
+                yield file, table, lost
+        for table, file in self._drops.items():
+            if table not in self._requested:
+                slot = table.rpartition(".")[2]
+                yield file, table, Member(f"the rows of '{slot}'", name=slot)
+
     def _confirm_removals(self) -> None:
         """Ask about each removed slot and field, if the same edit adds any that may replace it."""
         for name, file in self._drops.items():
             slot = name.rpartition(".")[2]
             if line := next((x.line for x in self._differences if x.table == name), ""):
                 file.confirm(f"the rows of '{slot}'", f"declare `{line}`")
-            elif gains := [member for _, member in self._gains]:
+            elif name not in self._requested and (gains := [member for _, member in self._gains]):
                 advice = f"{_moving(gains)}; a renamed slot needs `was {slot}`"
                 file.confirm(f"the rows of '{slot}'", advice)
-        for file, slot, lost, heirs in self._losses:
+        for file, table, lost, heirs in self._losses:
+            slot = table.rpartition(".")[2]
             others = (member for name, member in self._gains if name not in heirs)
             _confirm(file, lost, f"slot '{slot}'", others)
 
@@ -224,6 +263,8 @@ class MissingMigrations:
         if after is None and self._can_migrate(home):
             self._drops[name] = self._file(home, name, [f"slot '{slot}' was removed"])
             self._drops[name].drop(slot, bool(before and before.encrypted))
+            if before:
+                self.drafts.before[name] = _declared(before)
         if after is None or not (after.kept and self._can_migrate(after.cell)):
             return
         old, new = _declared(before) if before else None, _declared(after)
@@ -233,6 +274,8 @@ class MissingMigrations:
         rekeying = key_misreadings(self._changes, key, new.key) if key else []
         if row := self._stored_as("rows", name, old.row if old else None):
             self._of_rows(name, row, may_roll=new.name != "List" and not rekeying)
+        if key and row and (rekeying or name in self._converted):
+            self.drafts.before[name] = new._replace(args=(key, row))
         if key and rekeying:
             file = self._file(after.cell, name, self._reasons(f"the key of '{slot}'", rekeying))
             file.convert_keys(slot, key, new.key)
@@ -245,11 +288,12 @@ class MissingMigrations:
         self._gains += ((name, member) for member in fields.gained)
         if changes or after.name in self._forced:
             file = self._file(after.cell, name, self._reasons(f"'{slot}'", changes))
+            self._converted.add(name)
             heirs = self._split(file, name, old)
             file.convert(slot, old, new, may_roll)
             for lost in fields.lost:
                 self._losses.append(
-                    _Loss(file, slot, lost, heirs if lost.owner == new.name else ())
+                    _Loss(file, name, lost, heirs if lost.owner == new.name else ())
                 )
 
     def _reasons(self, subject: str, changes: list[TypeChange]) -> list[str]:
@@ -289,7 +333,7 @@ class MissingMigrations:
         old_fields = record.fields if record else ()
         lost = [field.name for field in old_fields if field.stored not in kept]
         heirs = []
-        if lost:
+        if lost and name not in self._requested:
             for other, table in self._added.items():
                 heir = _declared(table)
                 if (table.cell, heir.name, heir.key) == (slot.cell, declared.name, declared.key):

@@ -16,7 +16,7 @@ from ..frontend.lexer import AMOUNT, CONTEXTUAL_KEYWORDS, RESERVED, SECTION_WORD
 _SOFT_KEYWORDS = (
     *(*SECTION_WORDS, *CONTEXTUAL_KEYWORDS, "const", "each", "later", "cancel", "invariant"),
     *("rule", "policy", "migrate", "convert", "into", "drop", "forall", "ensures", "setting"),
-    *("revert", "workflow", "step", "until", "undo", "abort"),
+    *("revert", "backfill", "workflow", "step", "until", "undo", "abort"),
 )
 
 

@@ -92,6 +92,8 @@ class _RoleAssigner:
             n.Policy: self.data_rule,
             n.ForRows: self.for_rows,
             n.Migration: self.migration,
+            n.SlotUse: self.slot_use,
+            n.Backfill: self.head,
             n.StateConversion: self.machine,
             n.RunConversion: self.migration,
             n.RunMove: self.run_move,
@@ -308,6 +310,10 @@ class _RoleAssigner:
     def migration(self, node: n.Migration | n.RunConversion) -> None:
         self.marks.bodies.add(self.brace(node))
         self.begin(tuple(children(node)))
+
+    def slot_use(self, node: n.SlotUse) -> None:
+        if node.after is not None:  # no comma follows `after`
+            self.marks.words.add(self.after[node.type.span.end] + 1)
 
     def run_move(self, node: n.RunMove) -> None:
         self.record(node)

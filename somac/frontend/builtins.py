@@ -61,7 +61,8 @@ class Effect(Flag):
     SUBSCRIBE = 1 << 26  # lets a peer call handlers
     DELEGATE = 1 << 27
     PYTHON = 1 << 28
-    INDIRECT_CALL = 1 << 29  # may call a lambda that was created elsewhere
+    BACKFILL = 1 << 29  # reads or writes a slot that a migration file declares
+    INDIRECT_CALL = 1 << 30  # may call a lambda that was created elsewhere
 
     ANY = 2 * INDIRECT_CALL - 1  # INDIRECT_CALL stays the highest bit
     IMPURE = ANY & ~INDIRECT_CALL  # a lambda's effects count where it is created
@@ -72,7 +73,7 @@ class Effect(Flag):
     STREAM = READ_STREAM | WRITE_STREAM
     STATEMENT = EMIT | WRITE_JOBS | COMMIT
     WRITE_DATA = WRITE_SLOT | WRITE_STATE | WRITE_JOBS
-    TRANSACTIONAL = WRITE_DATA | NEXT_ID | EMIT | PUBLISH | SESSION
+    TRANSACTIONAL = WRITE_DATA | NEXT_ID | EMIT | PUBLISH | SESSION | BACKFILL
     """The changes that need a transaction."""
     IRREVOCABLE = SEND | WRITE_FILE | SUBSCRIBE
     """The changes that survive a rollback, and are repeated if the transaction is retried."""
@@ -263,6 +264,12 @@ REDIRECT_WITHOUT_FALLBACK = parse_row(REDIRECT_WITHOUT_FALLBACK_ROW, "responses"
 
 SETTING = Builtin("a setting", 2, Effect.ENVIRONMENT)  # no program can write this name
 """Reads a setting, given its name and its type. With a third argument, a test assigns it."""
+
+BACKFILL_SLOT = Builtin("a backfill's slot", 4, Effect.BACKFILL)
+"""Takes the slot, the operation, the types of keys and rows, and then the operands.
+
+The digests of migrations contain this name and these arguments.
+"""
 
 _RUN_OPERATIONS = """
     start 2 Unit, resume 1 Unit, check_cancel 1 Unit, enter 2 Unit, end 1 Unit, abort 1 Int,

@@ -17,6 +17,7 @@ from somart.core.model.stored_types import REMOVED
 
 from . import nodes as n
 from .ast_walk import N, bound_names, rewrite, walk
+from .backfills import with_backfill_helpers
 from .desugar import Outcome, desugar
 from .diagnostics import Diagnostic, Severity
 from .migration_results import with_result_types
@@ -138,6 +139,9 @@ def _desugared(file: n.Module, program: Program) -> Outcome:
         return node
 
     migration = rewrite(file.migrations[0], without_hole)
+    migration, errors = with_backfill_helpers(migration)
+    if errors:
+        return program, errors
     ordered = sorted((*migration.holes, *holes), key=lambda hole: hole.span.start)
     parts: tuple[n.Section, ...]
     parts = (replace(migration, helpers=(), holes=tuple(ordered)), *migration.helpers)
@@ -250,6 +254,8 @@ class _LinkedFile:
                     return replace(node, name=self._variants[name])
                 case n.TypeRef(name) | n.Record(name) if name in self.type_names:
                     return replace(node, name=self.type_names[name])
+                case n.Backfill(handler=handler):
+                    return replace(node, handler=self._handlers[handler])
                 case n.Call(name) if name in self._handlers and name not in variables:
                     return replace(node, name=self._handlers[name])
             return node

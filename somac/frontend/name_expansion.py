@@ -18,6 +18,7 @@ from somart.core.values.scalars import PRIMITIVES
 from . import nodes as n
 from . import shorthands
 from .ast_walk import bound_names, rewrite, walk
+from .backfills import slot_types
 from .builtin_names import yields_to_handlers
 from .builtins import BUILTINS, EVAL_HANDLER, HIGHER_ORDER, TEST_REQUEST, Effect, builtins_with
 from .constant_defaults import as_argument, with_folded_default
@@ -93,6 +94,8 @@ class _CellRewriter:
         self.constants.check_variables(nodes)
         self.piped = {node.right.span for node in nodes if isinstance(node, n.Pipe)}
         self.unread_types = {one.span: one for one in nodes if isinstance(one, n.Str) and one.type}
+        for declared in (name for node in nodes for name in slot_types(node)):
+            self.unread_types.pop(declared.span, None)
         section = rewrite(section, self._expanded, nodes)
         for one in self.unread_types.values():
             self.report(

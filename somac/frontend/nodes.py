@@ -1045,6 +1045,25 @@ class Drop(Node):
     properties: tuple[Property, ...] = ()
 
 
+class SlotUse(Node):
+    """`use Cell.name: Map<K, V> [after 2]` declares a slot for backfills. `cell` may be ""."""
+
+    cell: str
+    name: str
+    type: TypeRef
+    after: int | None = None
+
+
+class Backfill(Node):
+    """`backfill (key, row) in source { … }`. Loading moves `body` into the cell, as `handler`."""
+
+    key: str
+    row: str
+    source: str
+    body: Block | None
+    handler: str = ""
+
+
 class Todo(Node):
     """`todo("…")`: a value or a step that the author of a migration has yet to supply."""
 
@@ -1067,6 +1086,8 @@ class Migration(Node):
     cell: str | None = None
     helpers: tuple[Handler, ...] = ()
     holes: tuple[Todo, ...] = ()
+    uses: tuple[SlotUse, ...] = ()
+    backfills: tuple[Backfill, ...] = ()
 
 
 Section = (

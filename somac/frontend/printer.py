@@ -14,7 +14,7 @@ from typing import assert_never
 
 from . import nodes as n
 from .ast_walk import rewrite
-from .builtins import SETTING
+from .builtins import BACKFILL_SLOT, SETTING
 from .lexer import HARD_KEYWORDS
 from .operators import PRECEDENCE
 from .pipes import as_written
@@ -156,6 +156,8 @@ class ExpressionPrinter:
             case n.Call() if expr.sugar:
                 inside = ", ".join(self._entries(expr))
                 return f"{{ {inside} }}" if inside else "{}"
+            case n.Call(BACKFILL_SLOT.name, (n.Str(slot), n.Str(operation), _, _, *operands)):
+                return f"{slot}.{operation}({self.args((*operands,))})"
             case n.Call(SETTING.name, (n.Str(name), _)):
                 return name
             case n.Call(name, args):

@@ -9,6 +9,7 @@ from functools import partial
 from ..frontend import nodes as n
 from ..frontend.builtin_types import formatted_types
 from ..frontend.program import handlers_of, sections
+from ..resolve.backfills import backfills_of
 from ..resolve.bodies import Body, statement_bodies
 from ..resolve.jobs import JobCall, internal_handlers, is_outside
 from ..resolve.routes import ERROR_HANDLER, START_HOOKS, is_published, is_server_hook, served_cell
@@ -113,6 +114,8 @@ def translate_steps(context: Context, validates: bool, read: Callable[[], None])
         for one in migration.steps
         if isinstance(one, n.Conversion) and one.kind == "rows" and one.target != one.source
     }
+    for used in backfills_of(context.program).slots.values():
+        migrated.update(slot.name for slot in used if slot.is_written)
     stored = list(_stored_slots(context))
     steps += (_filling(x) for slot, x in stored if id(slot) not in written or slot.name in migrated)
     _infer_types(context, steps, set(steps))

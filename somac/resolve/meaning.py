@@ -15,6 +15,7 @@ from ..frontend.ast_walk import bound_names, walk
 from ..frontend.constant_defaults import digested_default
 from ..frontend.printer import expr_text
 from ..frontend.program import Program, handlers_of, sections, slots_of
+from .backfills import backfill_bodies
 from .bodies import Body, handler_body
 from .call_syntax import literal_string
 from .callgraph import call_graph
@@ -30,6 +31,10 @@ _SPELLING = frozenset(
 def migration_digests(program: Program, cell: n.Cell, migration: n.Migration) -> list[str]:
     """Return a migration's digest, and then those that it is the `same` as. None if it is empty."""
     steps = [one for step in migration.steps if (one := _step(program, cell, step))]
+    for backfill, root in zip(migration.backfills, backfill_bodies(cell, migration), strict=True):
+        bodies = call_graph(program).reachable([root])
+        forms = [NormalForm(program, body, bodies).whole() for body in bodies]
+        steps.append(("backfill", backfill.source, forms))
     found = [sha256(ascii(steps).encode()).hexdigest()[:12]] if steps else []
     for digest in found:  # grows during iteration
         found += [old for new, old in migration.same if new == digest and old not in found]

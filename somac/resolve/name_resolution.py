@@ -13,6 +13,7 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.builtin_names import yields_to_handlers
 from ..frontend.builtins import (
+    BACKFILL_SLOT,
     BUILTINS,
     HIGHER_ORDER,
     IN_TESTS,
@@ -263,6 +264,8 @@ class Resolution:
             ref = args[1].type if len(args) == 2 and isinstance(args[1], n.Str) else None
             is_plain = ref and ref.name in _TYPES - {"Bytes"} and not ref.optional
             return replace(SETTING, returns=ref.name) if ref and is_plain else SETTING
+        if name == BACKFILL_SLOT.name:
+            return BACKFILL_SLOT
         if name in RUN_OPERATIONS:
             return RUN_OPERATIONS[name]
         builtin = BUILTINS.get(name)

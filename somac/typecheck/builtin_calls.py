@@ -10,6 +10,7 @@ from typing import NamedTuple
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.builtins import (
+    BACKFILL_SLOT,
     BUILTINS,
     HIGHER_ORDER,
     ROUND_PLACES,
@@ -535,6 +536,21 @@ def _decoded(call: Call) -> Type:
     return t.list_of(found)._replace(declared=True) if is_list else found
 
 
+def _backfill_slot(call: Call) -> Type:
+    context = call.context
+    slot, operation = map(literal_string, call.args[:2])
+    key, row = (context.declarations.type(x.type) for x in call.args[2:4] if isinstance(x, n.Str))
+    for given in call.args[4:5]:
+        wanted = key.optional() if operation != "set" and context.type(given).absence else key
+        context.expect(given, wanted, f"key of slot '{slot}'", converts=False)
+    if operation == "set":
+        context.expect(call.args[5], row, f"slot '{slot}'", converts=False)
+        return t.UNIT
+    if operation in ("keys", "values"):
+        return t.list_of(key if operation == "keys" else row)._replace(declared=True)
+    return row.optional() if operation == "get" else t.BOOL
+
+
 def _setting(call: Call) -> Type:
     declared = _decoded(call)
     for value in call.args[2:]:
@@ -699,6 +715,7 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     "with_error": lambda call: forms.with_error(call.context, call.args),
     "call_key": _call_key,
     SETTING.name: _setting,
+    BACKFILL_SLOT.name: _backfill_slot,
     "to_uuid": lambda call: call.context.declarations.formatted("UUID").optional(),
     **dict.fromkeys(
         _FORMATS, lambda call: call.context.declarations.formatted(_FORMATS[call.name])

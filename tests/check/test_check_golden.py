@@ -29,6 +29,7 @@ NOT_IN_A_TEXT |= {"E035", "W035", "W036", "W038"}  # see tests/modules
 NOT_IN_A_TEXT |= {"W123", "W124", "W125", "W129", "W257", "E258"}  # see tests/policies
 NOT_IN_A_TEXT |= {"E169", "W172"}  # see test_program_scale.py
 NOT_IN_A_TEXT |= {"E037", "E395", "E396"}  # see test_migration_files.py
+NOT_IN_A_TEXT |= {"E415", "E416"}  # see test_backfills.py
 NOT_IN_A_TEXT |= {"W409"}  # see test_user_name_warnings.py
 NOT_IN_A_TEXT |= {"W471"}  # see tests/plan
 NEED_AN_EDITION = {"A470": "2027"} | dict.fromkeys(("E209", "E406", "A480", "A481"), "2028")

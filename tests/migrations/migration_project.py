@@ -59,10 +59,11 @@ class Project:
         return sorted(self.main.parent.glob("migrations/*.cell"))
 
     def fill(self, *values):
-        """Replace the holes of the last file."""
-        remaining, text = iter(values), self.files[-1].read_text()
+        """Replace the holes of the unfinished file."""
+        path = next((x for x in self.files if HOLE.search(x.read_text())), self.files[-1])
+        remaining, text = iter(values), path.read_text()
         assert len(HOLE.findall(text)) == len(values), text
-        self.files[-1].write_text(HOLE.sub(lambda _: next(remaining), text))
+        path.write_text(HOLE.sub(lambda _: next(remaining), text))
 
     def release(self, changes, *values):
         """Edit the program, write its migration with values for the holes, and deploy it."""
@@ -97,5 +98,6 @@ class Project:
             def call(handler, *args):
                 return app.call(spec.live[0].soma_name, handler, list(args))
 
+            call.app = app
             call.finish = lambda: trio.run(run_pending, app, print)
             yield call

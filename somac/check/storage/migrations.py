@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
+from functools import partial
 from itertools import takewhile
 
 from somart.core.base.editions import LATEST
@@ -52,7 +53,7 @@ def check_migrations(context: CheckContext) -> Iterator[Diagnostic]:
         yield from _unsupported(cell, migrations[0], context)
         rules: list[_Rule] = [_sequence, _holes]
         if context.program.source not in context.program.migration_files:  # else it has no slots
-            rules += [_moved, _slots, _rows, _other_functions, _states, _hold]
+            rules += [_moved, _slots, _rows, _other_functions, _states, _hold, _backfills]
         for migration in migrations:
             for rule in rules:
                 yield from rule(cell, migration, context)
@@ -83,6 +84,8 @@ def _sequence(cell: n.Cell, migration: n.Migration, _context: CheckContext) -> I
         fix = "keep the one that has run, and put the other one last"
         if first.cell or migration.cell:
             fix = "keep the one that has run; delete the other and run `soma migrate --write`"
+        if first.backfills or migration.backfills:
+            fix += "; for a backfill, add `--backfill` and copy its code"
     elif later := [other.number for other in above if other.number > number]:
         fix = f"move it above migration {min(later)}"
     elif number != (expected := max(1, previous + 1)):
@@ -98,6 +101,14 @@ def _holes(cell: n.Cell, migration: n.Migration, _context: CheckContext) -> Iter
     for hole in migration.holes:
         message = f"migration {migration.number} of '{cell.name}' is unfinished: {hole.text}"
         yield _error("E396", message, hole, "replace this `todo`")
+
+
+def _backfills(cell: n.Cell, migration: n.Migration, context: CheckContext) -> Iterator[Diagnostic]:
+    if migration.backfills:
+        from .backfills import backfill_errors  # loads much of the runtime
+
+        slot_problem = partial(_slot_problem, has_key=True, context=context)
+        yield from backfill_errors(cell, migration, context, slot_problem)
 
 
 def _moved(cell: n.Cell, migration: n.Migration, context: CheckContext) -> Iterator[Diagnostic]:
@@ -297,6 +308,8 @@ def _impure(step: n.Conversion, body: Body, context: CheckContext) -> Iterator[D
         what = "calls Python" if one.effects & Effect.PYTHON else f"calls '{one.name}'"
         if one.slot is not None:
             what = f"uses slot '{one.slot[1].name}'"
+        elif one.effects & Effect.BACKFILL:
+            what = "uses a slot"
         elif setting := setting_read(one.node):
             what = f"reads setting '{setting}'"
         elif one.effects & Effect.STATEMENT:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...frontend import nodes as n
-from ...frontend.builtins import HIGHER_ORDER, SETTING, std_name
+from ...frontend.builtins import BACKFILL_SLOT, HIGHER_ORDER, SETTING, std_name
 from ...frontend.typed_literals import is_inline_list
 from ...resolve.name_resolution import BuiltinCall
 from ...resolve.runtime_types import runtime_type
@@ -42,6 +42,9 @@ def builtin_call(
         listed = argument_list(lowering.operands((args[0], *args[2:])))
         method = "assign" if args[2:] else "read"
         return PyExpr(f"self.app.settings.{method}({listed})", static="Value")
+    if name == BACKFILL_SLOT.name:
+        listed = argument_list(lowering.operands((*args[:2], *args[4:])))
+        return PyExpr(f"self.soma_backfill({listed})", static="Value")
     if name == "list":
         return _list(lowering, args)
     if name == "map" and not _may_map(lowering, args):

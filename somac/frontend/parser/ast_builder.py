@@ -574,15 +574,18 @@ class AstBuilder:
         pairs = (self.all(one.kids) for one in marks if one.name == "same")
         same = tuple((new.value, old.value) for new, old in pairs)
         words = {mark.name for mark in marks}
+        others = "helper", "todo", "slot_use", "backfill"
         return n.Migration(
             int(word(number)),
-            self.all([part for part in parts if part.name not in ("helper", "todo")]),
+            self.all([part for part in parts if part.name not in others]),
             "hold" in words,
             same,
             "skip_rules" in words,
             cell,
             self.all([part for part in parts if part.name == "helper"]),
             self.all([part for part in parts if part.name == "todo"]),
+            self.all([part for part in parts if part.name == "slot_use"]),
+            self.all([part for part in parts if part.name == "backfill"]),
             span=self.span(tree),
         )
 
@@ -590,6 +593,18 @@ class AstBuilder:
 
     def visit_helper(self, tree: ParseTree) -> n.Handler:
         return self.visit_handler(tree)
+
+    def visit_slot_use(self, tree: ParseTree) -> n.SlotUse:
+        path, declared, *number = tree.kids
+        cell, _, name = word(path).rpartition(".")
+        after = int(word(number[0])) if number else None
+        return n.SlotUse(cell, name, self.build(declared), after, span=self.span(tree))
+
+    def visit_backfill(self, tree: ParseTree) -> n.Backfill:
+        key, row, source, body = tree.kids
+        return n.Backfill(
+            word(key), word(row), word(source), self.build(body), span=self.span(tree)
+        )
 
     def visit_todo(self, tree: ParseTree) -> n.Todo:
         return n.Todo(self.plain_string(tree.kids[0]), span=self.span(tree))

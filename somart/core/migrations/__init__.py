@@ -1,8 +1,10 @@
 """Online schema migration: numbered migrations convert stored rows while the program serves.
 
 Handlers never see an old row, because `reader.py` converts rows on read. Meanwhile `runner.py`
-backfills the tables in small transactions (`steps.py`). One row per cell, the fence (`history.py`),
+rewrites the tables in small transactions (`steps.py`). One row per cell, the fence (`history.py`),
 records how far that has come and keeps outdated versions of the program from committing.
+
+A backfill computes rows from other slots, so it cannot run on read (`backfill.py`).
 
 A migration that rewrites keys, Lists, states or jobs is *offline*: it must finish before the cell
 serves (`rewrites.py`). See design/schemas.md.

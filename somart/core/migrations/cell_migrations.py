@@ -6,7 +6,7 @@ they use the cell's tables, so a version that lacks a started migration cannot c
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterable
+from collections.abc import Callable, Container, Iterable, Mapping
 from dataclasses import replace
 from typing import Any, NamedTuple
 
@@ -55,8 +55,20 @@ class CellMigrations:
     both when a fence is ahead of `announced`.
     """
 
-    def __init__(self, cell: Cell, types: RowTypes) -> None:
+    def __init__(self, cell: Cell, types: RowTypes, peers: Mapping[str, CellMigrations]) -> None:
         self.cell = cell
+        self.peers = peers
+        """Those of all cells, by their stored paths."""
+        self.awaited = ""
+        """The migration of another cell that the latest step has had to wait for, if any."""
+        self._backfilled = {
+            slot.slot
+            for owner in types.spec.all_cells
+            for migration in owner.soma_migrations or ()
+            for slot in migration.backfill_slots
+            if slot.cell == cell.soma_path
+        }
+        """The slots of this cell that any backfill uses."""
         self.migrations = {migration.number: migration for migration in cell.soma_migrations or ()}
         self.version = max(self.migrations, default=0)
         self._last_pruned = last_pruned(self.migrations.values())
@@ -108,14 +120,15 @@ class CellMigrations:
         self.on_announcement: Callable[[Reader], None] = lambda _reader: None
 
     def _bind_dropped_slots(self) -> None:
-        """Add the dropped slots that a conversion uses, because older data still has their rows."""
+        """Add the dropped slots that a migration uses, because older data still has their rows."""
         steps = [
             step
             for migration in self.migrations.values()
             for step in migration.conversions + migration.rewrites
         ]
         for drop in (drop for migration in self.migrations.values() for drop in migration.drops):
-            if any(drop.name in (step.source, step.target) for step in steps):
+            is_converted = any(drop.name in (step.source, step.target) for step in steps)
+            if is_converted or drop.name in self._backfilled:
                 table = self._tables_of(drop)[0].name
                 self.slots[drop.name] = Slot(SlotSpec(drop.name, "Map", table=table), self.cell)
 
@@ -196,11 +209,35 @@ class CellMigrations:
     def _first_fence(self, reader: Reader) -> Fence:
         """Return the fence for data that has none stored.
 
-        Empty tables skip all migrations. Any other data is older than all of them.
+        Empty tables skip all migrations, unless a backfill may yet fill them with rows of an earlier
+        form. Any other data is older than all of them.
         """
-        if self.version and not any(reader.keys(table, KeyRange(limit=1)) for table in self.tables):
-            return Fence(self.version, self.version, self.version)
-        return Fence()
+        if not self.version or self._has_rows(reader):
+            return Fence()
+        number = self.version
+        if self._backfilled and any(peer._awaits_backfill(reader) for peer in self.peers.values()):
+            number = self._last_pruned
+        return Fence(number, number, number)
+
+    def _has_rows(self, reader: Reader) -> bool:
+        return any(reader.keys(table, KeyRange(limit=1)) for table in self.tables)
+
+    def _awaits_backfill(self, reader: Reader) -> bool:
+        """Return whether the cell's data is older than its last backfill."""
+        numbers = [number for number, migration in self.migrations.items() if migration.backfills]
+        if not numbers:
+            return False
+        entry = reader.get(self.table, FENCE)
+        return self._has_rows(reader) if entry is None else entry.value["done"] < max(numbers)
+
+    def backfill_tables(self, done: int) -> list[TableHandle]:
+        """Return the tables that the backfills after `done` use before the cell serves."""
+        return [
+            self.peers[slot.cell].slots[slot.slot].table
+            for number, migration in self.migrations.items()
+            if done < number <= self.offline
+            for slot in migration.backfill_slots
+        ]
 
     def entries(self, reader: Reader, slots: Iterable[str], key: Key) -> Entries:
         """Return the stored rows of a key in some slots."""

@@ -45,6 +45,7 @@ class Constraints:
     def __init__(self, migrations: Migrations, cell: CellMigrations) -> None:
         self._migrations = migrations
         self._cell = cell
+        self.program_view = migrations.reader
         self._key_by_unique_value: dict[bytes, Key] = {}
         """The key that has each unique value. No index has the converted values yet."""
 

@@ -19,6 +19,7 @@ from ..txn.cell import Cell
 from ..txn.host import Host
 from ..txn.loop_extension import LoopExtension, Stage
 from ..txn.transaction import CURRENT, Transaction, fetched
+from .backfill_order import order_conflict, stages
 from .cell_migrations import CellMigrations, Entries, Write, values_of
 from .converter import RowFailure, Rows
 from .history import Fence, held_back, readiness_obstacle
@@ -47,7 +48,18 @@ class Migrations(LoopExtension):
         self._is_deploying = is_deploying
         types = RowTypes(app.spec)
         self._app = app
-        self.cells = [CellMigrations(cell, types) for cell in cells]
+        peers: dict[str, CellMigrations] = {}
+        peers.update({cell.soma_path: CellMigrations(cell, types, peers) for cell in cells})
+        self.cells = list(peers.values())
+        self.declared = {path: [*cell.migrations.values()] for path, cell in peers.items()}
+        # Rows cannot be converted on read while a backfill has yet to see them in their old form.
+        # So it finishes before the program serves, and so does all that it waits for.
+        goals = {
+            path: max([cell.offline, *(x.number for x in self.declared[path] if x.superseded_by)])
+            for path, cell in peers.items()
+        }
+        for path, number in stages(self.declared, goals):
+            peers[path].offline = number
         self.guarded: dict[TableHandle, tuple[CellMigrations, str]] = {}
         """The cell and slot name ("" for other tables) of each table that a fence guards."""
         # The fence of a local cell without migrations cannot change, so nothing reads it.
@@ -99,6 +111,9 @@ class Migrations(LoopExtension):
         for cell in self.cells:
             fence, is_complete = cell.fence(transaction)
             fences[cell] = fence, not is_complete and transaction.get(cell.table, FENCE) is not None
+        by_path = {cell.cell.soma_path: fence for cell, (fence, _) in fences.items()}
+        if problem := order_conflict(self.declared, by_path):
+            raise WrongVersion(problem, UNAVAILABLE)
         return fences
 
     def reader(self, raw: TransactionReader, validated: bool = False) -> TransactionReader:

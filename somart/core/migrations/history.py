@@ -47,7 +47,7 @@ class Fence(NamedTuple):
     def for_key(self, key: Key) -> Fence:
         """Return the fence as it applies to a key.
 
-        Scans skip reserved keys, so the backfill never converts their rows: for them, no migration
+        Scans skip reserved keys, so no step ever converts their rows: for them, no migration
         is ever done.
         """
         return Fence(started=self.started) if is_reserved_key(key) else self

@@ -54,6 +54,10 @@ def _changes(cell: CellMigrations, done: int) -> Iterator[tuple[str, set[str] | 
     for migration in cell.migrations.values():
         if migration.number <= done or migration.skip_rules:
             continue
+        for used in migration.backfill_slots:
+            # While the cell serves, a backfill checks the rules with each row instead.
+            if used.is_written and migration.number <= cell.offline:
+                yield cell.peers[used.cell].cell.soma_table(used.slot), None
         for step in (*migration.conversions, *migration.rewrites):
             table = (machines if step.kind in ("state", "runs") else slots).get(step.target)
             is_in_place = step.source == step.target and step.kind not in ("keys", "state")

@@ -26,6 +26,7 @@ from ..storage.hints import hinted, yield_to_requests
 from ..storage.interface import TRANSIENT, Reader
 from ..txn.host import Host
 from ..txn.transaction import CURRENT, Transaction
+from .backfill_order import stages
 from .cell_migrations import CellMigrations
 from .constraints import Constraints
 from .coordinator import Migrations
@@ -60,8 +61,13 @@ async def run_pending(app: MigrationHost, log: Log) -> None:
 
     Raises SomaError if a row fails.
     """
-    for runner in _runners(app, log):
-        while await runner.step(limits.MIGRATION_ROWS, may_start=True):
+    runners = _runners(app, log)
+    for runner in runners:
+        await runner.poll()
+    offline = _in_order(app, runners, lambda cell: cell.offline)
+    for runner, number in (*offline, *_in_order(app, runners, lambda cell: cell.version)):
+        while runner.done < number:
+            await runner.step(limits.MIGRATION_ROWS, may_start=True)
             if runner.progress is not None and runner.progress.error:
                 raise SomaError(runner.progress.error)
 
@@ -75,8 +81,8 @@ async def run_offline(
     the data is a copy, so the original can still be repaired with the previous version.
     """
     runners = _runners(app, log)
-    for runner in runners:
-        await runner.finish_offline(is_rehearsal, gate)
+    for runner, number in _in_order(app, runners, lambda cell: cell.offline):
+        await runner.finish_offline(number, is_rehearsal, gate)
     with trio.move_on_after(limits.MIGRATION_RULE_CHECK_SECONDS):
         for runner in runners:
             await runner.check_rules_before_serving()
@@ -125,6 +131,17 @@ def _runners(app: MigrationHost, log: Log) -> list[CellRunner]:
     )
 
 
+def _in_order(
+    app: MigrationHost, runners: list[CellRunner], goal: Callable[[CellMigrations], int]
+) -> list[tuple[CellRunner, int]]:
+    """Return up to which migration each runner works in turn, so that none waits for another."""
+    if (migrations := app.migrations) is None:
+        return []
+    goals = {cell.cell.soma_path: goal(cell) for cell in migrations.cells}
+    by_path = dict(zip(goals, runners, strict=True))
+    return [(by_path[path], number) for path, number in stages(migrations.declared, goals)]
+
+
 class CellRunner:
     """Runs the migrations of one cell. Any node may make a step, but nodes avoid competing."""
 
@@ -155,6 +172,11 @@ class CellRunner:
         """Whether the current step has run already, so that another run is a retry."""
         self._max_step_rows = limits.MIGRATION_ROWS
         """The largest step to try. Large rows may not fit into one commit."""
+
+    @property
+    def done(self) -> int:
+        """The last migration that is known to have finished."""
+        return 0 if self._fence is None else self._fence.done
 
     @property
     def _is_finished(self) -> bool:
@@ -280,14 +302,14 @@ class CellRunner:
             else:
                 await yield_to_requests()
 
-    async def finish_offline(self, is_rehearsal: bool = False, gate: Gate | None = None) -> None:
-        """Make steps until the offline migrations are done, so that the cell may serve.
+    async def finish_offline(self, number: int, is_rehearsal: bool, gate: Gate | None) -> None:
+        """Make steps until migration `number` is done, before the cell serves.
 
         `gate` and `is_rehearsal` are as in `run_offline`. Raises WrongVersion if a row fails, or
         SomaError.
         """
         self._recheck = True
-        while (0 if self._fence is None else self._fence.done) < self._cell.offline:
+        while self.done < number:
             if self._must_wait():
                 await trio.sleep(0 if self._fence is None else limits.MIGRATION_POLL_SECONDS)
                 self._observe(*await self._transact(self._state))
@@ -295,7 +317,7 @@ class CellRunner:
             size = _next_size(self._step_rows, self._step_seconds, limits.MIGRATION_IDLE_SECONDS)
             await self.step(max(size, limits.MIGRATION_FEWEST_SHARED_ROWS), may_start=gate is None)
             if self._fence is not None and self.progress is not None and self.progress.error:
-                advice = "Correct the conversion"
+                advice = f"Correct the {self._kind_of(self.progress)}"
                 if is_rehearsal or self._fence.started == self._fence.done:
                     advice += ", or the row with the version before this migration"
                 raise WrongVersion(f"{self.progress.error}. {advice}", UNAVAILABLE)
@@ -303,6 +325,13 @@ class CellRunner:
                 await gate()
                 gate = None
             await yield_to_requests()
+
+    def _kind_of(self, progress: MigrationProgress) -> str:
+        """Return what the advice for a failure calls the migration's code."""
+        migration = self._cell.migrations[progress.number]
+        if not migration.backfills:
+            return "conversion"
+        return "migration" if migration.conversions else "backfill"
 
     async def check_rules_before_serving(self) -> None:
         """Raise WrongVersion if requests would be the first to see rows that violate a rule."""
@@ -485,6 +514,8 @@ class CellRunner:
         if progress.phase == WAITING:
             blocker = self._start_blocker()
             text = f"checked; waiting because {blocker}" if blocker else "checked"
+        elif cell.awaited and progress.phase == CHECKING and not progress.rows:
+            text = f"waiting for {cell.awaited}"
         if progress.error:  # it may quote the row
             is_secret = any(table.rules.encrypted for table in cell.tables)
             text = "a row cannot be converted; see the log" if is_secret else progress.error
@@ -511,7 +542,7 @@ class CellRunner:
             self._logged_at = trio.current_time()
             self._logged_state = state
             title = f"migration {progress.number} of {cell.cell.soma_name}"
-            advice = "Fix or delete the row, or deploy another conversion"
+            advice = f"Fix or delete the row, or deploy another {self._kind_of(progress)}"
             self._log(
                 f"error: {progress.error}. {advice}" if progress.error else f"{title}: {text}"
             )

@@ -84,6 +84,7 @@ def _unmigrated(cell: CellMigrations, done: int) -> Iterator[TableHandle]:
     """Yield the tables that the program cannot use before the cell's offline migrations."""
     if done >= cell.offline:
         return
+    yield from cell.backfill_tables(done)
     steps = [
         step
         for number, migration in cell.migrations.items()

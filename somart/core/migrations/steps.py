@@ -4,7 +4,8 @@ A migration goes through these phases. A step processes one page of one table, o
 
     checking     convert every row without writing it, to find failures while a rollback is possible
     waiting      wait for [hold] and the deploy, and validate the rules; then set `Fence.started`
-    converting   store the converted rows with a stamp (the backfill); then set `Fence.floor`
+    backfilling  only with a `backfill`: run it for every row
+    converting   store the converted rows with a stamp; then set `Fence.floor`
     cleaning up  remove the stamps, and empty the dropped slots
     rewriting    only offline: convert List records, keys, states and jobs
 
@@ -22,6 +23,7 @@ from ..storage.rows import Item, Key, TableEntry
 from ..txn.transaction import Transaction, prefetch
 from ..values.slot_keys import escaped, unescaped
 from ..values.string_format import excerpt
+from .backfill import Backfill
 from .cell_migrations import CellMigrations, TablePass, storage_problem, values_of
 from .constraints import Constraints
 from .converter import RowFailure
@@ -34,6 +36,7 @@ PROGRESS = "progress"
 """The key of the progress row."""
 CHECKING = "checking"
 WAITING = "waiting"
+BACKFILLING = "backfilling"
 CONVERTING = "converting"
 CLEANING = "cleaning up"
 REWRITING = "rewriting"
@@ -149,17 +152,35 @@ class MigrationStep:
         self, progress: MigrationProgress, size: int, may_start: bool
     ) -> MigrationProgress | None:
         """Process the next page, or change the phase if none is left. None means done."""
+        self._cell.awaited = self._awaited() if progress.phase == CHECKING else ""
+        if self._cell.awaited:
+            return progress
         tables = tables_of(self._cell, progress)
         if progress.part >= len(tables):
             return self._next_phase(progress, may_start)
         table = tables[progress.part]
         page = self._transaction.scan(table, KeyRange(progress.after, limit=size))
-        self._process(progress, table, page)
+        backfills = _backfill_sources(self._cell, progress)
+        if progress.part < len(backfills):
+            view = self._constraints.program_view
+            backfill = Backfill(self._cell, self._number, progress.part, view)
+            (backfill.check if progress.phase == CHECKING else backfill.run)(page)
+        else:
+            self._process(replace(progress, part=progress.part - len(backfills)), table, page)
         rows = progress.rows + len(page)
         if len(page) < size:
             return replace(progress, part=progress.part + 1, after=None, rows=rows)
         last_key, _ = page[-1]
         return replace(progress, after=last_key, rows=rows)
+
+    def _awaited(self) -> str:
+        """Return the title of an unfinished migration that this one waits for, or ""."""
+        for path, number in self._migration.waits_for:
+            peer = self._cell.peers[path]
+            fence, _ = peer.fence(self._transaction)
+            if fence.done < number:
+                return f"migration {number} of {peer.cell.soma_name}"
+        return ""
 
     def _process(self, progress: MigrationProgress, table: TableHandle, page: list[Item]) -> None:
         """Do the work of the current phase on one page of `table`."""
@@ -202,6 +223,8 @@ class MigrationStep:
             if fence.started < number and not may_start:
                 return progress
             fence = fence._replace(started=max(fence.started, number))
+            phase = BACKFILLING if self._migration.backfills else CONVERTING
+        elif progress.phase == BACKFILLING:
             phase = CONVERTING
         elif progress.phase == CONVERTING:
             fence = fence._replace(floor=number)
@@ -242,7 +265,7 @@ class MigrationStep:
             self._constraints.check(self._number, slot, keys, is_first)
 
     def _convert(self, slot: str, page: list[Item]) -> None:
-        """Backfill a page: store its unconverted rows, and those of their family, converted."""
+        """Convert a page: store its unconverted rows, and those of their family, converted."""
         cell = self._cell
         floor = self._fence.floor
         number = self._number
@@ -305,7 +328,8 @@ def awaits_rules(cell: CellMigrations, progress: MigrationProgress, may_start: b
     """
     if progress.number > cell.offline:
         return progress.phase == WAITING and may_start
-    is_last = (progress.number, progress.phase) == (cell.offline, REWRITING)
+    last_phase = REWRITING if cell.migrations[progress.number].rewrites else CLEANING
+    is_last = (progress.number, progress.phase) == (cell.offline, last_phase)
     return is_last and progress.part >= len(tables_of(cell, progress))
 
 
@@ -313,13 +337,22 @@ def tables_of(cell: CellMigrations, progress: MigrationProgress) -> list[TableHa
     """Return the tables that a phase goes through. Stored progress depends on their order."""
     sources = [cell.slots[slot].table for slot in cell.migrations[progress.number].sources]
     rewritten = [table for table, _ in _rewrite_passes(cell, progress)]
-    return {
+    tables = {
         CHECKING: sources + rewritten,
         WAITING: [],
+        BACKFILLING: [],
         CONVERTING: [*sources, *_versioned(cell, progress.number)],
         CLEANING: sources + cell.dropped[progress.number],
         REWRITING: rewritten,
-    }[progress.phase]
+    }
+    return _backfill_sources(cell, progress) + tables[progress.phase]
+
+
+def _backfill_sources(cell: CellMigrations, progress: MigrationProgress) -> list[TableHandle]:
+    """Return the tables that backfills go through in a phase, which come before all others."""
+    if progress.phase not in (CHECKING, BACKFILLING):
+        return []
+    return [cell.slots[step.source].table for step in cell.migrations[progress.number].backfills]
 
 
 def _rewrite_passes(cell: CellMigrations, progress: MigrationProgress) -> list[TablePass]:

@@ -77,12 +77,25 @@ class DropSpec(NamedTuple):
         return [f"{cell_path}.{self.name}{suffix}" for suffix in ("", "#log", "#versions")]
 
 
+class BackfillSlotSpec(NamedTuple):
+    """`use name: type`. The slot is now called `slot`, in the cell with the stored path `cell`."""
+
+    name: str
+    cell: str
+    slot: str
+    type: str
+    is_written: bool = False
+
+
 class MigrationSpec(NamedTuple):
     """`migrate number [hold] { … }`.
 
     `rewrites` are the steps that cannot run beside requests. `digests` identify it, the current one
     first. `irreversible` are the slots for which it has no way back, and `unwritable` those of
     them that accept no new row before it starts.
+
+    Its `backfills` run before its other steps. `superseded_by` names a migration that changes their
+    slots afterwards. It `waits_for` some migrations of other cells, by their paths and numbers.
     """
 
     number: int
@@ -95,11 +108,15 @@ class MigrationSpec(NamedTuple):
     irreversible: tuple[str, ...] = ()
     unwritable: tuple[str, ...] = ()
     skip_rules: bool = False
+    backfills: tuple[ConversionSpec, ...] = ()
+    backfill_slots: tuple[BackfillSlotSpec, ...] = ()
+    superseded_by: str = ""
+    waits_for: tuple[tuple[str, int], ...] = ()
 
     @property
     def is_rolling(self) -> bool:
         """Whether the previous version can serve beside this one until it starts."""
-        return not (self.rewrites or self.irreversible)
+        return not (self.rewrites or self.irreversible or self.superseded_by)
 
     @property
     def rekeyed(self) -> list[str]:
@@ -116,4 +133,5 @@ class MigrationSpec(NamedTuple):
         conversions = (
             f"convert {table(c.source)} into {table(c.target)}" for c in self.conversions
         )
-        return (*conversions, *(f"drop {one.name}" for one in self.drops))
+        backfills = (f"backfill {table(step.source)} in batches" for step in self.backfills)
+        return (*backfills, *conversions, *(f"drop {one.name}" for one in self.drops))

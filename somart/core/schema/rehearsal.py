@@ -33,7 +33,7 @@ _UNUSED_IDS = 2**50
 
 
 async def rehearse(app: App, log: Callable[[str], None]) -> None:
-    """Raise WrongVersion if the offline migrations that have yet to start would violate a rule."""
+    """Raise WrongVersion if the offline migrations that have yet to start fail on a copy."""
     fences = await read_fences(app)
     if not _needs_rehearsal(fences):
         return
@@ -78,19 +78,34 @@ async def read_fences(app: App) -> Fences:
 def _needs_rehearsal(fences: Fences) -> bool:
     pending = [(cell, fence) for cell, fence in fences.items() if fence.done < cell.offline]
     has_started = any(
-        migration.rewrites and fence.done < number <= fence.started
+        (migration.rewrites or migration.backfills) and fence.done < number <= fence.started
         for cell, fence in pending
         for number, migration in cell.migrations.items()
     )
-    return not has_started and any(affected_rules(cell, fence.done) for cell, fence in pending)
+    return not has_started and any(
+        affected_rules(cell, fence.done) or _has_late_backfill(cell, fences)
+        for cell, fence in pending
+    )
+
+
+def _has_late_backfill(cell: CellMigrations, fences: Fences) -> bool:
+    """Return whether a backfill could fail after another migration has excluded the old version."""
+    for number, migration in cell.migrations.items():
+        if migration.backfills and not migration.skip_rules and number <= cell.offline:
+            earlier = (cell.cell.soma_path, number - 1), *migration.waits_for
+            is_pending = fences[cell].done < number
+            if is_pending and any(fences[cell.peers[path]].done < last for path, last in earlier):
+                return True
+    return False
 
 
 def _tables_read(app: App, fences: Fences) -> Iterator[TableHandle]:
     """Yield the tables of the pending conversions, and of the rules and invariants about those."""
-    assert app.rules is not None
+    invariants = app.rules.invariants if app.rules else {}
     yield from filter(None, [app.added_fields])
     for cell, fence in fences.items():
         yield cell.table
+        yield from cell.backfill_tables(fence.done)
         for rule in affected_rules(cell, fence.done):
             yield from rule.tables
         pending = (x for number, x in cell.migrations.items() if number > fence.done)
@@ -99,7 +114,7 @@ def _tables_read(app: App, fences: Fences) -> Iterator[TableHandle]:
                 yield from app.outboxes.values()
             for slot in (cell.slots[x] for x in (step.source, step.target) if x in cell.slots):
                 yield from (slot.table, slot.log)
-                for invariant, _ in app.rules.invariants.get(slot.table, ()):
+                for invariant, _ in invariants.get(slot.table, ()):
                     yield from invariant.tables
 
 

@@ -76,10 +76,22 @@ async def check_schema(
 def check_schema_blocking(app: App, log: Log) -> None:
     """Check the schema of a standalone app without a running event loop. Raises SomaError."""
     _compare_blocking(app, log)
+    _report_backfills(app, log)
     if app.rules is not None:
         from .validation import Validation
 
         Validation(app, log).run_briefly()
+
+
+def _report_backfills(app: App, log: Log) -> None:
+    """Warn of unfinished backfills, whose rows are missing because no background task runs."""
+    if app.migrations is None:
+        return
+    for cell in app.migrations.cells:
+        for number, migration in cell.migrations.items():
+            if migration.backfills and cell.fence(app.engine.hints())[0].done < number:
+                title = f"migration {number} of {cell.cell.soma_name}"
+                log(f"warning: the backfill in {title} has not finished; `soma serve` runs it")
 
 
 def _compare_blocking(app: App, log: Log) -> None:

@@ -52,6 +52,8 @@ class Validation:
         has_more, migrations = False, self._app.migrations
         if migrations and any(one["phase"] == "converting" for one in migrations.status.values()):
             return False  # the indexes of converted fields are unusable until it ends
+        if migrations and any(x["phase"] == "backfilling" for x in migrations.status.values()):
+            return False  # a new rule may need the rows that are still missing
         unchanged = await self._still_valid()
         for one in (one for one in self._rules.constraints if one not in unchanged):
             try:

@@ -8,7 +8,8 @@ it. See `program_spec.py` for a complete example.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
+from contextvars import ContextVar
 from functools import partial
 from inspect import isawaitable, iscoroutinefunction
 from typing import Any, ClassVar, Literal, NoReturn, Protocol, TypeVar
@@ -61,6 +62,9 @@ from .policy_host import PolicyHost
 from .run_host import RunHost
 from .slot_decl import SlotDecl
 from .transaction import CURRENT, Abandoned, Mark, TransactionHost, fetched
+
+BACKFILL_SLOTS: ContextVar[Mapping[str, Any]] = ContextVar("somart_backfill_slots")
+"""The slots of the running backfill, by the names in its file."""
 
 F = TypeVar("F", bound=Callable[..., Any])
 Handler = tuple[HandlerInfo, Callable[..., Any]]
@@ -378,6 +382,12 @@ class Cell:
         return None if info is None else (info, getattr(self, info.method))
 
     # --- transactions ----------------------------------------------------------------------------
+
+    def soma_backfill(self, slot: str, operation: str, *operands: Value) -> Value:
+        """Return the result of an operation on a slot of the running backfill."""
+        if (slots := BACKFILL_SLOTS.get(None)) is None:
+            raise type_error("only its migration can run a backfill")
+        return getattr(slots[slot], operation)(*operands)
 
     def savepoint(self) -> Mark:
         """Return a savepoint for the start of a `try`."""
