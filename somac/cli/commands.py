@@ -789,6 +789,12 @@ def migrate(
         list[str] | None,
         typer.Option(metavar="SLOT", help="With --write: convert it although its type fits."),
     ] = None,
+    backfill: Annotated[
+        str | None,
+        typer.Option(
+            metavar="SLOT,…", help="With --write: backfill the first slot, using the others."
+        ),
+    ] = None,
     draft: Annotated[
         bool, typer.Option("--draft", help="Print the declarations and migrations to write.")
     ] = False,
@@ -806,8 +812,10 @@ def migrate(
     from .process_setup import with_deep_stack
 
     checks = check or draft or require_rolling or rollback
-    if (write and (checks or json)) or (not write and (replace or convert)):
-        raise typer.BadParameter("--write takes only --replace, --convert and --key-file")
+    if (write and (checks or json)) or (not write and (replace or convert or backfill)):
+        raise typer.BadParameter(
+            "--write takes only --replace, --convert, --backfill and --key-file"
+        )
     program = program_path(None) if new is None else new
     if write:
         from .migrate_write import write_migrations
@@ -816,7 +824,8 @@ def migrate(
             raise typer.BadParameter("OLD is the new program itself: omit it, or pass HEAD")
         with _previous_version(old, program, connect) if old else nullcontext() as named:
             _note_unmerged(old, named, program)
-            arguments = named, program, key_file, convert or (), replace
+            slots = backfill.split(",") if backfill else []
+            arguments = named, program, key_file, convert or (), replace, slots
             _done(with_deep_stack(lambda: write_migrations(*arguments)))
     form: Form = "json" if json else "draft" if draft else "text"
     if old is None and checks and not (draft or rollback):
