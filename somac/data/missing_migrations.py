@@ -96,6 +96,8 @@ class History:
                 self.numbers[path] = max(migration.number, self.numbers.get(path, 0))
                 for step in migration.steps:
                     self._add(path, cell, migration, step)
+                if migration.backfills:  # it changes no table's form, but is not an emptied one
+                    self.subjects.setdefault((path, migration.number), []).append("backfill")
 
     def _add(self, path: str, cell: n.Cell, migration: n.Migration, step: n.Node) -> None:
         subjects = self.subjects.setdefault((path, migration.number), [])
@@ -214,7 +216,7 @@ class MissingMigrations:
                 self._losses[index] = _Loss(file, source, lost, gains)
 
     def discarded(self) -> Iterator[tuple[MigrationFile, str, Member]]:
-        """Yield each field and slot that a file removes without a step to move it, and its table."""
+        """Yield each field and slot that a file removes and no step moves, with its table."""
         for file, table, lost, heirs in self._losses:
             if lost.stored and not heirs:
                 yield file, table, lost

@@ -23,7 +23,7 @@ MigrationId = tuple[str, int]
 
 
 class UsedSlot(NamedTuple):
-    """A slot that is now `name` in `cell`. The backfill sees it `after` that migration of `cell`."""
+    """A slot that is now `name` in `cell`. It is used `after` that migration of `cell`."""
 
     use: n.SlotUse
     cell: n.Cell
@@ -133,7 +133,7 @@ class Backfills:
         )
 
     def superseded_by(self, backfill: MigrationId) -> str:
-        """Return the title of a migration that changes a slot after a backfill has used it, or ""."""
+        """Return the title of a migration that changes a backfill's slots after it, or ""."""
         for slot in self.slots.get(backfill, ()):
             for later in slot.later_migrations:
                 if changes_slot(later, slot.name):

@@ -1,4 +1,4 @@
-"""Deploys generated pairs of versions, and compares what happens with their plans."""
+"""Deploys generated pairs or histories of versions, and compares what happens with their plans."""
 
 import argparse
 import gc
@@ -16,6 +16,7 @@ sys.path += [
 
 from deploy_law import check_deploy_law
 from deployments import SIZES
+from history_law import check_history_law
 from postgres_server import PostgresServer
 
 
@@ -24,7 +25,9 @@ def main():
     parser.add_argument("pairs", type=int, nargs="?", default=50)
     parser.add_argument("first", type=int, nargs="?", default=0)
     parser.add_argument("--backend", action="append", choices=SIZES)
+    parser.add_argument("--histories", action="store_true", help="with merges, skips and kills")
     options = parser.parse_args()
+    check_law = check_history_law if options.histories else check_deploy_law
     gc.set_threshold(50_000)  # collections would take a tenth of the time
     backends, events, failures = options.backend or [*SIZES], Counter(), []
     with PostgresServer() if "postgres" in backends else nullcontext() as server:
@@ -32,7 +35,7 @@ def main():
             for backend in backends:
                 start, cpu = time.monotonic(), time.process_time()
                 try:
-                    events.update(check_deploy_law(seed, backend, server))
+                    events.update(check_law(seed, backend, server))
                 except Exception:
                     traceback.print_exc(file=sys.stdout)
                     failures.append(f"{backend} {seed}")

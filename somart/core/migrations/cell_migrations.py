@@ -209,7 +209,7 @@ class CellMigrations:
     def _first_fence(self, reader: Reader) -> Fence:
         """Return the fence for data that has none stored.
 
-        Empty tables skip all migrations, unless a backfill may yet fill them with rows of an earlier
+        Empty tables skip all migrations, unless a backfill may yet fill them with rows of an older
         form. Any other data is older than all of them.
         """
         if not self.version or self._has_rows(reader):
