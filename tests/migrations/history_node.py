@@ -14,15 +14,15 @@ from threading import Timer
 import trio
 
 from somac.cli.serve import serve_parser
+from somart.core.base import limits
 from somart.core.executor.app import configured
+from somart.core.migrations.backfill import Backfill
+from somart.core.migrations.runner import CellRunner
+from somart.core.migrations.steps import BACKFILLING, MigrationStep
 from somart.core.node.options import options_of
 from somart.core.node.process import ServerNode
 from somart.core.node.shutdown_signals import ShutdownController
 from somart.core.operations.access_log import ServerLog
-from somart.core.base import limits
-from somart.core.migrations.backfill import Backfill
-from somart.core.migrations.runner import CellRunner
-from somart.core.migrations.steps import BACKFILLING, MigrationStep
 from somart.core.txn.transaction import CURRENT
 
 
@@ -83,5 +83,7 @@ def main():
     serving = options_of(parser, parser.parse_args(sys.argv[3:]), None, spec.manifest)
     stopper = ShutdownController()
     signal.signal(signal.SIGTERM, lambda *_: Timer(0, stopper.request).start())
-    trio.run(ServerNode(configured(spec), serving, ServerLog(False, False, sys.stderr)).run, stopper)
+    trio.run(
+        ServerNode(configured(spec), serving, ServerLog(False, False, sys.stderr)).run, stopper
+    )
     os._exit(0)  # collecting the imported modules would take longer than the rest

@@ -150,6 +150,8 @@ DEPLOYS = {
     ],
     "a dropped slot, and a new argument in the saga": [
         Change({"vouchers: Map": "//", "vouchers.set": "//"}, []),
-        Change({") [outside]": ', unit: String = "EUR") [outside]', "amount) [": 'amount, "EUR") ['}),
+        Change(
+            {") [outside]": ', unit: String = "EUR") [outside]', "amount) [": 'amount, "EUR") ['}
+        ),
     ],
 }

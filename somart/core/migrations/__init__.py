@@ -6,6 +6,6 @@ records how far that has come and keeps outdated versions of the program from co
 
 A backfill computes rows from other slots, so it cannot run on read (`backfill.py`).
 
-A migration that rewrites keys, Lists, states or jobs is *offline*: it must finish before the cell
-serves (`rewrites.py`). See design/schemas.md.
+A migration that rewrites keys, Lists or states is *offline*: it must finish before the cell serves
+(`rewrites.py`). Jobs are converted like rows (`job_conversions.py`). See design/schemas.md.
 """

@@ -35,6 +35,7 @@ from .rule_check import NOT_VALIDATED, VALID, RuleCheck, RuleVerdict, affected_r
 from .steps import (
     CHECKING,
     PROGRESS,
+    REWRITING,
     WAITING,
     MigrationProgress,
     MigrationStep,
@@ -81,6 +82,8 @@ async def run_offline(
     the data is a copy, so the original can still be repaired with the previous version.
     """
     runners = _runners(app, log)
+    for runner in runners:
+        await runner.adopt_begun_rewrite()
     for runner, number in _in_order(app, runners, lambda cell: cell.offline):
         await runner.finish_offline(number, is_rehearsal, gate)
     with trio.move_on_after(limits.MIGRATION_RULE_CHECK_SECONDS):
@@ -257,6 +260,7 @@ class CellRunner:
 
     async def work(self) -> None:
         """Make steps until all migrations are done. Raises WrongVersion."""
+        self._cell.is_serving = True
         is_shared = self._cell.is_shared
         min_rows = (
             limits.MIGRATION_FEWEST_SHARED_ROWS if is_shared else limits.MIGRATION_FEWEST_ROWS
@@ -332,6 +336,16 @@ class CellRunner:
         if not migration.backfills:
             return "conversion"
         return "migration" if migration.conversions else "backfill"
+
+    async def adopt_begun_rewrite(self) -> None:
+        if self._cell.offline < self._cell.last_rewrite:
+            await self._transact(self._resume_rewrite)
+
+    def _resume_rewrite(self, transaction: Transaction) -> None:
+        """Finish offline a conversion of jobs that Soma 0.5 has begun so, since it stamps none."""
+        entry, cell = transaction.get(self._cell.table, PROGRESS), self._cell
+        if entry is not None and entry.value["phase"] == REWRITING:
+            cell.offline = max(cell.offline, min(entry.value["number"], cell.last_rewrite))
 
     async def check_rules_before_serving(self) -> None:
         """Raise WrongVersion if requests would be the first to see rows that violate a rule."""
