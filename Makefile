@@ -111,6 +111,7 @@ soak: $(READY) ## run the long campaigns of fuzzers, simulations and faults
 	$(BIN)/python tests/soak/payment_campaign.py $(RUNS)
 	$(BIN)/python tests/soak/workflow_campaign.py $(call part,20,$(RUNS)) $(SEED)
 	$(BIN)/python tests/soak/version_campaign.py $(call part,10,$(RUNS)) $(SEED)
+	$(BIN)/python tests/soak/version_campaign.py --histories $(call part,10,$(RUNS)) $(SEED)
 	$(BIN)/python tests/soak/many_jobs.py single $(KEYS)
 	$(BIN)/python tests/soak/simulate_campaign.py mutants
 	$(BIN)/python tests/soak/model_campaign.py all $(MODELS) $(SEED)
