@@ -47,7 +47,7 @@ def changes_slot(migration: n.Migration, name: str) -> bool:
     changed: list[str] = []
     for step in migration.steps:
         if isinstance(step, n.Drop):
-            changed.append(step.name)
+            changed.append(step.stored)
         elif isinstance(step, n.Conversion) and step.kind in ("rows", "keys"):
             changed += step.source, step.target
     return name in changed

@@ -86,6 +86,7 @@ class Environment:
         except HTTPException:  # the node was killed during its response
             return 0, None
         assert status in (0, 200, 503), (path, status, result)
+        assert "start the program first" not in str(result), "a node serves too early"
         return status, result
 
     def _call(self, index, path, body=None):

@@ -69,11 +69,13 @@ class Change(NamedTuple):
 
     edits: dict[str, str]
     values: list[str] | None = None
-    options: tuple[str, ...] = ()
+    convert: tuple[str, ...] = ()
+    backfill: tuple[str, ...] = ()
     revert: str = ""
 
 
 _INVOICES = "invoices: Map<Int, Int> [persistent, public"
+_MOVED = f"{_INVOICES}, was Orders.invoices]"
 DEPLOYS = {
     "compatible edits": [
         Change({"tracking: Int?": "tracking: Int?, redirect: String?"}),
@@ -89,7 +91,8 @@ DEPLOYS = {
         Change(
             {"cents: Int, remark": "total: Decimal, remark", "cents: cents": "total: cents"},
             ["decimal(old.cents) / 100"],
-            revert='orders(new: Order) { { ...without(new, "total"), cents: round(new.total * 100) } }',
+            revert="orders(new: Order)"
+            ' { { ...without(new, "total"), cents: round(new.total * 100) } }',
         ),
         Change(
             {"tracking: Int?": "tracking: String?", "tracking: id": 'tracking: "{id}"'},
@@ -99,7 +102,7 @@ DEPLOYS = {
         Change(
             {"redirect:": "lang: String?, redirect:", "req.user,": 'req.user, lang: "de",'},
             ["orders.set(key, { ...row, lang: customers[row.customer]?.lang })"],
-            ("--backfill", "orders,customers"),
+            backfill=("orders", "customers"),
         ),
     ],
     "a split, and a new relation": [
@@ -116,8 +119,8 @@ DEPLOYS = {
         Change(
             {'"tea"': '"TEA"'},
             ["{ ...old, sku: uppercase(old.sku) }"],
-            ("--convert", "lines"),
-            "lines(new: Line) { new }",
+            convert=("lines",),
+            revert="lines(new: Line) { new }",
         ),
         Change(
             {
@@ -126,7 +129,7 @@ DEPLOYS = {
                 "cities.values": "cities.values, used.keys",
             },
             ["if row.voucher != () { used.set((key, row.voucher), true) }"],
-            ("--backfill", "orders,used"),
+            backfill=("orders", "used"),
         ),
     ],
     "the end of the old relation": [Change({" voucher: String?,": "", ' voucher: "V",': ""}, [])],
@@ -140,8 +143,7 @@ DEPLOYS = {
         Change(
             {
                 f"{_INVOICES}]": "",
-                "cell Customers": f"cell Invoices {{ memory {{ {_INVOICES}, was Orders.invoices] }} }}"
-                "\ncell Customers",
+                "cell Customers": f"cell Invoices {{ memory {{ {_MOVED} }} }}\ncell Customers",
             }
         ),
     ],

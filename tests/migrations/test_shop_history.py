@@ -8,24 +8,37 @@ from deployments import Deployment, request, wait_for
 from migration_project import Project
 from shop_history import DEPLOYS, SHOP
 
+from somac.cli.migrate_baseline import read_version
+from somac.data.missing_migrations import Previous
 from somart.core.base import limits
+from somart.core.schema.model import schema_of
 
 
-def apply(shop, change):
-    shop.deploy()
+def apply(shop, change, deployed):
+    """Edit the program, and add what `--write` would, without its costly checks."""
     shop.edit(change.edits)
-    if change.values is not None:
-        path = shop.main.parent / re.search(r"wrote (\S+)", shop.write(*change.options))[1]
-        shop.fill(*change.values)
-        if change.revert:
-            path.write_text(f"{path.read_text().rstrip()[:-1]}revert {change.revert}\n}}\n")
+    if change.values is None:
+        return
+    version = read_version(str(shop.main), is_checked=False)
+    missing = version.missing_since(
+        Previous(schema_of(deployed)), change.convert, (), change.backfill
+    )
+    (file,) = missing.files.values()
+    if not shop.files:
+        shop.main.with_name("migrations").mkdir()
+        shop.main.write_text(f"use migrations\n{shop.main.read_text()}")
+    text = file.text()
+    if change.revert:
+        text = f"{text.rstrip()[:-1]}revert {change.revert}\n}}\n"
+    (shop.main.with_name("migrations") / file.name).write_text(text)
+    shop.fill(*change.values)
 
 
 def verdicts_of(shop):
     deployed = shop.spec()
     for name, changes in DEPLOYS.items():
         for change in changes:
-            apply(shop, change)
+            apply(shop, change, deployed)
         verdict = Verdict(deployed, shop.spec())
         if acceptance := re.search(r'accepts\("\w+"\)', verdict.text):
             shop.edit({"[rows(orders)]": f"[rows(orders), {acceptance[0]}]"})

@@ -72,7 +72,7 @@ def _slot_problem(
 ) -> tuple[str, str] | None:
     """Return the reason and the fix if a backfill of `cell` cannot use a slot."""
     steps = (step for later in slot.later_migrations for step in later.steps)
-    drops = [step for step in steps if isinstance(step, n.Drop) and step.name == slot.name]
+    drops = [step for step in steps if isinstance(step, n.Drop) and step.stored == slot.name]
     if not drops and (problem := slot_problem(slot.cell, slot.name)):
         fix = "name a persistent Map as it is stored; if it was removed, run `soma migrate --write`"
         return problem, fix

@@ -93,7 +93,7 @@ class Migrations(LoopExtension):
         hints = self._app.engine.hints
         try:
             for cell in self.cells:
-                if not (cell.last_rewrite or affected_rules(cell, 0)):
+                if not (cell.offline or cell.last_rewrite or affected_rules(cell, 0)):
                     continue
                 fence, _ = cell.fence(hints())
                 if fence.done < cell.offline or affected_rules(cell, fence.done):

@@ -337,7 +337,7 @@ def awaits_rules(cell: CellMigrations, progress: MigrationProgress, may_start: b
     """
     if progress.number > cell.offline:
         return progress.phase == WAITING and may_start
-    last_phase = REWRITING if cell.migrations[progress.number].rewrites else CLEANING
+    last_phase = REWRITING if cell.migrations[progress.number].is_offline else CLEANING
     is_last = (progress.number, progress.phase) == (cell.offline, last_phase)
     return is_last and progress.part >= len(tables_of(cell, progress))
 
