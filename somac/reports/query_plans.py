@@ -260,6 +260,8 @@ def plans_text(program: Program, line: int | None = None) -> str:
         if _covers(program, found.span, line):
             texts.append(_entry(found.span, found.name, f"on PostgreSQL, {found.verdict}"))
     verdicts = [one for one in cost_verdicts(program) if _covers(program, one.span, line)]
+    # Nobody calls a migration's code, and the planner does not see what a backfill reads.
+    verdicts = [x for x in verdicts if x.span.source not in program.migration_files]
     if verdicts:
         texts.append("\n    ".join(["cost per call:", *map(str, verdicts)]))
     if statements := [x for x in statement_verdicts(program) if _covers(program, x.span, line)]:

@@ -306,3 +306,13 @@ def test_wrong_backfills(shop):
         shop.files[0].write_text(text.replace(old, new))
         messages = [error.message for error in shop.errors()]
         assert any(message in actual for actual in messages), (message, messages)
+
+
+def test_the_other_commands_accept_a_backfill(shop, monkeypatch):
+    rule = 'rule "counted" for user in users { user.visits >= 0 || user.visits < 0 }\non rows'
+    backfill(shop, USED | {"on rows": rule}, "orders,users,used", f"{COPY_VOUCHER}\n{COUNT}")
+    monkeypatch.chdir(shop.main.parent)
+    for command in ("check", "lint", "explain", "describe", "verify", "fix", "build"):
+        code, output = shop.soma(command, shop.main)
+        assert code == 0, output
+        assert "backfill_orders__" not in output, output
