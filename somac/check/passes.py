@@ -33,6 +33,7 @@ from .handlers.foreign_operators import check_confusable_syntax
 from .handlers.native_handlers import check_native
 from .handlers.python_handlers import check_python
 from .handlers.unused_expressions import check_stray
+from .http.edit_forms import check_edit_forms
 from .http.html_escaping import check_markup
 from .http.routes import check_routes, check_token_issuer, check_unauthenticated_writes
 from .legacy.exposure import check_exposure
@@ -118,6 +119,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_id_uses,
     check_python,
     check_routes,
+    check_edit_forms,
     check_token_issuer,
     check_identity_handlers,
     check_user_names,

@@ -369,6 +369,10 @@ send_file(file: maybe File) -> Response
 [forms]
 new_form(record: Type, values: Map?, zone: PlainString? = "UTC") -> Map
     -     --- late
+bind_form(form: Map, row: Map | ()) -> Map
+    -     --- late
+error_code(field: Map) -> String?
+    -     --C late
 with_error(form: Map, message: String, field: as Map?) -> Map
     -     --C late
 

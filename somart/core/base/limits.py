@@ -809,6 +809,9 @@ LAG_SHOWN_MS = 5_000
 
 CHANGES_SHOWN = 40
 
+FORM_OVERRUN_BYTES = 256 * 1024 * 1024
+"""How much of a page's files is skipped beyond `max_body`, to reach the fields after them."""
+
 IMPORT_ROWS = 500
 """The rows in one transaction of `soma import`, during which other calls of the cell wait."""
 

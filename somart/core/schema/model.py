@@ -30,7 +30,7 @@ KEY, DIGEST = "schema", "digest"
 """The keys of the record and of its program's digest, which is all that most starts read."""
 _OMITTED = {"constrained", "partial", "wire", "formats", "strict", "unchecked_sums"}
 _OMITTED |= {"ttl", "expires_existing", "constraints", "rules", "declarations", "workflow"}
-_OMITTED |= {"conditions", "has_secrets", "access", "is_streamed", "is_form"}
+_OMITTED |= {"conditions", "has_secrets", "access", "is_streamed", "is_form", "not_secret"}
 _OMITTED |= {"accepts_edit", "equivalents"}
 """Members that are written only if they are set, so that a schema of 0.2.0 keeps its digest."""
 
