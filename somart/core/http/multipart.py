@@ -11,9 +11,10 @@ from python_multipart.decoders import Base64Decoder, QuotedPrintableDecoder
 from python_multipart.exceptions import FormParserError
 from python_multipart.multipart import MultipartParser, parse_options_header
 
-from ..validation.forms import Form, outer_name
+from ..validation.forms import DISCARDED, Form, outer_name
 from ..values import Value
 from ..values.byte_strings import TYPE as BINARY
+from .incoming_body import too_large
 from .message import Request, RequestRejected
 
 MAX_PARTS = 2_000
@@ -53,9 +54,11 @@ class _Part:
         self.sink = sink if self.filename is not None and sink and sink.begin(self.field) else None
         self.buffer = BytesIO()
         self.size = 0
+        self.is_discarded = False
 
     def write(self, data: bytes) -> int:
-        (self.sink or self.buffer).write(data)
+        if not self.is_discarded:
+            (self.sink or self.buffer).write(data)
         self.size += len(data)
         return len(data)
 
@@ -67,7 +70,8 @@ class FormReader:
     """Parses a form as it arrives. Its methods raise RequestRejected.
 
     The files of the fields in `binary` keep their bytes, instead of becoming text or Base64. `held`
-    counts the bytes of the parts that the `sink` has not taken.
+    counts the bytes of the parts that the `sink` has not taken. If `most` is set, a file that
+    would take the form beyond that size is discarded, and the other fields are still read.
     """
 
     def __init__(
@@ -75,6 +79,7 @@ class FormReader:
     ) -> None:
         self._binary, self._sink = binary, sink
         self._form = Form()
+        self.most = self._file_bytes = 0
         self._headers: dict[bytes, bytes] = {}
         self._name, self._value = bytearray(), bytearray()
         self._parts = self._header_bytes = self.held = 0
@@ -135,6 +140,11 @@ class FormReader:
 
     def _add_content(self, data: bytes, start: int, end: int) -> None:
         self.held += 0 if self._part.sink else end - start
+        if self.most and self.held > self.most:
+            raise too_large(self.most)
+        if self.most and self._part.sink:
+            size = self.held + self._file_bytes + self._part.size + end - start
+            self._part.is_discarded |= size > self.most
         self._writer.write(data[start:end])
 
     def _end_part(self) -> None:
@@ -144,7 +154,11 @@ class FormReader:
         value: Value
         if part.filename is None:
             value = _decode(content, f"the field '{part.field[:100]}'")
+        elif part.sink is not None and part.is_discarded:
+            part.sink.end(False)
+            value = {**file_value(part.filename, part.type, part.size, None), DISCARDED: True}
         elif part.sink is not None:
+            self._file_bytes += part.size
             value = file_value(part.filename, part.type, part.size, part.sink.end(is_chosen))
         elif outer_name(part.field) in self._binary:
             value = file_value(part.filename, part.type, part.size, content)

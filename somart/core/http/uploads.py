@@ -75,7 +75,8 @@ class Uploads:
             return None
         info = self._handlers[route.cell or self._cell, route.handler]
         if info.route is not None and info.route.max_body:
-            return info.route.max_body
+            overrun = limits.FORM_OVERRUN_BYTES if _shows_errors(route.parameters, head()) else 0
+            return info.route.max_body + overrun
         if not is_costly or self._needs_body(info):
             return None
         may_be_rejected = info.access or info.rate_limits
@@ -155,6 +156,8 @@ class Uploads:
         from .multipart import FormReader  # lazy: few programs receive files
 
         reader = FormReader(request, parameters.contract.binary_fields, files)
+        if files is not None and _shows_errors(parameters, request):
+            reader.most = body.most - limits.FORM_OVERRUN_BYTES
         while data := await body.read():
             reader.feed(data)
             if files is not None:
@@ -187,6 +190,13 @@ class Uploads:
             await files.flush()
         else:
             request.body = await body.read_all(self._most)
+
+
+def _shows_errors(parameters: RouteParameters | None, request: Request) -> bool:
+    """Return whether a browser submits files to a `Form<T>`, and will display the response."""
+    if parameters is None or parameters.form is None or not parameters.files:
+        return False
+    return media_type(request) == MULTIPART and b"text/html" in request.headers.get(b"accept", b"")
 
 
 def _is_raw(request: Request) -> bool:
