@@ -579,6 +579,11 @@ def auth_new(
 
 add_operator_commands(app)
 
+FileDir = Annotated[
+    Path | None,
+    typer.Option(metavar="DIR", help="The streamed files (default: beside the export)."),
+]
+
 
 @app.command()
 @has_bus_options
@@ -615,6 +620,14 @@ def export(
     schema: Annotated[
         str, typer.Option(metavar="NAME", help="The schema in PostgreSQL.", show_default=False)
     ] = "",
+    file_dir: FileDir = None,
+    source_tables: Annotated[
+        Path | None,
+        typer.Option(metavar="FILE", help="Fill the source's empty schema by source-tables.toml."),
+    ] = None,
+    timezone: Annotated[
+        str, typer.Option(metavar="ZONE", help="The zone of the source's times without an offset.")
+    ] = "",
 ) -> None:
     """Write a snapshot to SQLite, PostgreSQL, JSON Lines or CSV."""
     from .export import ExportOptions, export_data, output_of
@@ -635,7 +648,7 @@ def export(
         target = output_of(output)
     except ValueError as error:
         raise typer.BadParameter(str(error), param_hint="--output") from None
-    options = ExportOptions(plain, replace, schema)
+    options = ExportOptions(plain, replace, schema, file_dir, source_tables, timezone)
     _done(export_data(origin, target, form, key_file, program, options))
 
 
@@ -687,6 +700,7 @@ def import_data(
     ] = False,
     program: Annotated[str | None, _text("FILE", "The running program, for a dry run.")] = None,
     key_file: KeyFile = None,
+    file_dir: FileDir = None,
 ) -> None:
     """Load a database, a query, CSV or JSON Lines into slots.
 
@@ -697,20 +711,15 @@ def import_data(
 
     csv = {"separator": separator, "encoding": encoding, "decimal": decimal, "skip": skip}
     reading = source, form, query, header, csv, timezone
+    storing = into, key, state, field or [], existing, defer_rules, last_id
     options = ImportOptions(
-        *reading,
-        into,
-        key,
-        state,
-        field or [],
-        existing,
-        defer_rules,
-        last_id,
+        *(reading + storing),
         date_formats=date_format or [],
         json_columns=json_column or [],
         accepted_losses=accept_loss or [],
         trim=trim,
         discards_rehearsal=discard_rehearsal,
+        file_dir=file_dir,
     )
     if project := project_of(endpoint):
         program = program or entry_of(project)

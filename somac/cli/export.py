@@ -6,14 +6,17 @@ import os
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
+from datetime import tzinfo
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, NamedTuple
 
 from somart.core.backends.backup_file import BackupError, verify
+from somart.core.base.log_escaping import printable
 from somart.core.errors import SomaError
 from somart.core.executor.app import App
+from somart.core.model.time_zones import UnknownZone, zone_of
 from somart.core.node.database_url import DatabaseUrl
 from somart.core.node.options import key_file_of
 from somart.operator_commands.backup import copy_backup, reason_of
@@ -21,10 +24,15 @@ from somart.operator_commands.bus_client import MISUSE, NodeEndpoint
 
 from ..data.export.backup_lines import BackupLines
 from ..data.export.backup_rows import BackupRows, Batch
+from ..data.export.file_directory import exported_files
+from ..data.export.source_rows import SourceRows
+from ..data.export.source_sqlite import fill_sqlite
 from ..data.export.sqlite_file import replace_tables, write_sqlite
 from ..data.export.tables import Tables
 from ..data.export.text_files import write_csv, write_json_lines
-from ..data.sql.snapshot import is_postgres
+from ..data.import_files import usual_directory
+from ..data.source_record import SourceRecord
+from ..data.sql.snapshot import is_postgres, is_sqlite
 from ..data.table_cells import sql_cell, text_cell
 from .data_copy import copy_data
 from .process_setup import with_deep_stack
@@ -39,11 +47,14 @@ _DATABASE = "postgresql"
 
 
 class ExportOptions(NamedTuple):
-    """The options `--plain`, `--replace` and `--schema`."""
+    """The options of the command that have these names."""
 
     plain: bool = False
     replace: bool = False
     schema: str = ""
+    file_dir: Path | None = None
+    source_tables: Path | None = None
+    timezone: str = ""
 
 
 def output_of(given: str) -> DatabaseUrl | Path:
@@ -61,6 +72,8 @@ def export_data(
 ) -> int:
     """Atomically write the data of a node, a database or a backup file. Return the exit code."""
     options = options or ExportOptions()
+    if options.source_tables and isinstance(output, Path):
+        form = form or "sqlite"
     form = form or (_SUFFIXES.get(output.suffix, "") if isinstance(output, Path) else _DATABASE)
     if misuse := _misuse(output, form, options):
         print_error(misuse)
@@ -81,7 +94,7 @@ def export_data(
                 with backup.open("wb") as file:
                     if code := copy_backup(source, file.fileno(), key_file):
                         return code
-            write = partial(_write, output, form, options, Path(work, "export"))
+            write = partial(_write, output, form, options, Path(work, "export"), counts)
             if code := with_deep_stack(
                 lambda: _convert(backup, Path(work), write, key, program, counts)
             ):
@@ -95,6 +108,12 @@ def export_data(
 
 def _misuse(output: DatabaseUrl | Path, form: str, options: ExportOptions) -> str:
     """Return why the options contradict each other, or ""."""
+    if options.source_tables and (options.replace or options.schema or form in ("csv", "jsonl")):
+        return "--source-tables fills a database's own tables, without --replace or --schema"
+    if options.timezone and not options.source_tables:
+        return "--timezone needs --source-tables"
+    if options.file_dir and options.file_dir.is_file():
+        return "--file-dir must be a directory"
     if not isinstance(output, Path):
         if output.further:
             return "the output is one database"
@@ -110,6 +129,8 @@ def _misuse(output: DatabaseUrl | Path, form: str, options: ExportOptions) -> st
 
 def _obstacle(output: Path, form: str, options: ExportOptions) -> str:
     """Return why a file cannot be written, or ""."""
+    if options.source_tables:
+        return "" if is_sqlite(output) else f"'{output}' is no SQLite file with the source's schema"
     if output.exists() and not options.replace:
         remedy = "pass --replace, remove it" if form == "sqlite" else "remove it"
         return f"'{output}' exists: {remedy}, or choose another name"
@@ -125,13 +146,64 @@ def _write(
     form: str,
     options: ExportOptions,
     draft: Path,
+    counts: Counter[str],
+    decoder: BackupRows,
+    batches: Callable[[], Iterator[Batch]],
+) -> None:
+    """Write the rows and their files."""
+    directory, files = options.file_dir, 0
+    is_report_copy = options.plain and options.replace
+    if directory is None and isinstance(output, Path) and not is_report_copy:
+        directory = usual_directory(output, form == "csv")
+    with ExitStack() as stack:
+        if directory is not None and decoder.has_files:
+            files = stack.enter_context(exported_files(directory, decoder, batches(), _warn))
+        if options.source_tables:
+            record, zone = SourceRecord.read(options.source_tables), _zone(options.timezone)
+            _fill_source(output, rows := SourceRows(record, decoder, batches(), zone, _warn))
+            for name in rows.unwritten:
+                del counts[name]
+        else:
+            _write_tables(output, form, options, draft, decoder, batches)
+    if files:
+        print_stdout(f"exported {files} {'file' if files == 1 else 'files'}: {directory}")
+    if directory is None and decoder.with_files:
+        names = ", ".join(sorted(decoder.with_files))
+        _warn(f"without --file-dir, streamed files have only their size and SHA-256: {names}")
+
+
+def _zone(name: str) -> tzinfo:
+    try:
+        return zone_of(name or "UTC")
+    except UnknownZone:
+        raise SomaError("--timezone is a name such as UTC or Europe/Paris") from None
+
+
+def _fill_source(output: DatabaseUrl | Path, rows: SourceRows) -> None:
+    if isinstance(output, Path):
+        fill_sqlite(output, rows)
+    else:
+        from ..data.export.source_postgres import fill_postgres
+
+        fill_postgres(output, rows)
+
+
+def _write_tables(
+    output: DatabaseUrl | Path,
+    form: str,
+    options: ExportOptions,
+    draft: Path,
     decoder: BackupRows,
     batches: Callable[[], Iterator[Batch]],
 ) -> None:
     """Write the output. A file is complete as `draft` before anything appears there."""
 
     def tables() -> Tables:
-        return Tables(decoder, batches, None if options.plain else _CELLS.get(form))
+        defined = Tables(decoder, batches, None if options.plain else _CELLS.get(form))
+        if defined.is_plain and form != "csv":
+            for note in defined.notes:
+                print_stdout(printable(note))
+        return defined
 
     if not isinstance(output, Path):
         from ..data.export.postgres_tables import write_postgres
@@ -186,10 +258,6 @@ def _convert(
     if decoder.sealed:
         names = ", ".join(sorted(decoder.sealed))
         print_stderr(f"warning: without --key-file, encrypted slots have only their keys: {names}")
-    if decoder.with_files:
-        names = ", ".join(sorted(decoder.with_files))
-        lacks = "streamed files have only their size and SHA-256, and a backup has their content"
-        print_stderr(f"warning: {lacks}: {names}")
     if summary.lacks_strong:
         print_stderr("warning: the export lacks all strong memory, which is in etcd")
     if summary.stale:

@@ -16,6 +16,7 @@ from somart.core.validation.codecs import Codecs
 from somart.core.validation.declared_types import ANYTHING, MapType, RecordType, Type, is_string
 from somart.core.validation.mismatch import Problem, TypeMismatch, mismatch
 from somart.core.values import Value
+from somart.core.values.file_references import described
 from somart.core.values.json_codec import keeping_digits, to_json
 from somart.core.values.string_format import excerpt
 from somart.data_commands.row_import import Target, ids_in
@@ -272,7 +273,7 @@ class RowMapping:
 
     def _shows(self, cell: Any, value: Value) -> bool:
         """Return whether a cell is what an export writes for a value."""
-        shown, cell = self._codecs.to_wire(value), self._reader(self._whole).plain(cell)
+        shown, cell = self._codecs.to_wire(described(value)), self._reader(self._whole).plain(cell)
         return cell in (text_cell(shown), sql_cell(shown)) or to_json(cell) == to_json(shown)
 
 

@@ -29,5 +29,6 @@ class ImportOptions:
     accepted_losses: Sequence[str] = ()
     trim: bool = False
     discards_rehearsal: bool = False
+    file_dir: Path | None = None
     record: Path | None = None
     """The file in which the project has recorded the tables of its source."""

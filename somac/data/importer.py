@@ -22,13 +22,16 @@ from somart.core.storage.value_codec import decode, encode
 from somart.core.validation.codecs import Codecs
 from somart.core.validation.mismatch import TypeMismatch, mismatch
 from somart.core.values import Value
+from somart.core.values.file_references import described
 from somart.core.values.json_codec import keeping_digits
+from somart.core.values.value_types import FILE_TYPE
 from somart.data_commands.row_import import ImportRequest, ImportResponse, Target, highest_id
 from somart.data_commands.staged_changes import Write
 
 from .bulk_load import BulkLoad, Pending
 from .column_readers import ColumnReaders, LossyConversion
 from .import_checksums import Comparison, TableChecksum
+from .import_files import ExportedFiles, accept_descriptions
 from .import_mapping import (
     EXPORT_KEYS,
     Cells,
@@ -90,6 +93,8 @@ class Importer:
         self._slots = TableTargets(self._targets, self._codecs, self._warn)
         # Rows are escaped twice on their way.
         self._batch_chars = min(limits.IMPORT_BATCH_BYTES, (node.max_body or 1 << 30) // 16)
+        self._files = ExportedFiles(options.source, options.file_dir, send, self._batch_chars)
+        accept_descriptions(self._codecs)
 
     def run(self) -> None:
         """Import all rows."""
@@ -123,7 +128,7 @@ class Importer:
             )
 
     def _load(self, rows: Iterable[Pending]) -> None:
-        bulk = self._bulk
+        bulk = None if self._files.exist else self._bulk  # it records no holders of files
         self._store_groups(bulk.remaining(rows, self._batch_chars, self.counts) if bulk else rows)
 
     def _mirror(self, rows: Iterable[Pending]) -> None:
@@ -200,7 +205,9 @@ class Importer:
 
     def _store(self, batch: list[Pending], retries: IO[str], defers: bool) -> None:
         flags = self._options.existing == "replace", defers or self._options.defer_rules
-        done = self._send(ImportRequest("store", "", [writes for _, writes in batch], *flags))
+        rows = [writes for _, writes in batch]
+        self._files.send_for(rows, replaces=flags[0])
+        done = self._send(ImportRequest("store", "", rows, *flags))
         self.counts["stored"] += len(batch) - done.unchanged - len(done.rejected)
         self.counts["unchanged"] += done.unchanged
         for warning in done.warnings:
@@ -300,8 +307,12 @@ class Importer:
                 checksum.add(key, value)
             if key is None and self._is_in_log(target, value):
                 self.counts["unchanged"] += 1
+                continue
+            encoded = encode(list(map(list, writes)))[1]
+            if FILE_TYPE in encoded and (problem := self._files.problem(value)):
+                self._reject(place, problem)
             else:
-                yield place, encode(list(map(list, writes)))[1]
+                yield place, encoded
 
     def _writes(
         self, table: SourceTable, number: int, row: Cells | str | ValueError
@@ -401,4 +412,4 @@ def _lacking_references(rejected: IO[str], others: IO[str]) -> Iterator[Pending]
 
 
 def _digest(target: str, value: Value) -> tuple[bytes]:
-    return (sha256(identity([target, value]).encode()).digest(),)
+    return (sha256(identity([target, described(value)]).encode()).digest(),)

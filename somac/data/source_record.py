@@ -7,6 +7,7 @@ import tomllib
 from collections.abc import Iterable, Iterator
 from fnmatch import fnmatchcase
 from pathlib import Path
+from typing import Annotated
 
 import msgspec
 
@@ -24,10 +25,11 @@ _HEADER = """\
 
 
 class RecordedColumn(msgspec.Struct, forbid_unknown_fields=True):
-    """The field of a column, and its SQL type."""
+    """The field of a column, its SQL type, and the unit of its times if they are numbers."""
 
     field: str
     type: str
+    date_format: Annotated[str, msgspec.Meta(pattern="^(unix(_ms|_us)?)?$")] = ""
 
 
 class RecordedTable(msgspec.Struct, forbid_unknown_fields=True):
@@ -39,7 +41,10 @@ class RecordedTable(msgspec.Struct, forbid_unknown_fields=True):
 
     @classmethod
     def of(cls, table: Table) -> RecordedTable:
-        columns = {name: RecordedColumn(x.field, x.sql_type) for name, x in table.columns.items()}
+        columns = {
+            name: RecordedColumn(x.field, x.sql_type, x.unix_unit)
+            for name, x in table.columns.items()
+        }
         return cls(table.slot, columns, table.key)
 
     def changes(self, table: Table) -> Iterator[str]:
@@ -89,6 +94,8 @@ class SourceRecord(msgspec.Struct, forbid_unknown_fields=True):
             lines.append(f"key = {_toml(table.key)}")
             for title, column in table.columns.items():
                 described = f"field = {_toml(column.field)}, type = {_toml(column.type)}"
+                if column.date_format:
+                    described += f", date_format = {_toml(column.date_format)}"
                 lines.append(f"columns.{_toml(title)} = {{ {described} }}")
         if self.sequences:
             lines += ["", "[sequences]"]

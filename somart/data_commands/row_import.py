@@ -32,8 +32,17 @@ from ..core.txn.read_ahead import KeyCollector, rows_of
 from ..core.txn.slot import Slot
 from ..core.txn.transaction import CURRENT, Mark, Transaction, fetched, prefetch
 from ..core.values import Value, equal, text
+from ..core.values.file_references import FileReference
 from ..core.values.row_digest import row_digest
 from ..core.values.string_format import excerpt
+from .imported_files import (
+    RECEIVING,
+    ImportedFiles,
+    receive_content,
+    references_in,
+    release_files,
+    with_ids,
+)
 from .rehearsal_remains import RehearsalRemains
 from .staged_changes import OUTAGES, STAGED, Deletion, StagedChanges, Write
 
@@ -45,7 +54,7 @@ _OVERRIDE = "--defer-rules"
 _ID = re.compile(r"(?:\D*|.*[/:])([0-9]{1,16})")
 _StepName = (
     Literal["begin", "store", "list", "digest", "advance", "end"]
-    | Literal["remains", "discard", "keys", "stage", "mirror"]
+    | Literal["remains", "discard", "keys", "stage", "mirror", "files", "content"]
 )
 
 
@@ -70,7 +79,8 @@ class ImportRequest(msgspec.Struct):
 
     "stage" adds `rows` and `deletions` to the changes of a `token`. "mirror" commits them all,
     if their number is `after`. "keys" is "digest" with the keys of the rows. "remains" lists the
-    jobs, runs and states, and "discard" also deletes them.
+    jobs, runs and states, and "discard" also deletes them. "files" lists the files that
+    the next "store" needs, and "content" adds a part to the one whose digest is `token`.
     """
 
     step: _StepName
@@ -82,6 +92,7 @@ class ImportRequest(msgspec.Struct):
     after: int | str | None = None
     token: str = ""
     deletions: list[Deletion] = []
+    content: bytes = b""
 
 
 class ImportResponse(msgspec.Struct):
@@ -103,6 +114,8 @@ class ImportResponse(msgspec.Struct):
     is_too_large: bool = False
     remains: list[str] = []
     """A line for each table with jobs, runs or states."""
+    lacking: list[str] = []
+    """The digests of the files to send."""
 
 
 async def import_rows(app: App, command: Command, log: Callable[[str], None]) -> Status:
@@ -119,9 +132,13 @@ async def import_rows(app: App, command: Command, log: Callable[[str], None]) ->
         app.node_events.notify(f"import by {request.by} {request.step}s")
         step.describe()
         STAGED.pop(app, None)
+        await release_files(app)
     elif request.step == "store":
-        for start in range(0, len(rows), limits.IMPORT_ROWS):
-            await step.store(rows[start : start + limits.IMPORT_ROWS], start)
+        await step.store_all(rows)
+    elif request.step == "files":
+        await step.expect_files([write for row in rows for write in row])
+    elif request.step == "content":
+        await receive_content(app, request.token, request.content)
     elif request.step == "stage":
         step.stage(rows)
     elif request.step == "mirror":
@@ -256,6 +273,41 @@ class _Step:
         if type(last) is not int or not 0 < last < RESTORED_LAST:
             raise SomaError(f"the last id must be between 1 and {RESTORED_LAST}")
         await fetched(self._raise_floors, [(name, last, None)])
+
+    async def expect_files(self, writes: Sequence[Write]) -> None:
+        """List the files of the writes that will change a row, and prepare to receive them."""
+        await release_files(self._app)
+        writes = [write for write in writes if references_in(write[2])]
+        needed: list[FileReference] = []
+        for start in range(0, len(writes), limits.IMPORT_ROWS):
+            page = writes[start : start + limits.IMPORT_ROWS]
+            needed += await self.run(page[0][0], self._needed_files, page)
+        if needed:
+            RECEIVING[self._app] = files = ImportedFiles(self._app, needed)
+            self.response.lacking = list(files.writers)
+
+    async def _needed_files(self, writes: Sequence[Write]) -> list[FileReference]:
+        CURRENT.get().row_limit = 0
+        needed = []
+        for name, key, value in writes:
+            if await fetched(self._is_written, name, key, value):
+                needed += references_in(value)
+        return needed
+
+    def _is_written(self, name: str, key: Value, value: Value) -> bool:
+        slot = self._slot(name)
+        old = None if key is None else slot.view().get(slot.table, slot.row_key(key))
+        return old is None or (self._request.replace and not equal(old.value, value))
+
+    async def store_all(self, rows: Sequence[list[Write]]) -> None:
+        """Commit a batch, with the files that were sent for it."""
+        if (files := RECEIVING.get(self._app)) is not None:
+            rows = [[(name, key, with_ids(x, files.ids)) for name, key, x in row] for row in rows]
+        try:
+            for start in range(0, len(rows), limits.IMPORT_ROWS):
+                await self.store(rows[start : start + limits.IMPORT_ROWS], start)
+        finally:
+            await release_files(self._app)
 
     async def store(self, rows: Sequence[list[Write]], start: int, each: bool = False) -> None:
         """Commit rows. If that is rejected, check the rules after `each`, and then halve them."""

@@ -79,6 +79,24 @@ def require_same(source, copy, program):
                     assert action == key.on_delete or f"{subject}: ON DELETE" in program
 
 
+def require_refilled(source, backup, project):
+    """Require that an export into the emptied source gives its rows back."""
+
+    def contents():
+        with open_snapshot(source) as database:
+            return {
+                name: rows_of(database, x, x.columns, [own.sql_type for own in x.columns.values()])
+                for name, x in database.tables.items()
+            }
+
+    before = contents()
+    emptying = "truncate {} cascade" if source.startswith("postgres") else "delete from {}"
+    execute(source, ";".join(emptying.format(quoted(name)) for name in before))
+    options = ExportOptions(source_tables=project / "source-tables.toml")
+    assert export_data(backup, output_of(source), "", None, None, options) == 0
+    assert contents() == before
+
+
 def reload_from_csv(folder, copy):
     """Replace the rows of a copy in PostgreSQL by those that COPY reads from CSV files."""
     files = sorted(folder.iterdir())
@@ -124,6 +142,7 @@ def test_an_export_gives_the_source_back(seed, system, request, tmp_path, capsys
         assert export_data(backup, tmp_path / "csv", "csv", None, None, plain) == 0
         reload_from_csv(tmp_path / "csv", copy)
         require_same(source, copy, program)
+    require_refilled(source, backup, folder)
 
 
 @pytest.mark.parametrize("renamed", ["seats", "tickets", "hall", "code"])

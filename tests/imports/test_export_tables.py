@@ -223,3 +223,26 @@ def test_a_kill_leaves_the_earlier_copy_whole(backups, copy):
     assert contents() == before
     assert export(backups[1], copy) == 0
     assert len(contents()["users"]) == 2
+
+
+def test_a_copy_accepts_new_rows_and_lists_what_it_omits(tmp_path, copy, capsys):
+    source = """cell type Plan { variants { Free, Paid = "pro" } }
+    cell type User {
+        id: Int, name: String [min_length(2)], plan: Plan = Paid, motto: String = "it's 5%",
+        is_new: Bool = true, tags: List<String> = ["a"], limit: Int? = -3,
+    }
+    cell Shop {
+        memory { users: Map<Int, User> [persistent] }
+        rule "no roots" [enforced] for user in users { user.name != "root" }
+        on add(name: String) { let id = next_id()  users.set(id, { id, name }) }
+        on remove(id: Int) { users.delete(id) }
+    }"""
+    calls = [("add", "ann"), ("add", "bob"), ("remove", 2)]
+    insert = "insert into shop_users (name) values ('eve') returning *"
+    for at, version in enumerate([source, source, source.replace("Int? = -3", "String?")]):
+        assert export(backup_of(tmp_path / str(at), *calls, source=version), copy) == 0
+        [stored], [added] = query(copy, "select * from shop_users"), query(copy, insert)
+        assert added[2:] == stored[2:]
+        assert added[0] > (2 if copy.startswith("postgres") else 1)
+        omitted = 'shop_users omits the checks of name, plan; rule "no roots"\n'
+        assert omitted in capsys.readouterr().out

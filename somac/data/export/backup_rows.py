@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from base64 import b64decode
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime
 from itertools import chain, groupby, islice, repeat
 from operator import itemgetter
@@ -14,6 +14,7 @@ from somart.core.backends.backup_machines import machine_of, transitions_of
 from somart.core.backends.placement import SCHEMA
 from somart.core.backends.sqlite.encryption import SEALED, Cipher, check_key, load_key
 from somart.core.base import limits
+from somart.core.executor.imported_ids import IMPORTED_IDS
 from somart.core.migrations.row_types import as_read
 from somart.core.migrations.steps import PROGRESS
 from somart.core.model.migration_spec import FENCE, MIGRATIONS
@@ -21,15 +22,17 @@ from somart.core.model.stored_types import ANY, TypeName, parse_type
 from somart.core.schema.model import KEY, Schema, SchemaRecord, decode_record, digest_of, schema_of
 from somart.core.storage.interface import KeyRange, TableHandle
 from somart.core.storage.rows import Item, is_reserved_key
-from somart.core.storage.value_codec import decode
+from somart.core.storage.value_codec import BINARY, decode, decode_tagged
 from somart.core.txn.file_store import CHUNKS
+from somart.core.txn.id_floors import ID_FLOOR
 from somart.core.txn.int_slot import CANONICAL_INT
 from somart.core.txn.translation import Translator
 from somart.core.validation.codecs import Codecs
 from somart.core.values import Value
-from somart.core.values.file_references import described, referenced_files
+from somart.core.values.file_references import FileReference, described, referenced_files
 from somart.core.values.slot_keys import unescaped
 from somart.core.values.tuple_keys import decode_key
+from somart.data_commands.imported_files import references_in, with_ids
 
 from .backup_lines import BackupLines, Line
 from .declarations import (
@@ -47,6 +50,8 @@ if TYPE_CHECKING:
     from somart.core.txn.program import ProgramSpec
 
 
+_COUNTER = ".#next_id"
+_OWN_TABLES = (SCHEMA, MIGRATIONS, _COUNTER, ID_FLOOR)
 _BATCH_CHARS = 1 << 20
 """A batch ends with the row that takes its stored values beyond this size."""
 
@@ -55,13 +60,14 @@ class Batch(NamedTuple):
     """Some rows of the table `table`, as a list for each column. A tuple key is one column.
 
     `stored` has the values as the program sees them, and `values` their wire forms. Both are empty
-    if the rows have no values.
+    if the rows have no values. Neither has the ids of the streamed `files`.
     """
 
     table: str
     columns: dict[str, list[Value]]
     values: list[Value]
     stored: list[Value]
+    files: Sequence[FileReference] = ()
 
     @property
     def size(self) -> int:
@@ -81,12 +87,14 @@ class BackupRows:
         self._stored: list[str] = [name for name, *_ in header["tables"]]
         self.sealed: set[str] = set()
         self.with_files: set[str] = set()
-        """The tables with streamed files, whose content is not exported."""
+        """The tables with streamed files."""
         self._cipher = None
         if key is not None and header["proof"] is not None:
             self._cipher = Cipher(load_key(key, create=False))
             check_key(self._cipher, b64decode(header["proof"]), key)
-        wanted = {n for n, name in enumerate(self._stored) if name.endswith((SCHEMA, MIGRATIONS))}
+        self.has_files = CHUNKS in self._stored
+        self.lacks_key = key is None and header["proof"] is not None
+        wanted = {n for n, name in enumerate(self._stored) if name.endswith(_OWN_TABLES)}
         own = [line for line in lines.of_tables(wanted) if line[2] is not None]
         self._own = {(self._stored[line[0]], line[1]): self._stored_value(line) for line in own}
         found = self._own.get((SCHEMA, KEY))
@@ -130,7 +138,31 @@ class BackupRows:
         declared = parse_type(self._type_of(stored.removesuffix("#log")))
         if stored.endswith("#log"):
             return log_table(name, declared)
-        return with_constraints(slot_table(name, declared), self._schema, stored)
+        table = with_constraints(slot_table(name, declared), self._schema, stored)
+        return table._replace(last_id=self._last_id(stored))
+
+    def _last_id(self, stored: str) -> int:
+        """Return an id that no key of a slot has exceeded, as far as counters and imports tell."""
+        slot = self._schema.tables.get(stored)
+        cells = slot.counters if slot and slot.ids == "keys" else ()
+        counters = {cell + suffix for cell in cells for suffix in (_COUNTER, ID_FLOOR)}
+        ids = [row[0] for (table, _), row in self._own.items() if table in counters and row]
+        imported = self._own.get((SCHEMA, IMPORTED_IDS), [{}])[0].get(stored, 0)
+        return max(last for last in (imported, *ids) if type(last) is int)
+
+    def slots_named(self, name: str) -> list[DeclaredTable]:
+        """Return the slots that have a name, or else those that had it before `was`."""
+        slots = [x for x in self._stored if self._names[x] and "#" not in x]
+        current = [x for x in slots if f".{self._names[x]}".endswith(f".{name}")]
+        former = [x for x in slots if f".{x}".endswith(f".{name}")]
+        return list(map(self._declared, current or former))
+
+    def chunks(self) -> Iterator[tuple[str, int, bytes]]:
+        """Yield each readable chunk of a streamed file, after the file's id and its position."""
+        for line in self._lines.of_tables([self._stored.index(CHUNKS)]):
+            if line[2] is not None:
+                file, _, position = line[1].partition("/")
+                yield from ((file, int(position, 16), x) for x in self._stored_value(line))
 
     @property
     def unfinished(self) -> str:
@@ -201,9 +233,10 @@ class BackupRows:
         if str in map(type, values):
             values = [as_read(self._schema.types, value, declared.row) for value in values]
         values = list(map(self._translator.of(declared.row), values))
-        if CHUNKS in self._names and any(referenced_files(values)):
+        if self.has_files and any(referenced_files(values)):
             self.with_files.add(name)
-            values = described(values)
+            shown = self.codecs.to_wire(described(values))
+            return Batch(name, columns, shown, with_ids(values, {}), references_in(values))
         return Batch(name, columns, self.codecs.to_wire(values), values)
 
     def _shown_key(self, stored: str, declared: TypeName) -> Value:
@@ -225,9 +258,9 @@ class BackupRows:
         if kind == SEALED:
             if self._cipher is None:
                 return []
-            plain = self._cipher.open(b64decode(text[0]), f"{self._stored[number]}\0{key}")
-            kind, _, text = plain.partition("\n")
-        return [decode(kind, text)]
+            plain = self._cipher.open_bytes(b64decode(text[0]), f"{self._stored[number]}\0{key}")
+            return [decode_tagged(plain)]
+        return [b64decode(text[0]) if kind == BINARY else decode(kind, text)]
 
 
 def _pages(lines: Iterable[Line]) -> Iterator[list[Line]]:

@@ -27,6 +27,7 @@ class Column:
 
     def __init__(self, types: StoredTypes, declared: TypeName | None, is_plain: bool) -> None:
         self.name = ""
+        self.default: Value = None
         self.classes: set[type] = set()
         """The classes of the values, without that of `()`."""
         self.has_null = False

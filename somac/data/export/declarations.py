@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from somart.core.model.stored_types import TypeName, parse_type
@@ -19,6 +19,7 @@ HISTORY_COLUMNS = {"id": _STRING, "at": _TIME, "state": _STRING}
 HISTORY_COLUMNS |= dict.fromkeys(("handler", "caller", "node"), _OPTIONAL)
 
 _ACTIONS = {CASCADE: "CASCADE", SET_NULL: "SET NULL"}
+_EXPORTED = ("unique(", "foreign key")
 _RULE = re.compile(r'rule "(\w+): (.+)"')
 _TUPLE_REFERENCE = re.compile(r"(\w+)\.has\(\(([\w, ]+)\)\)")
 _KEY_FIELDS = re.compile(r"the key is ([\w, ]+)")
@@ -41,7 +42,8 @@ class DeclaredTable(NamedTuple):
     """A table with its `columns` besides the value, whose type is `row`.
 
     A table that `is_optional` is left out of an importable export while it is empty, and one that
-    `is_unused` out of a plain one. Its `key_fields` are expected to equal the key.
+    `is_unused` out of a plain one. Its `key_fields` are expected to equal the key. The
+    ids up to `last_id` may have been used. `unexported` describes what only the program enforces.
     """
 
     name: str
@@ -53,6 +55,8 @@ class DeclaredTable(NamedTuple):
     uniques: tuple[tuple[str, ...], ...] = ()
     references: tuple[Reference, ...] = ()
     key_fields: tuple[str, ...] = ("id",)
+    last_id: int = 0
+    unexported: tuple[str, ...] = ()
 
 
 def log_table(name: str, declared: TypeName) -> DeclaredTable:
@@ -94,7 +98,33 @@ def with_constraints(table: DeclaredTable, schema: Schema, stored: str) -> Decla
             references.append(Reference(_fields(schema, slot, match[2]), parent))
         elif match := _KEY_FIELDS.fullmatch(title[2]):
             table = table._replace(key_fields=_fields(schema, slot, match[1]))
-    return table._replace(uniques=(*uniques,), references=(*references,))
+    unexported = tuple(_unexported(schema, stored))
+    return table._replace(uniques=(*uniques,), references=(*references,), unexported=unexported)
+
+
+def _unexported(schema: Schema, stored: str) -> Iterator[str]:
+    slot, types = schema.tables[stored], schema.types
+    declared = parse_type(slot.constrained or slot.type)
+    columns = {"key": declared.key, "value": declared.row}
+    if record := types.records.get(declared.row.name):
+        columns = {"key": declared.key} | {field.name: field.declared for field in record.fields}
+    checked = [
+        name
+        for name, kind in columns.items()
+        if any(part.constraints or types.is_enum(part.name) for part in types.reachable(kind))
+    ]
+    if checked:
+        yield f"the checks of {', '.join(checked)}"
+    for title, _ in slot.constraints:
+        rule = _RULE.fullmatch(title)
+        if rule and _KEY_FIELDS.fullmatch(rule[2]):
+            yield "the source's indexes and computed defaults (see --source-tables)"
+        elif not (title.startswith(_EXPORTED) or (rule and _TUPLE_REFERENCE.fullmatch(rule[2]))):
+            yield title
+    if slot.ttl:
+        yield "ttl"
+    if (declaration := (schema.declarations or {}).get(stored)) and declaration.indexes:
+        yield "the indexes of queries"
 
 
 def _fields(schema: Schema, slot: Table, listed: str) -> tuple[str, ...]:

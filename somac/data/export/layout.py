@@ -11,7 +11,8 @@ from itertools import chain, repeat
 from typing import Any
 
 from somart.core.base import limits
-from somart.core.model.stored_types import ANY, RECORD_MARK, TypeName
+from somart.core.model.stored_types import ANY, RECORD_MARK, StoredRecord, TypeName
+from somart.core.storage.default_codec import decode_default
 from somart.core.validation.codecs import Codecs
 from somart.core.values import Value, text
 
@@ -43,6 +44,8 @@ class Layout:
         self.fields: dict[str, Column] | None = None
         if (record or to_cell) and len(kinds) <= _MOST_FIELDS:
             self.fields = {name: self._column(kind) for name, kind in kinds.items()}
+        if record and self.fields and not to_cell:
+            self._set_defaults(record, self.fields)
         self._most_fields = min(len(kinds) + limits.EXPORT_FIELDS, _MOST_FIELDS)
         self.value, self._exact = self._column(self._row), self._column(None)
         self._key_fields = {} if to_cell else _key_fields(declared, kinds)
@@ -54,6 +57,13 @@ class Layout:
 
     def _column(self, declared: TypeName | None) -> Column:
         return Column(self._codecs.types, declared, self._to_cell is None)
+
+    def _set_defaults(self, record: StoredRecord, columns: dict[str, Column]) -> None:
+        for field in record.fields:
+            if field.default:
+                column = columns[field.name]
+                column.default = self._codecs.to_wire(decode_default(*field.default))
+                column.observe([column.default])
 
     def observe(self, batch: Batch) -> None:
         """Take some of the table's rows into account."""

@@ -24,7 +24,7 @@ _STORAGE_CLASSES = {int, float, str, bytes}
 
 
 @contextmanager
-def _connect(path: Path) -> Iterator[apsw.Connection]:
+def connect(path: Path) -> Iterator[apsw.Connection]:
     """Open a database. Closing it rolls back what has not been committed."""
     try:
         with closing(apsw.Connection(str(path))) as connection:
@@ -37,7 +37,7 @@ def write_sqlite(path: Path, tables: Tables, warn: Callable[[str], None]) -> Non
     """Write a new database, without the constraints that its rows violate. Raises SomaError."""
     for omission in tables.omissions:
         warn(omission)
-    with _connect(path) as connection:
+    with connect(path) as connection:
         connection.execute("BEGIN")
         # SQLite can neither add nor drop a key, so a violation means starting again.
         while violated := _fill(connection, tables):
@@ -52,7 +52,9 @@ def write_sqlite(path: Path, tables: Tables, warn: Callable[[str], None]) -> Non
 def _fill(connection: apsw.Connection, tables: Tables) -> list[Constraint]:
     """Create and fill the tables, and return some violated constraints if there are any."""
     for table in tables:
-        parts = table.definitions(lambda column: _sql_type(column, tables.is_plain))
+        parts = table.definitions(
+            lambda column: _sql_type(column, tables.is_plain) + _default(column)
+        )
         parts += [
             constraint.clause for constraint in table.constraints if constraint.kind != UNIQUE
         ]
@@ -119,6 +121,13 @@ def _sql_type(column: Column, is_plain: bool) -> str:
     return "" if is_mixed else names.pop()
 
 
+def _default(column: Column) -> str:
+    if column.default is None:
+        return ""
+    [cell] = _cells(column, [column.default], is_plain=True)
+    return f" DEFAULT ({apsw.format_sql_value(int(cell) if type(cell) is bool else cell)})"
+
+
 def _cells(column: Column, values: Sequence[Value], is_plain: bool) -> Sequence[Any]:
     write: Callable[[Value], Any] = sql_cell
     if _is_json(column, is_plain) or (column.classes and column.classes <= {list, dict}):
@@ -136,7 +145,7 @@ def replace_tables(target: Path, fresh: Path, tables: Tables) -> None:
     A rename would lose the user's tables, and could pair the file with the journal of another.
     Raises SomaError.
     """
-    with _connect(target) as connection:
+    with connect(target) as connection:
         connection.set_busy_timeout(LOCK_SECONDS * 1000)
         connection.execute("ATTACH ? AS fresh; BEGIN IMMEDIATE", (str(fresh),))
         before = _objects(connection, "main")

@@ -128,6 +128,13 @@ class Tables:
             table = self._tables[batch.table]
             yield table, table.layout.cells(batch)
 
+    @property
+    def notes(self) -> Iterator[str]:
+        """A line for each table that accepts rows which the program would not, or lacks indexes."""
+        for table in self:
+            if unexported := table.layout.declared.unexported:
+                yield f"{table.name} omits {'; '.join(unexported)}"
+
     def mark(self, name: str) -> str:
         """Return the comment by which a later export knows its table, unless that is renamed."""
         return f"soma export: {name} of {self._program}"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal
 from pathlib import Path
 
@@ -95,19 +95,26 @@ def _marked_fields(is_time: bool, values: Sequence[Value]) -> list[str]:
 
 
 def _plain_fields(column: Column, values: Sequence[Value]) -> list[str]:
-    write = _literal if column.scalar else _array if column.items else json_text
+    write = literal_writer(column)
     return ["" if value is None else _field(write(value)) for value in values]
 
 
-def _literal(value: Value) -> str:
+def literal_writer(column: Column) -> Callable[[Value], str]:
+    """Return the function that writes a column's values as PostgreSQL reads them."""
+    if column.scalar:
+        return scalar_literal
+    return array_literal if column.items else json_text
+
+
+def scalar_literal(value: Value) -> str:
     if type(value) is bytes:
         return rf"\x{value.hex()}"
     return repr(value) if type(value) is float else text(value)
 
 
-def _array(items: Sequence[Value]) -> str:
+def array_literal(items: Sequence[Value]) -> str:
     def element(item: Value) -> str:
-        escaped = _literal(item).replace("\\", "\\\\").replace('"', '\\"')
+        escaped = scalar_literal(item).replace("\\", "\\\\").replace('"', '\\"')
         return "NULL" if item is None else f'"{escaped}"'
 
     return "{" + ",".join(map(element, items)) + "}"

@@ -66,6 +66,8 @@ class Column:
     has_other_equality: bool = False
     """Whether its collation equates different strings in a way that Soma cannot."""
     is_oid: bool = False
+    is_generated: bool = False
+    lacks_offset: bool = False
     unix_unit: str = ""
     """The date format of the numbers in a column of times, if their size leaves no doubt."""
 

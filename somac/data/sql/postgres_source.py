@@ -162,6 +162,7 @@ class PostgresSource:
             table.columns[name] = column
             self._resolve_type(table, column, kind, modifier)
             if is_generated:
+                column.is_generated = True
                 table.omit(Impact.CONSTRAINT, name, "the formula of a generated column")
             if is_always:
                 table.omit(Impact.CONSTRAINT, name, "GENERATED ALWAYS; a write may give any value")
@@ -243,6 +244,7 @@ def _read_base_type(table: Table, column: Column, name: str, modifier: int) -> N
     """Record what a known type and its modifier say beyond the type of a field, or list it."""
     column.bits, size = _BITS.get(name, 0), modifier - _MODIFIER_OFFSET
     column.is_padded, column.ignores_case = name == "bpchar", name == "citext"
+    column.lacks_offset = name == "timestamp"
     column.is_oid = name == "oid"
     if name == "money":  # its text depends on the locale
         cast = "numeric[]" if column.is_array else "numeric"

@@ -64,7 +64,8 @@ def open_snapshot(source: str, is_read: TableFilter = lambda _name: True) -> Ite
         yield database
 
 
-def _restricted(database: Database, is_read: TableFilter) -> Database:
+def restricted(database: Database, is_read: TableFilter) -> Database:
+    """Remove the tables and sequences that are not read from a catalog, and return it."""
     tables = {name: x for name, x in database.tables.items() if is_read(qualified_name(x))}
     for table in tables.values():
         table.foreign_keys = [key for key in table.foreign_keys if key.table in tables]
@@ -80,7 +81,7 @@ def _sqlite(path: str, is_read: TableFilter) -> Iterator[Database]:
     try:
         with closing(connect_sqlite(path)) as connection:
             connection.execute("begin")
-            yield _restricted(SqliteSource(connection), is_read)
+            yield restricted(SqliteSource(connection), is_read)
     except apsw.Error as error:
         raise SomaError(f"{path}: {error}") from None
 
@@ -105,7 +106,7 @@ def _postgres(url: str, is_read: TableFilter) -> Iterator[Database]:
                 if locked:
                     lock = f"lock table {', '.join(locked)} in access share mode"
                     connection.execute(lock.encode())
-                database = _restricted(PostgresSource(connection), is_read)
+                database = restricted(PostgresSource(connection), is_read)
                 lockable = {".".join(map(quoted, row)) for row in connection.execute(_LOCKABLE)}
                 relations = (table.relation for table in database.tables.values())
                 needed = [name for name in relations if name.removeprefix("only ") in lockable]

@@ -92,7 +92,7 @@ class SqliteSource:
 
     def holds_exactly(self, table: Table, key: ForeignKey) -> bool:
         """See `Database.holds_exactly`."""
-        return not self._is_violated(table, key, "collate binary")
+        return not self.is_violated(table, key, "collate binary")
 
     def _is_unicode(self, table: Table, column: str) -> bool:
         try:
@@ -114,6 +114,7 @@ class SqliteSource:
             key |= {position: column} if position else {}
             self._read_meaning(table, table.columns[column])
             if hidden:
+                table.columns[column].is_generated = True
                 table.omit(Impact.CONSTRAINT, column, "the formula of a generated column")
         self._set_key(table, tuple(key[position] for position in sorted(key)))
         self._find_rowid(table)
@@ -203,7 +204,7 @@ class SqliteSource:
             referenced = tuple(column.name for column in columns if column)
             key = ForeignKey(own, parent.name, referenced, on_delete.lower())
             subject = ", ".join(own)
-            if len(referenced) != len(own) or self._is_violated(table, key):
+            if len(referenced) != len(own) or self.is_violated(table, key):
                 broken = f"the foreign key to {name}, which does not hold"
                 table.omit(Impact.CONSTRAINT, subject, broken)
                 continue
@@ -211,7 +212,7 @@ class SqliteSource:
             if on_update not in ("NO ACTION", "RESTRICT"):
                 table.omit(Impact.BEHAVIOUR, subject, "its ON UPDATE action")
 
-    def _is_violated(self, table: Table, key: ForeignKey, collation: str = "") -> bool:
+    def is_violated(self, table: Table, key: ForeignKey, collation: str = "") -> bool:
         """Look for a dangling reference, since SQLite enforces foreign keys only on request."""
         own = [f"child.{quoted(name)}" for name in key.columns]
         pairs = zip(own, map(quoted, key.referenced), strict=True)
@@ -224,4 +225,4 @@ class SqliteSource:
         except apsw.SQLError:  # only the application has the parent's collation
             if collation:
                 raise
-            return self._is_violated(table, key, "collate binary")
+            return self.is_violated(table, key, "collate binary")

@@ -12,7 +12,7 @@ from ..txn.transaction import CURRENT
 if TYPE_CHECKING:
     from .app import App
 
-_KEY = "imported ids"
+IMPORTED_IDS = "imported ids"
 """The row of the schema table with the highest id of each table that had no counter."""
 
 
@@ -21,7 +21,9 @@ def reserve_ids(app: App, table: str, used: int) -> None:
     if used > 0 and not _raise_floors(app, table, used):
         recorded = _recorded(app)
         if used > recorded.get(table, 0):
-            CURRENT.get().write(app.schema_tables[0], _KEY, TableEntry(recorded | {table: used}))
+            CURRENT.get().write(
+                app.schema_tables[0], IMPORTED_IDS, TableEntry(recorded | {table: used})
+            )
 
 
 def apply_reserved_ids(app: App) -> None:
@@ -43,7 +45,7 @@ def _moves(app: App) -> Iterator[tuple[str, str]]:
 
 
 def _recorded(app: App) -> dict[str, int]:
-    entry = CURRENT.get().get(app.schema_tables[0], _KEY)
+    entry = CURRENT.get().get(app.schema_tables[0], IMPORTED_IDS)
     return {} if entry is None else dict(entry.value)
 
 
