@@ -573,6 +573,8 @@ def _at_bounds(value_type: ConstrainedType, plain: list[object]) -> list[object]
     from somart.samples.entry import constrained_scalar
 
     simplest = _accepted(value_type, plain)[:2]
+    if "max_size" in dict(value_type.constraints):
+        return simplest
     if value_type.name.startswith(("List", "Map")):
         least = min(int(dict(value_type.constraints).get("min_length", 0)), LENGTH_MAX)
         return [*simplest, *(value[:1] * least for value in plain if isinstance(value, list))]

@@ -57,7 +57,7 @@ class _Expander:
         self._uses: dict[str, n.TypeRef] = {}
         self._derived: list[n.Cell] = []
         self._depth = self._expansions = 0
-        self._forms = FormRecords(self._form_fields, self._declare)
+        self._forms = FormRecords(program, self._form_fields, self._declare)
         own = program.type_names | self._records.keys()
         self._form_names = (
             {BUILT_IN_FORM, FORM, FORM_FIELD} - own if program.has.exact_formats else set()

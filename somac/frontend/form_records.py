@@ -8,13 +8,18 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
+from functools import cached_property
+
+from somart.core.model.stored_types import SUBMISSION
 
 from . import nodes as n
+from .ast_walk import walk
 from .program import Program
 from .source import Span
-from .wire_notes import note_of
+from .wire_notes import OMIT_NULL, note_of
 
 FORM, FORM_FIELD, NEW_FORM = "Form", "FormField", "new_form"
+BIND_FORM, ERROR_CODE = "bind_form", "error_code"
 FORM_ROUTE = "form"
 """The annotation of a route whose body OpenAPI describes as a form. A `Form<T>` implies it."""
 BUILT_IN_FORM = "the Form"
@@ -41,6 +46,20 @@ def takes_form(program: Program, handler: n.Handler) -> bool:
     return any(form_record(program, param.type) for param in handler.params)
 
 
+def _has_extended_forms(program: Program) -> bool:
+    """Return whether a program calls a builtin that needs more members than Soma 0.5 declared.
+
+    Any other program keeps its records, and with them its JSON and the digest of its schema.
+    """
+    nodes = [node for cell in program.cells for node in walk(cell)]
+    called = {node.name for node in nodes if isinstance(node, n.Call)}
+    for node in nodes:
+        match node:
+            case n.Handler(name) | n.Let(name, n.Lambda()):
+                called.discard(name)
+    return not called.isdisjoint((BIND_FORM, ERROR_CODE))
+
+
 class FormRecords:
     """The form records of one program, each declared on its first use.
 
@@ -50,13 +69,19 @@ class FormRecords:
 
     def __init__(
         self,
+        program: Program,
         fields_of: Callable[[n.TypeRef], Members | None],
         declare: Callable[[str, Members, Span], str],
     ) -> None:
+        self._program = program
         self._fields_of, self._declare = fields_of, declare
         self._names: dict[str, str] = {}
         self._forms: set[str] = set()
         self._open: set[str] = set()
+
+    @cached_property
+    def _is_extended(self) -> bool:
+        return _has_extended_forms(self._program)
 
     def form(self, record: n.TypeRef, span: Span) -> str | None:
         """Return the name of a record's form, or None for another type. Raises RecursiveForm."""
@@ -64,6 +89,9 @@ class FormRecords:
             return None
         value = n.TypeRef(record.name, optional=True, notes=((_SUBMITTED, ""),), span=span)
         members = _members(span, value=value, fields=_type(fields, span), errors=_strings(span))
+        if self._is_extended:
+            submission = n.TypeRef("Map", optional=True, notes=((OMIT_NULL, ""),), span=span)
+            members += _members(span, code=_optional_string(span), **{SUBMISSION: submission})
         self._forms.add(name := self._declared(f"{FORM}Of{record.name}", members, span))
         return name
 
@@ -79,9 +107,18 @@ class FormRecords:
             text=_type("String", span),
             texts=_strings(span),
             checked=_type("Bool", span),
-            error=n.TypeRef("String", optional=True, span=span),
+            error=_optional_string(span),
         )
+        if self._is_extended:
+            files = n.TypeRef("List", (_type(self._file(span), span),), span=span)
+            members += _members(span, code=_optional_string(span), files=files)
         return self._declared(FORM_FIELD, members, span)
+
+    def _file(self, span: Span) -> str:
+        """Return the name of the record that describes a stored file to a page."""
+        types = {"name": "String", "control": "String", "removed": "Bool"}
+        members = _members(span, **{name: _type(kind, span) for name, kind in types.items()})
+        return self._declared(f"{FORM}File", members, span)
 
     def _controls(self, record: n.TypeRef, span: Span) -> str | None:
         """Return the name of the record that has a control for each field of `record`."""
@@ -112,6 +149,10 @@ class FormRecords:
 
 def _type(name: str, span: Span) -> n.TypeRef:
     return n.TypeRef(name, span=span)
+
+
+def _optional_string(span: Span) -> n.TypeRef:
+    return n.TypeRef("String", optional=True, span=span)
 
 
 def _strings(span: Span) -> n.TypeRef:

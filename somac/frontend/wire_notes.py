@@ -17,8 +17,9 @@ from .program import Program
 
 WIRE, OMIT_NULL, CAMEL_CASE, IGNORE_UNKNOWN = "wire", "omit_null", "camel_case", "ignore_unknown"
 TAG, OTHER = "tag", "other"
+NOT_SECRET = "not_secret"
 SOURCES = (QUERY, HEADER, COOKIE, BODY)
-OF_FIELDS, OF_PARAMETERS = (WIRE, OMIT_NULL), (WIRE, *SOURCES)
+OF_FIELDS, OF_PARAMETERS = (WIRE, OMIT_NULL, NOT_SECRET), (WIRE, *SOURCES)
 FILE = "File"
 PATCHED = "patched"
 """The note with the record that a field had before `Patch` made it a patch too."""
@@ -101,7 +102,7 @@ def _problem(
     word = note.name
     if not program.has.exact_formats:
         return f"`{word}` needs edition 2028", 'set `edition = "2028"` in soma.toml'
-    if word in (OMIT_NULL, BODY) and note.args:
+    if word in (OMIT_NULL, NOT_SECRET, BODY) and note.args:
         return f"`{word}` takes no argument", f"write `{word}`"
     if (note.args or word == WIRE) and not _argument(note):
         return f"`{word}` takes a name as a string", f'write `{word}("name")`'

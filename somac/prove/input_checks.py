@@ -9,8 +9,11 @@ may not. A format is an uninterpreted predicate, whose value is known for each l
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from fractions import Fraction
 
+from somart.core.base.byte_sizes import bytes_of
+from somart.core.model.stored_types import SUBMISSION
 from somart.core.validation.constraints import is_email
 from somart.core.values.dates import parse_uuid
 
@@ -67,6 +70,8 @@ def is_form_text(program: Program, arguments: Mapping[str, n.TypeRef], term: Ter
     declared = arguments.get(term.data.name) if t.has_role(term, "input") else None
     if declared is None or not form_record(program, declared):
         return False
+    if term.data.path[:1] in ((".code",), (f".{SUBMISSION}",)):
+        return True
     return bool(term.data.path[:1] == (".fields",) and term.data.path[-1] != ".error")
 
 
@@ -132,6 +137,10 @@ def _check(constraint: n.Property, type_name: str, value: Value) -> Term:
             measure = value.number if type_name == FLOAT else value.size
             holds = is_within(word, measure, t.number(Fraction(amount)))
             return t.implies(value.is_(FLOAT, MAP), holds)
+        case _, "max_size", (n.Str(size),):
+            bound = n.Int(bytes_of(size) or 0, span=constraint.span)
+            limit = replace(constraint, name="max_length", args=(bound,))
+            return t.implies(value.is_(MAP), _check(limit, "Bytes", value.field("content")))
         case "Bytes", word, (n.Int(amount),):  # The model lets Bytes be any value with a length.
             measure = t.ite(value.is_(STRING), length(value.atom), value.size)
             return t.implies(

@@ -91,7 +91,9 @@ def _of_fields(cell: n.Cell, fields: Sequence[n.Param]) -> WireOptions:
         is_nullable = (declared.optional or declared.name == "Any") and field.default is None
         if is_nullable and note_of(declared, notes.OMIT_NULL) is not None:
             omitted.append(field.name)
-    return WireOptions(names, tuple(omitted), option_of(cell, notes.IGNORE_UNKNOWN) is not None)
+    shown = (field.name for field in fields if note_of(field.type, notes.NOT_SECRET) is not None)
+    ignores_unknown = option_of(cell, notes.IGNORE_UNKNOWN) is not None
+    return WireOptions(names, tuple(omitted), ignores_unknown, not_secret=tuple(shown))
 
 
 def is_file(program: Program, declared: n.TypeRef) -> bool:

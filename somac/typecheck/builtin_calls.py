@@ -696,6 +696,8 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     "sum": _sum,
     "response": _response,
     "new_form": lambda call: forms.new_form(call.context, call.args),
+    "bind_form": lambda call: forms.bind_form(call.context, call.args),
+    "error_code": lambda call: forms.error_code(call.context, call.args),
     "with_error": lambda call: forms.with_error(call.context, call.args),
     "call_key": _call_key,
     SETTING.name: _setting,

@@ -1,4 +1,4 @@
-"""Types the builtins `new_form` and `with_error`."""
+"""Types the builtins for forms."""
 
 from __future__ import annotations
 
@@ -45,6 +45,29 @@ def _check_value(context: BodyContext, node: n.Expr, name: str, value: Type, wan
         _check_values(context, node, value, wanted)
     elif value.kind != "Unit" and (misfit := context.declarations.misfit(value, wanted)):
         context.reject(node, f"field '{name}' of the form: {misfit.problem}", misfit.fix)
+
+
+def bind_form(context: BodyContext, args: Sequence[n.Expr]) -> Type:
+    """Type `bind_form`. The runtime needs the declared type of the form."""
+    declarations, form = context.declarations, context.type(args[0]).present
+    record = form_record(declarations.program, n.TypeRef(form.name))
+    if record is None:
+        message = f"argument 1 of `bind_form`: expected a Form, got {form}"
+        context.reject(args[0], message, "pass a parameter that is declared `Form<T>`")
+        return t.ANY
+    for row in args[1:2]:
+        _check_values(context, row, context.type(row), declarations.type(record))
+    return declarations.type(n.TypeRef(form.name))
+
+
+def error_code(context: BodyContext, args: Sequence[n.Expr]) -> Type:
+    """Type `error_code`."""
+    declarations, given = context.declarations, context.type(args[0]).present
+    members = declarations.fields(given) or {}
+    if not given.dynamic and not ("code" in members and members.keys() & {"texts", "errors"}):
+        message = f"argument 1 of `error_code`: expected a FormField or a Form, got {given}"
+        context.reject(args[0], message, "pass a field such as `form.fields.name`")
+    return declarations.type(n.TypeRef("String", optional=True))
 
 
 def with_error(context: BodyContext, args: Sequence[n.Expr]) -> Type:

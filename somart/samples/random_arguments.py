@@ -88,6 +88,8 @@ class ArgumentGenerator:
                 return self._codecs.of(declared.text).convert(value, WITHIN)
             if declared.name in ("List", "Map"):
                 value = self._collection(rng, declared, window, depth)
+            elif self._types.options(declared.name).is_file:
+                value = {**value, "content": b""}
             else:
                 value = constrained_scalar(rng, declared)
         return value

@@ -72,6 +72,7 @@ ARGUMENTS = {
         "base64_decode": '"YQ=="',
         "from_csv": '"a,b\\n1,2"',
         "to_csv": ROWS,
+        "error_code": '{ code: "ge", errors: [] }',
         "with_error": '{ value: 1, fields: {}, errors: [] }, "taken"',
         "to_uuid": '"0F8FAD5B-D9CB-469F-A165-70867728950E" ; "x"',
         "par_word_count": '["a b"]',
@@ -118,7 +119,10 @@ def test_each_row_is_checked_or_claims_nothing(name):
         assert not builtin.runs_in_compiler
         assert not builtin.runs_early or builtin.effects is Effect.CLOCK
     else:
-        assert name in ARGUMENTS or name == "new_form", "add arguments for this builtin"
+        assert name in ARGUMENTS or name in (
+            "new_form",
+            "bind_form",
+        ), "add arguments for this builtin"
 
 
 @pytest.mark.parametrize(("name", "args"), CALLS)

@@ -10,8 +10,6 @@ from somac.codegen.generate import generate
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart.core.base.editions import LATEST
-from somart.core.validation.declared_types import ANYTHING
-from somart.core.validation.form_values import field_value
 from somart.samples.random_arguments import ArgumentGenerator, IdentifierPool
 
 PROGRAM = """
@@ -160,7 +158,9 @@ def test_passwords_and_files_are_never_shown(api, path):
 
 def test_a_name_that_only_resembles_a_secret_keeps_its_text():
     names = ["secretary", "tokenizer", "secretKey", "secretary_token"]
-    texts = [field_value(name, name, ANYTHING, ["x"])["text"] for name in names]
+    api = service(f"""cell type T {{ {", ".join(f"{name}: Any" for name in names)} }}
+        cell A {{ on f(form: Form<T>) [POST "/"] {{ form.fields }} }}""")
+    texts = [field["text"] for field in submit(api, "/", dict.fromkeys(names, "x")).json.values()]
     assert texts == ["x", "x", "", ""]
 
 

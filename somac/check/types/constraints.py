@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 
+from somart.core.base.byte_sizes import bytes_of
 from somart.core.values.scalars import SPELLINGS
 
 from ...frontend import nodes as n
@@ -15,7 +16,8 @@ from ...frontend.constant_defaults import is_literal
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.program import Program
 from ...frontend.spelling import nearest
-from ...frontend.wire_notes import OF_FIELDS, OF_PARAMETERS
+from ...frontend.wire_notes import FILE, OF_FIELDS, OF_PARAMETERS
+from ...resolve.wire_options import is_file
 from ..context import CheckContext, error
 from .literal_types import literal_fields, type_mismatches
 from .wire_options import check_wire_options
@@ -26,6 +28,7 @@ _CONSTRAINTS: dict[str, tuple[tuple[str, ...], tuple[type[n.Node], ...], str]] =
     **dict.fromkeys(("min_length", "max_length"), (_SIZED, (n.Int,), "(80)")),
     **dict.fromkeys(("ge", "gt", "le", "lt"), (_NUMBERS, (n.Int, n.Float, n.Duration), "(0)")),
     "pattern": (("String",), (n.Str,), '("^[a-z]+$")'),
+    "max_size": ((FILE,), (n.Str,), '("5MB")'),
     "email": (("String",), (), ""),
 }
 """For each constraint: the types that it applies to, the kinds of its argument, and an example."""
@@ -40,7 +43,7 @@ def check_constraints(context: CheckContext) -> Iterator[Diagnostic]:
                 continue
             for constraint in ref.constraints:
                 assert isinstance(ref, n.TypeRef)
-                problem = _problem(constraint, ref)
+                problem = _problem(context.program, constraint, ref)
                 if problem is not None and constraint.span not in reported:
                     reported.add(constraint.span)
                     yield error("E460", "invalid_type", problem[0], constraint, problem[1])
@@ -110,7 +113,7 @@ def _default_problem(param: n.Param, program: Program) -> str:
     return ""
 
 
-def _problem(constraint: n.Property, ref: n.TypeRef) -> tuple[str, str] | None:
+def _problem(program: Program, constraint: n.Property, ref: n.TypeRef) -> tuple[str, str] | None:
     """Return the message and the fix for an invalid constraint."""
     name = constraint.name
     if name in (*OF_FIELDS, *OF_PARAMETERS):
@@ -125,6 +128,8 @@ def _problem(constraint: n.Property, ref: n.TypeRef) -> tuple[str, str] | None:
         fix = f"write `{near}`" if near else f"use one of {', '.join(_CONSTRAINTS)}"
         return f"unknown constraint '{name}'", fix
     types, kinds, example = _CONSTRAINTS[name]
+    if name == "max_size":
+        return _size_problem(program, constraint, ref)
     if ref.name not in types:
         return f"`{name}` does not apply to {ref.name}", f"use it on {', '.join(types)}"
     value = constraint.args[0] if constraint.args else None
@@ -142,6 +147,18 @@ def _problem(constraint: n.Property, ref: n.TypeRef) -> tuple[str, str] | None:
                 "correct one of the bounds",
             )
     return None
+
+
+def _size_problem(
+    program: Program, constraint: n.Property, ref: n.TypeRef
+) -> tuple[str, str] | None:
+    if ref.args or not is_file(program, ref):
+        fix = 'use it on the built-in File, as in `List<File [max_size("5MB")]>`'
+        return f"`max_size` does not apply to {ref.name}", fix
+    match constraint.args:
+        case (n.Str(size),) if bytes_of(size):
+            return None
+    return "invalid argument of `max_size`", 'write it like `max_size("5MB")`'
 
 
 def _excludes(low: n.Property, high: n.Property) -> bool:

@@ -63,6 +63,10 @@ def builtin_call(
         return PyExpr(
             f"{lowering.use('std')}.typed_{name}({listed})", target.builtin.result or k.ANY
         )
+    if name == "bind_form":
+        form = string(lowering.types.of(args[0]).present.name)
+        listed = argument_list(lowering.operands(args))
+        return PyExpr(f"{lowering.use('std')}.typed_bind_form({form}, {listed})", k.MAP)
     if name == "decimal" and isinstance(args[0], n.Float) and args[0].digits:
         lowering.substitutes[id(args[0])] = PyExpr(string(args[0].digits), k.STRING, pure=True)
     values = lowering.operands(args)

@@ -123,7 +123,7 @@ class BodyForm(NamedTuple):
             if isinstance(content, Form):
                 form = submitted_form(self.record, content)
             else:
-                form = filled_form(self.record, self.record.decode(content))
+                form = filled_form(self.record, self.record.decode(content), sent=content)
         except TypeMismatch as error:
             raise invalid_fields(field_errors(error.inside(self.name))) from None
         return [*args[: self.position], form, *args[self.position :]]
@@ -204,7 +204,7 @@ class RouteParameters:
             for name, kind in contract.typed_params
             if name not in in_url and contract.waits_for(name)
         ]
-        return needed[0][0] if len(needed) == 1 and type(needed[0][1]) is FileType else None
+        return needed[0][0] if len(needed) == 1 and type(needed[0][1].base) is FileType else None
 
     def arguments(self, request: Request, bind_others: Callable[[], list[Value]]) -> list[Value]:
         """Return all arguments. Raises ValidationError with the problems of every source."""

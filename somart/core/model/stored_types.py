@@ -24,6 +24,8 @@ REMOVED = "#removed"
 """Ends the stored name of a removed state in a step, if a renamed state is now called so."""
 IN_VALUES = "#values"
 """Follows a table's name in `StorageFacts.id_sources` if its values have the ids."""
+SUBMISSION = "raw_submission"
+"""The member of a form that `bind_form` reads. It may have secrets, so it is never sent."""
 
 Constraint = tuple[str, str]
 """A name such as `max_length`, and its argument as JSON, if it has one."""
@@ -167,6 +169,7 @@ class WireOptions:
     * `is_file`: whether the record is the built-in `File`.
     * `is_streamed`: whether the `content` of a `File` may be stored in chunks.
     * `is_form`: whether the record is a `Form<T>`.
+    * `not_secret`: the fields that a form shows, whatever their names.
     * `tag`: the field that names the variant of a sum type.
     * `is_numeric`: whether the wire names of the variants are Ints.
     * `other`: the variant that stands for every unknown wire name.
@@ -181,6 +184,7 @@ class WireOptions:
     other: str = ""
     is_streamed: bool = False
     is_form: bool = False
+    not_secret: tuple[str, ...] = ()
 
 
 NO_OPTIONS = WireOptions()
@@ -201,6 +205,12 @@ class StoredTypes:
     @property
     def streams_files(self) -> bool:
         return any(options.is_streamed for options in (self.wire or {}).values())
+
+    @property
+    def has_extended_forms(self) -> bool:
+        """Whether the forms have the members for `bind_form` and `error_code`."""
+        forms = (options for options in (self.wire or {}).values() if options.is_form)
+        return any(SUBMISSION in options.omitted for options in forms)
 
     def has_file(self, declared: TypeName) -> bool:
         """Return whether a value of a type may contain a `File`."""

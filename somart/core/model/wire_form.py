@@ -18,7 +18,7 @@ from ..values import Value, Variant
 from ..values.file_references import VARIANT_NAME
 from ..values.response_marker import STATUS
 from ..values.value_types import FILE_TYPE
-from .stored_types import StoredRecord, StoredTypes, parse_type
+from .stored_types import SUBMISSION, StoredRecord, StoredTypes, parse_type
 
 Layout = Any
 FIELDS, ITEMS, PARTS, EITHER = "fields", "items", "parts", "either"
@@ -144,7 +144,7 @@ class WireForm:
         renamed: dict[str, Value] = {}
         for name, item in record.items():
             wire, omits_null, layout = fields.get(name) or (name, False, "")
-            if item is not None or not omits_null:
+            if not (omits_null and (item is None or name == SUBMISSION)):
                 renamed[wire] = self.renamed(item, layout)
         return renamed
 

@@ -58,7 +58,7 @@ from .digests import base64_decode, base64_encode, hmac, md5, sha1, sha256, sha5
 from .digests import bytes_ as bytes
 from .environment import env
 from .files import read_csv, read_file, read_files, typed_read_csv, write_csv, write_file
-from .forms import new_form, typed_new_form, with_error
+from .forms import bind_form, error_code, new_form, typed_bind_form, typed_new_form, with_error
 from .higher_order import all_ as all
 from .higher_order import (
     all_async,

@@ -1,16 +1,19 @@
-"""The builtins `new_form` and `with_error` (design/typed-forms.md)."""
+"""The builtins for forms (design/typed-forms.md)."""
 
 from __future__ import annotations
 
 from datetime import UTC
 
 from ..errors import invalid_value, type_error
+from ..model.stored_types import SUBMISSION
 from ..model.time_zones import UnknownZone, zone_of
 from ..validation.codecs import current_codecs
-from ..validation.form_values import filled_form, form_record, form_value
+from ..validation.form_submission import bound_form
+from ..validation.form_values import filled_form, form_record
 from ..values import Value, text
 
 _USAGE = "new_form(T, values, zone) takes a record type and a record"
+_BIND_USAGE = "bind_form(form, row) takes a Form and a record"
 
 
 def new_form(*_: Value) -> Value:
@@ -29,6 +32,26 @@ def typed_new_form(values: Value, declared: str, zone: Value = None, *_: Value) 
         raise invalid_value(str(unknown)) from None
 
 
+def bind_form(_form: Value, _row: Value, *_: Value) -> Value:
+    """Raise SomaError. This runs only where the compiler has not found the type of the form."""
+    raise type_error(_BIND_USAGE)
+
+
+def typed_bind_form(declared: str, form: Value, row: Value = None, *_: Value) -> Value:
+    """Evaluate `bind_form(form, row)`, where `declared` is `Form<T>`. Raises SomaError."""
+    record = form_record(current_codecs().of(declared))
+    if record is None or type(form) is not dict or not (row is None or type(row) is dict):
+        raise type_error(_BIND_USAGE)
+    return form if row is None else bound_form(record, form, row)
+
+
+def error_code(field: Value, *_: Value) -> Value:
+    """Return the code of the first error of a field, or of a form's own errors."""
+    if type(field) is not dict or "code" not in field:
+        raise type_error("error_code(field) takes a FormField or a Form")
+    return field["code"]
+
+
 def with_error(form: Value, message: Value, field: Value = None, *_: Value) -> Value:
     """Return a form without a value, and with an error at one of its fields or else its own."""
     if type(form) is not dict or type(form.get("errors")) is not list or "fields" not in form:
@@ -45,7 +68,17 @@ def with_error(form: Value, message: Value, field: Value = None, *_: Value) -> V
         if part["name"] != field.get("name"):
             return part
         marked.append(part)
-        return {**part, "error": " ".join(filter(None, (part.get("error"), text(message))))}
+        return {
+            **_with_code(part),
+            "error": " ".join(filter(None, (part.get("error"), text(message)))),
+        }
 
     fields = with_message(form["fields"]) if type(field) is dict else form["fields"]
-    return form_value(None, fields, form["errors"] + ([] if marked else [text(message)]))
+    form = {**form, "value": None, "fields": fields}
+    if SUBMISSION in form:  # reading it again would drop this error
+        form[SUBMISSION] = None
+    return form if marked else {**_with_code(form), "errors": [*form["errors"], text(message)]}
+
+
+def _with_code(part: dict[str, Value]) -> dict[str, Value]:
+    return {**part, "code": part["code"] or "custom"} if "code" in part else part

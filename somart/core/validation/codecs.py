@@ -99,12 +99,14 @@ class Codecs:
 
     def _declare_records(self) -> list[tuple[RecordType, StoredRecord]]:
         found, types = [], self.types
+        has_extended_forms = types.has_extended_forms
         for name, stored in types.records.items():
             options = types.options(name)
             codec = t.FileType if options.is_file else RecordType
             record = codec(name, types.has.plain_records, stored.partial, options)
             self.declared[name] = record
             record.marks = () if types.has.plain_records else types.records
+            record.has_extended_form = has_extended_forms
             record.is_added = partial(_is_added, self._added, stored.stored)
             found.append((record, stored))
         return found

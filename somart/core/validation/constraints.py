@@ -11,8 +11,10 @@ from decimal import Decimal
 from functools import partial
 from typing import Any, NamedTuple
 
+from ..base.byte_sizes import bytes_of
 from ..model.stored_types import Constraint
 from ..values import Value
+from ..values.file_references import reference_of
 from ..values.markup import plain
 from .declared_types import OUT, RESULT, WITHIN, Direction, Schema, Type
 from .mismatch import Problem, TypeMismatch, preview_value
@@ -118,11 +120,26 @@ def _rule(type_name: str, name: str, argument: str) -> _Rule:
         from .patterns import pattern_test
 
         return _Rule(pattern_test(given), f"String that matches {given}", {"pattern": given})
+    if name == "max_size":
+        most = size_limit(argument)
+        return _Rule(lambda file: _size_of(file) <= most, f"File of at most {given}", {})
     if name in _BOUNDS:
         compare, sign, keyword = _BOUNDS[name]
         bound = Decimal(argument) if type_name == "Decimal" else given
         return _Rule(partial(compare, bound), f"{type_name} {sign} {argument}", {keyword: given})
     return _length_rule(type_name, name == "min_length", given)
+
+
+def size_limit(argument: str) -> int:
+    """Return the bytes that the argument of `max_size` stands for."""
+    most = bytes_of(json.loads(argument))
+    assert most is not None  # the compiler has checked it
+    return most
+
+
+def _size_of(file: Value) -> int:
+    reference = reference_of(file["content"])
+    return len(file["content"]) if reference is None else reference.size
 
 
 def _length_rule(type_name: str, is_least: bool, length: int) -> _Rule:
@@ -148,6 +165,8 @@ def is_email(value: str) -> bool:
 def implies(given: Sequence[Constraint], wanted: Constraint) -> bool:
     """Return whether a value that satisfies the `given` constraints also satisfies another."""
     name, argument = wanted
+    if name == "max_size":
+        return any(size_limit(arg) <= size_limit(argument) for own, arg in given if own == name)
     for sign, names in ((1, ("min_length", "ge", "gt")), (-1, ("max_length", "le", "lt"))):
         if name in names:
             bounds = [(sign * Decimal(arg), names.index(one)) for one, arg in given if one in names]

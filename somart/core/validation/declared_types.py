@@ -414,6 +414,8 @@ class RecordType(Type):
         self.defaults: dict[str, Value] = {}
         self.wire_defaults: dict[str, Value] = {}
         self.marks: Container[str] = ()
+        self.has_extended_form = False
+        """Whether its `Form` has the members for `bind_form` and `error_code`."""
         self.is_added: Callable[[str], bool] = lambda _field: False
         self.has_form: Callable[[Value], bool] = lambda _value: False
         """Tests for a value that needs no conversion (`form_tests.py`)."""

@@ -2,18 +2,29 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from ..values import Value
 from .browser_controls import constrained, is_readable, item_type
-from .constraints import unconstrained
+from .constraints import size_limit, unconstrained
 from .declared_types import ListType, Type, is_binary
-from .forms import read_field
+from .forms import DISCARDED, read_field
 from .mismatch import TypeMismatch
 from .sum_types import SumType
 
-REQUIRED = "This field is required."
-_INVALID = "Enter a valid value."
+
+class FormError(NamedTuple):
+    """An error's `code`, by which a page can reword it, and its `message`."""
+
+    code: str
+    message: str
+
+
+REQUIRED = FormError("required", "This field is required.")
+INVALID = FormError("invalid", "Enter a valid value.")
+TOO_LARGE = FormError("max_size", "Choose a smaller file.")
 _BY_TYPE = {
     **dict.fromkeys(("Int", "BigInt"), "Enter a whole number."),
     **dict.fromkeys(("Float", "Decimal"), "Enter a number."),
@@ -33,34 +44,46 @@ _LENGTHS = {"min_length": "at least", "max_length": "at most"}
 _UNITS = {"String": ("Enter", "character"), "Bytes": ("Choose a file of", "byte")}
 
 
-def message_for(kind: Type, entered: Sequence[Value]) -> str:
+def error_for(kind: Type, entered: Sequence[Value]) -> FormError:
     """Describe the first problem of the values of a field that its type has rejected."""
+    if any(type(value) is dict and DISCARDED in value for value in entered):
+        rules = constrained(item_type(kind))
+        size = dict(rules.constraints).get("max_size") if rules else None
+        arrived = max(value["bytes"] for value in entered if type(value) is dict)
+        return _size_error(size) if size and arrived > size_limit(size) else TOO_LARGE
     if isinstance(kind.base, ListType):
         item = item_type(kind)
         for value in entered:
             if type(value) in (str, dict) and not is_readable(item, value):
-                return message_for(item, [value])
+                return error_for(item, [value])
     elif entered[-1:] == [""]:
         return REQUIRED
     try:
         value = unconstrained(read_field, kind, list(entered))
     except TypeMismatch:
-        return _type_message(kind)
-    return unmet_constraint(kind, value) or _INVALID
+        return INVALID._replace(message=_type_message(kind))
+    return unmet_constraint(kind, value) or INVALID
 
 
-def unmet_constraint(kind: Type, value: Value) -> str | None:
+def unmet_constraint(kind: Type, value: Value) -> FormError | None:
     """Describe the first of a type's own constraints that a value violates."""
     if (rules := constrained(kind)) is None:
         return None
     for (name, argument), holds in zip(rules.constraints, rules.tests, strict=True):
         if holds(value):
             continue
+        if name == "max_size":
+            return _size_error(argument)
         if name not in _LENGTHS:
-            return _BY_CONSTRAINT[name].format(argument)
+            return FormError(name, _BY_CONSTRAINT[name].format(argument))
         verb, unit = _UNITS.get(kind.base.name, ("Choose", "item"))
-        return f"{verb} {_LENGTHS[name]} {argument} {unit if argument == '1' else f'{unit}s'}."
+        units = unit if argument == "1" else f"{unit}s"
+        return FormError(name, f"{verb} {_LENGTHS[name]} {argument} {units}.")
     return None
+
+
+def _size_error(argument: str) -> FormError:
+    return TOO_LARGE._replace(message=f"Choose a file of at most {json.loads(argument)}.")
 
 
 def _type_message(kind: Type) -> str:
@@ -68,4 +91,4 @@ def _type_message(kind: Type) -> str:
         return "Choose a file."
     if isinstance(kind.base, SumType) and kind.plain:
         return "Choose one of the options."
-    return _BY_TYPE.get(kind.base.name, _INVALID)
+    return _BY_TYPE.get(kind.base.name, INVALID.message)

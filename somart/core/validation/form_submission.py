@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from itertools import count
 from typing import NamedTuple
 
+from ..model.stored_types import SUBMISSION
 from ..values import Value, text
-from .browser_controls import item_type, normalized, zone_in
-from .declared_types import WITHIN, ListType, RecordType, Type, is_string
-from .form_messages import REQUIRED, message_for, unmet_constraint
-from .form_values import Fields, control_name, field_value, form_value, nested_record
-from .forms import Form, grouped, listed_items, read_field, unsent_control
+from .browser_controls import ZONE_FIELD, item_type, normalized, zone_in
+from .constraints import unconstrained
+from .declared_types import WITHIN, ListType, RecordType, Type, is_file, is_string
+from .form_binding import REMOVE_FIELD, UNBOUND, Binding, nested_form, stored_field, with_stored
+from .form_controls import Control, controls_of
+from .form_messages import INVALID, REQUIRED, FormError, error_for, unmet_constraint
+from .form_values import Fields, as_declared, field_value, filled_form, form_value, shown_texts
+from .forms import Form, grouped, listed_items, outer_name, read_field, unsent_control
 from .mismatch import TypeMismatch
 from .sum_types import SumType
 from .work_budget import spend
@@ -18,6 +23,8 @@ from .work_budget import spend
 _FIELD_WORK = 3
 _OMITTED = object()
 """Stands for a field that gets its default, or stays absent from a patch."""
+
+_Reading = tuple[Value, FormError | None]
 
 
 class _Outcome(NamedTuple):
@@ -30,28 +37,48 @@ class _Outcome(NamedTuple):
 
 def submitted_form(record: RecordType, form: Form) -> Fields:
     """Return the `Form<T>` of a submission, whose undeclared fields are ignored."""
-    reader = _SubmissionReader(zone_in(form))
-    value, fields, is_valid = reader.record(record, form, "", True)
-    return form_value(value if is_valid else None, fields, reader.errors)
+    declared = {*record.by_wire_name, ZONE_FIELD, REMOVE_FIELD}
+    sent = {name: form[name] for name in form if name in declared or outer_name(name) in declared}
+    return _read_form(record, form, UNBOUND, {"sent": sent})
+
+
+def bound_form(record: RecordType, form: Fields, stored: Fields) -> Fields:
+    """Return a form as an edit of a stored row. One that has no submission stays as it is."""
+    match form.get(SUBMISSION), form["value"]:
+        case {"sent": dict(sent)}, _:
+            return _read_form(record, Form(sent), stored, None)
+        case {"omitted": list(omitted)}, dict(value):
+            return filled_form(record, with_stored(record, value, stored, omitted))
+    return form
+
+
+def _read_form(record: RecordType, form: Form, stored: Value, submission: Value) -> Fields:
+    reader = _SubmissionReader(form)
+    value, fields, is_valid = reader.record(record, form, None, True, stored)
+    return form_value(record, value if is_valid else None, fields, reader.errors, submission)
 
 
 class _SubmissionReader:
-    """Reads one form. `errors` are those that belong to no control."""
+    """Reads one form. `errors` are those that belong to no control.
 
-    def __init__(self, zone: str) -> None:
-        self._zone = zone
-        self.errors: list[str] = []
+    Each `stored` is the part of the edited row that corresponds to what is read, or `UNBOUND`.
+    """
 
-    def record(self, record: RecordType, form: Form, prefix: str, is_used: bool) -> _Outcome:
+    def __init__(self, form: Form) -> None:
+        self._zone = zone_in(form)
+        self._binding = Binding(form)
+        self.errors: list[FormError] = []
+
+    def record(
+        self, record: RecordType, form: Form, parent: Control | None, is_used: bool, stored: Value
+    ) -> _Outcome:
         """Read a record. One that is not used, as it was left blank, only shows its texts."""
         spend(_FIELD_WORK * len(record.fields))
         form = grouped(form, record.by_wire_name)
-        outcomes = {
-            field: self._field(
-                record, field, form.get(wire, []), control_name(prefix, wire), is_used
-            )
-            for wire, field in record.by_wire_name.items()
-        }
+        outcomes = {}
+        for control in controls_of(record, parent):
+            sent, old = form.get(control.wire, []), stored_field(stored, control.field)
+            outcomes[control.field] = self._field(record, control, sent, is_used, old)
         shows = {field: outcome.shows for field, outcome in outcomes.items()}
         is_valid = all(outcome.is_valid for outcome in outcomes.values())
         if not (is_used and is_valid):
@@ -62,52 +89,86 @@ class _SubmissionReader:
         return _Outcome(record.convert(values, WITHIN), shows, True)
 
     def _field(
-        self, record: RecordType, field: str, sent: list[Value], name: str, is_used: bool
+        self, record: RecordType, control: Control, sent: list[Value], is_used: bool, stored: Value
     ) -> _Outcome:
-        kind = record.fields[field]
+        kind, is_bound = control.kind, stored is not UNBOUND
         is_cleared = not record.partial and _may_send_nothing(kind)
-        is_read = is_used and bool(sent or record.needs(field) or is_cleared)
-        if (inner := nested_record(kind)) is None:
-            value, error = self._control(record, field, sent) if is_read else (_OMITTED, None)
-            shows = field_value(name, field, kind, _texts(kind, sent), error)
+        is_read = is_used and bool(sent or is_bound or record.needs(control.field) or is_cleared)
+        if (inner := control.record) is None:
+            if is_read and is_bound:
+                return self._edited(record, control, sent, stored)
+            value, error = (
+                self._control(record, control.field, sent) if is_read else (_OMITTED, None)
+            )
+            shows = field_value(record, control, _texts(kind, sent), stored, error)
             return _Outcome(value, shows, error is None)
-        form = next((part for part in sent if isinstance(part, Form)), Form())
-        if isinstance(kind.base, ListType):
-            outcome = self._rows(kind, inner, form, name, is_read)
+        if control.is_list:
+            outcome = self._rows(control, inner, nested_form(sent), is_read, stored)
         else:
-            is_left_out = kind.optional and _is_blank(sent)
-            outcome = self.record(inner, form, name, is_read and not is_left_out)
+            is_left_out = kind.optional and self._is_left_out(control, sent, stored)
+            is_used = is_read and not is_left_out
+            outcome = self.record(inner, nested_form(sent), control, is_used, stored)
         return outcome if is_read else outcome._replace(value=_OMITTED)
 
-    def _rows(self, kind: Type, row: RecordType, form: Form, name: str, is_used: bool) -> _Outcome:
+    def _is_left_out(self, control: Control, sent: list[Value], stored: Value) -> bool:
+        """Return whether an optional record, or a row, is no part of the value."""
+        if stored is UNBOUND:
+            return _is_blank(sent)
+        if control.name in self._binding.removed:
+            return True
+        if self._binding.is_record_untouched(control, nested_form(sent), stored):
+            return stored is None
+        return _is_blank(sent) and not self._binding.holds_unshown(control, stored)
+
+    def _rows(
+        self, control: Control, row: RecordType, form: Form, is_used: bool, stored: Value
+    ) -> _Outcome:
         """Read a List of records. Blank rows are shown again, but are not part of the value."""
-        try:
-            sent = [values[-1] for _, values in listed_items(grouped(form))]
-        except TypeMismatch:
-            sent = [None]
-        if not all(isinstance(part, Form) for part in sent):
-            return self._rejected(name, "These rows cannot be read.", [])
-        rows = [
-            self.record(row, part, control_name(name, at), is_used and not _is_blank(part))
-            for at, part in enumerate(sent)
-        ]
+        old_rows = dict(enumerate(stored)) if type(stored) is list else {}
+        if (sent := _numbered_rows(form, len(old_rows))) is None:
+            return self._rejected(
+                control, INVALID._replace(message="These rows cannot be read."), []
+            )
+        for at, old in old_rows.items():
+            if self._binding.holds_unshown(control.row(at), old):  # its controls may send nothing
+                sent.setdefault(at, Form())
+        rows = []
+        for at, part in sorted(sent.items()):
+            own, old = control.row(at), old_rows.get(at, UNBOUND)
+            is_kept = is_used and not self._is_left_out(own, [part], old)
+            rows.append(self.record(row, part, own, is_kept, old))
         shows = [outcome.shows for outcome in rows]
         if not (is_used and all(outcome.is_valid for outcome in rows)):
             return _Outcome(None, shows, not is_used)
         values = [outcome.value for outcome in rows if outcome.value is not None]
-        if kind.optional and not values:
+        if control.kind.optional and not values and stored != []:
             return _Outcome(None, shows, True)
-        error = unmet_constraint(kind, values)
-        return self._rejected(name, error, shows) if error else _Outcome(values, shows, True)
+        error = unmet_constraint(control.kind, values)
+        return self._rejected(control, error, shows) if error else _Outcome(values, shows, True)
 
-    def _rejected(self, name: str, error: str, shows: Value) -> _Outcome:
-        label = name.removesuffix("]").rpartition("[")[2].replace("_", " ").capitalize()
-        self.errors.append(f"{label}: {error}")
+    def _rejected(self, control: Control, error: FormError, shows: Value) -> _Outcome:
+        label = control.name.removesuffix("]").rpartition("[")[2].replace("_", " ").capitalize()
+        self.errors.append(error._replace(message=f"{label}: {error.message}"))
         return _Outcome(None, shows, False)
 
-    def _control(
-        self, record: RecordType, field: str, sent: list[Value]
-    ) -> tuple[Value, str | None]:
+    def _edited(
+        self, record: RecordType, control: Control, sent: list[Value], stored: Value
+    ) -> _Outcome:
+        """Read a field that is not a record, and that has a stored value."""
+        kind, binding = control.kind, self._binding
+        kept, texts = binding.remaining(control, stored), _texts(kind, sent)
+        has_value = kept is not UNBOUND and (kept is not None or kind.optional)
+        if has_value and binding.is_untouched(control, sent, kept):
+            value, error = _validated(kind, kept)
+            texts = texts or shown_texts(control, kept, binding.zone)
+        elif type(kept) is list and is_file(kind):
+            value, error = _with_uploads(kind, kept, _values(kind, sent))
+        else:
+            value, error = self._control(record, control.field, sent)
+        shows = field_value(record, control, texts, stored, error, binding.removed)
+        return _Outcome(value, shows, error is None)
+
+    def _control(self, record: RecordType, field: str, sent: list[Value]) -> _Reading:
         """Return the value of a field that is not a record, or its error."""
         kind = record.fields[field]
         item, is_list = item_type(kind), isinstance(kind.base, ListType)
@@ -127,7 +188,47 @@ class _SubmissionReader:
         try:
             return _converted(kind, entered), None
         except TypeMismatch:
-            return None, message_for(kind, entered)
+            return None, error_for(kind, entered)
+
+
+def _validated(kind: Type, stored: Value) -> _Reading:
+    """Validate a stored value, since the form's type may be stricter than that of the row."""
+    with suppress(TypeMismatch):
+        return as_declared(kind, stored), None
+    try:
+        return None, unmet_constraint(kind, unconstrained(as_declared, kind, stored)) or INVALID
+    except TypeMismatch:
+        return None, INVALID
+
+
+def _with_uploads(kind: Type, stored: list[Value], sent: list[Value]) -> _Reading:
+    """Add the chosen files to a stored List. Its length counts both."""
+    if not (uploads := [value for value in sent if value != ""]):
+        return _validated(kind, stored)
+    try:
+        return _validated(kind, [*stored, *_converted(kind.base, uploads)])
+    except TypeMismatch:
+        return None, error_for(kind.base, uploads)
+
+
+def _numbered_rows(form: Form, stored_count: int) -> dict[int, Form] | None:
+    """Return the rows of a List by their numbers on the next page, or None if some are no rows.
+
+    A stored row keeps its number, by which the next submission finds it. New rows follow.
+    """
+    fields = grouped(form)
+    try:
+        items = listed_items(fields)
+    except TypeMismatch:
+        return None
+    rows: dict[int, Form] = {}
+    new_numbers = count(stored_count)
+    for number, (*_, row) in items:
+        if not isinstance(row, Form):
+            return None
+        is_stored = number < stored_count and str(number) in fields and number not in rows
+        rows[number if is_stored else next(new_numbers)] = row
+    return rows
 
 
 def _may_send_nothing(kind: Type) -> bool:

@@ -5,32 +5,20 @@ See design/typed-forms.md.
 
 from __future__ import annotations
 
-import re
+from collections.abc import Container, Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, tzinfo
 
-from ..base.log_escaping import SECRET
+from ..model.stored_types import SUBMISSION
 from ..values import Value, text
 from ..values.dates import parse_datetime
 from .browser_controls import item_type
-from .declared_types import (
-    RESULT,
-    WITHIN,
-    BoolType,
-    ListType,
-    RecordType,
-    Type,
-    is_string,
-)
+from .declared_types import RESULT, WITHIN, BoolType, RecordType, Type, is_file
+from .form_controls import Control, control_name, controls_of, nested_record
+from .form_messages import FormError
 from .mismatch import TypeMismatch
 
 Fields = dict[str, Value]
-
-_SECRET_NAME = re.compile(
-    rf"(?!secretar|tokeni[sz])(?:{SECRET})|passphrase|passcode"
-    r"|(?<![a-z])(?:pass|pwd|pin|otp|cvc|cvv)(?![a-z])",
-    re.IGNORECASE,
-)
 
 
 def form_record(kind: Type) -> RecordType | None:
@@ -41,63 +29,104 @@ def form_record(kind: Type) -> RecordType | None:
     return nested_record(form.fields["value"])
 
 
-def nested_record(kind: Type) -> RecordType | None:
-    """Return the record whose fields are the controls for a type or its items. A File has none."""
-    base = item_type(kind).base
-    return base if type(base) is RecordType else None
-
-
-def control_name(prefix: str, key: str | int) -> str:
-    """Return the `name` attribute of a control inside another, such as `address[city]`."""
-    return f"{prefix}[{key}]" if prefix else str(key)
-
-
-def form_value(value: Value, fields: Fields, errors: list[str]) -> Fields:
-    return {"value": value, "fields": fields, "errors": errors}
+def form_value(
+    record: RecordType, value: Value, fields: Fields, errors: Sequence[FormError], submission: Value
+) -> Fields:
+    """Return the form of a record. `submission` is what `bind_form` needs to read it again."""
+    form: Fields = {"value": value, "fields": fields, "errors": [error.message for error in errors]}
+    if record.has_extended_form:
+        form |= {"code": errors[0].code if errors else None, SUBMISSION: submission}
+    return form
 
 
 def field_value(
-    name: str, field: str, kind: Type, texts: list[str], error: str | None = None
+    record: RecordType,
+    control: Control,
+    texts: list[str],
+    stored: Value,
+    error: FormError | None = None,
+    removed: Container[str] = (),
 ) -> Fields:
-    """Return the `FormField` of the control `name`, without the texts of a secret or a file."""
-    item = item_type(kind)
-    is_text = is_string(item) or type(item.base) is Type
-    if not item.plain or (is_text and _SECRET_NAME.search(f"{name} {field}")):
+    """Return the `FormField` of a control, without the texts of a secret or a file."""
+    if control.hides_input:
         texts = []
-    last, is_checked = texts[-1] if texts else "", False
-    if isinstance(kind.base, BoolType):
+    last = texts[-1] if texts else ""
+    is_checked = control.hides_input and control.name in removed
+    if isinstance(control.kind.base, BoolType):
         with suppress(TypeMismatch):
-            is_checked = kind.base.read(last.strip())
-    return {"name": name, "text": last, "texts": texts, "checked": is_checked, "error": error}
+            is_checked = control.kind.base.read(last.strip())
+    field: Fields = {"name": control.name, "text": last, "texts": texts, "checked": is_checked}
+    field["error"] = error.message if error else None
+    if record.has_extended_form:
+        field["code"] = error.code if error else None
+        field["files"] = list(_stored_files(control, stored, removed))
+    return field
 
 
-def filled_form(record: RecordType, values: Fields, zone: tzinfo = UTC) -> Fields:
-    """Return a form without errors that shows `values`. If valid, they are its `value`."""
+def _stored_files(control: Control, stored: Value, removed: Container[str]) -> Iterator[Fields]:
+    for at, file in enumerate(_items(control, stored)):
+        if is_file(control.kind) and type(file) is dict:
+            name = control_name(control.name, at) if control.is_list else control.name
+            yield {"name": text(file.get("name", "")), "control": name, "removed": name in removed}
+
+
+def as_declared(kind: Type, stored: Value) -> Value:
+    """Convert a value of a row, whose records may have further fields. Raises TypeMismatch."""
+    return kind.convert(kind.convert(stored, RESULT), WITHIN)  # the first drops fields
+
+
+def filled_form(
+    record: RecordType, values: Fields, zone: tzinfo = UTC, sent: Fields | None = None
+) -> Fields:
+    """Return a form without errors that shows `values`. If valid, they are its `value`.
+
+    `sent` is the JSON that they were decoded from.
+    """
     try:
-        value = record.convert(record.convert(values, RESULT), WITHIN)  # the first drops fields
+        value = as_declared(record, values)
     except TypeMismatch:
         value = None
-    return form_value(value, _filled_fields(record, values, "", zone), [])
+    submission = {"omitted": list(_omitted(record, values if sent is None else sent, None))}
+    return form_value(record, value, _filled_fields(record, values, None, zone), [], submission)
 
 
-def _filled_fields(record: RecordType, values: Value, prefix: str, zone: tzinfo) -> Fields:
+def _omitted(record: RecordType, given: Fields, parent: Control | None) -> Iterator[str]:
+    for control in controls_of(record, parent):
+        key = control.wire if control.wire in given else control.field
+        if key not in given:
+            yield control.name
+        elif control.record and type(given[key]) is dict:
+            yield from _omitted(control.record, given[key], control)
+
+
+def _filled_fields(
+    record: RecordType, values: Value, parent: Control | None, zone: tzinfo
+) -> Fields:
     shown = record.defaults | (values if type(values) is dict else {})
     fields: Fields = {}
-    for field, kind in record.fields.items():
-        name, value = control_name(prefix, record.wire_name(field)), shown.get(field)
-        is_list = isinstance(kind.base, ListType)
-        items = value if is_list and type(value) is list else [] if value is None else [value]
-        if (inner := nested_record(kind)) is None:
-            texts = [_text_of(kind, item, zone) for item in items] if kind.plain else []
-            fields[field] = field_value(name, field, kind, texts)
-        elif is_list:
-            fields[field] = [
-                _filled_fields(inner, row, control_name(name, at), zone)
-                for at, row in enumerate(items)
-            ]
+    for control in controls_of(record, parent):
+        field, value = control.field, shown.get(control.field)
+        if (inner := control.record) is None:
+            fields[field] = field_value(record, control, shown_texts(control, value, zone), value)
+        elif control.is_list:
+            rows = enumerate(_items(control, value))
+            fields[field] = [_filled_fields(inner, row, control.row(at), zone) for at, row in rows]
         else:
-            fields[field] = _filled_fields(inner, value, name, zone)
+            fields[field] = _filled_fields(inner, value, control, zone)
     return fields
+
+
+def _items(control: Control, value: Value) -> list[Value]:
+    if value is None:
+        return []
+    return value if control.is_list and type(value) is list else [value]
+
+
+def shown_texts(control: Control, value: Value, zone: tzinfo) -> list[str]:
+    """Return the texts with which a page shows a value."""
+    if not control.has_text:
+        return []
+    return [_text_of(control.kind, item, zone) for item in _items(control, value)]
 
 
 def _text_of(kind: Type, value: Value, zone: tzinfo) -> str:

@@ -27,6 +27,8 @@ from .work_budget import spend
 
 MAX_FORM_DEPTH = 16
 """A name with more brackets is not nested, which bounds the work and the stack."""
+DISCARDED = "discarded"
+"""The key that marks an upload without content, since that has exceeded the route's `max_body`."""
 _NESTED = re.compile(rf"([^\[\]]*+)\[([^\[\]]*+)\]((?:\[[^\[\]]*+\]){{0,{MAX_FORM_DEPTH - 1}}})")
 _INDEX = re.compile(r"[0-9]{1,18}")
 _OAUTH_FIELDS = frozenset({"grant_type", "scope", "client_id", "client_secret"})

@@ -628,12 +628,18 @@ def forms(program, rng):
         submissions.append(draft)
         return [form]
         }}""")
+    program.add_section("""on rebind_form(form: Form<Draft>) [POST "/bound_form", user] {
+        let forms = submissions.list |> map(row => bind_form(form, row))
+        forms |> map(x => { x, code: error_code(x) })
+        }""")
     program.add_route("GET edit_forms", {}, "«items.values» |> map(row => new_form(Draft, row))")
     for _ in range(3):
         draft = {field.name: rng.choice(program.samples[field.type]) for field in program.fields}
         body = urlencode([(name, text(value)) for name, value in form_fields(draft)])
         media_type = "application/x-www-form-urlencoded"
         program.last_calls.append(Call("POST", "/form", body, USERS[0], media_type))
+    partial = body.partition("&")[2]
+    program.last_calls.append(Call("POST", "/bound_form", partial, USERS[0], media_type))
 
 
 @construct(share=0.2)

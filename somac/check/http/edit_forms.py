@@ -1,0 +1,230 @@
+"""Warns of a form whose value replaces the files or secrets of a stored row with nothing.
+
+    on save(id: Int, form: Form<Member>) [POST "/{id}"] { members.set(id, form.value ?? …) }
+
+A page cannot show those fields, so the browser leaves them empty, and only `bind_form` keeps them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+
+from somart.core.base.secret_fields import is_secret_field
+
+from ...frontend import nodes as n
+from ...frontend.ast_walk import children
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.form_records import BIND_FORM, form_record
+from ...frontend.program import Program
+from ...frontend.slot_operations import canonical_name
+from ...frontend.text_edits import Edit
+from ...frontend.wire_notes import NOT_SECRET, WIRE, note_of
+from ...resolve.bodies import Body
+from ...resolve.call_syntax import literal_string
+from ...resolve.wire_options import is_file, is_scalar
+from ..context import CheckContext, warning
+
+Path = tuple[str, ...]
+Parts = Mapping[Path, Path]
+"""The unshown fields of a form that a value contains, by their paths in that value."""
+
+_FRESH_KEYS = ("next_id", "uuid")
+_CALL_DEPTH = 3
+
+
+def check_edit_forms(context: CheckContext) -> Iterator[Diagnostic]:
+    """Check the writes of each route that takes a form."""
+    for body in context.bodies:
+        if body.handler is None or not body.handler.routes:
+            continue
+        for param in body.handler.params:
+            record = form_record(context.program, param.type)
+            if record and (fields := list(_unshown_fields(context.program, record.name))):
+                form: Parts = {("value", *path): path for path in fields}
+                flow = _Flow(context, body, {param.name: form}, set(), _CALL_DEPTH)
+                flow.follow(body.root)
+                for write, lost in flow.losses:
+                    yield _warning(context, body, param.name, write, lost)
+
+
+def _unshown_fields(program: Program, name: str, is_in_secret: bool = False) -> Iterator[Path]:
+    """Yield the fields of a record that come back empty from its page, and are then valid."""
+    record = program.records[name]
+    for field in record.fields:
+        declared = field.type
+        is_list = declared.name == "List" and bool(declared.args)
+        item = declared.args[0] if is_list else declared
+        is_secret = is_in_secret or is_secret_field(f"{field.name} {note_of(declared, WIRE)}")
+        is_secret = is_secret and note_of(declared, NOT_SECRET) is None
+        may_be_empty = declared.optional or is_list or field.default is not None
+        if item.name in program.records and not is_file(program, item):
+            inner = _unshown_fields(program, item.name, is_secret)
+            yield from ((field.name, *path) for path in inner)
+        elif is_secret and item.name in ("String", "Any"):
+            if may_be_empty or all(x.name == "max_length" for x in declared.constraints):
+                yield (field.name,)
+        elif may_be_empty and not (is_scalar(program, item) or record.partial):
+            yield (field.name,)
+
+
+class _Flow:
+    """Follows the unshown fields of a form through one body, in the order of its source.
+
+    `losses` are the writes that may replace a row. `safe` has the slots that are known to lack
+    the key, and the fields that are known not to be empty.
+    """
+
+    def __init__(
+        self,
+        context: CheckContext,
+        body: Body,
+        variables: dict[str, Parts],
+        safe: set[str | Path],
+        depth: int,
+    ) -> None:
+        self._context, self._body, self._depth = context, body, depth
+        self._variables, self._safe = variables, safe
+        self._definitions: dict[str, n.Expr] = {}
+        self._fresh: set[str] = set()
+        self._result: Parts = {}
+        self.losses: list[tuple[n.Method, Parts]] = []
+
+    def follow(self, node: n.Node) -> Parts:
+        """Return what the value of a node contains, and record its writes."""
+        match node:
+            case n.Name(name):
+                return self._variables.get(name, {})
+            case n.Field(target, name):
+                return {at[1:]: x for at, x in self.follow(target).items() if at[:1] == (name,)}
+            case n.Let(name, value) | n.Assign(name, _, value):
+                self._variables[name], self._definitions[name] = self.follow(value), value
+                if self._is_fresh(value):
+                    self._fresh.add(name)
+            case n.ExprStmt(value):
+                return self.follow(value)
+            case n.Return(value) if value is not None:
+                self._result = {**self._result, **self.follow(value)}
+            case n.Block(statements) if statements:
+                return [self.follow(statement) for statement in statements][-1]
+            case n.Record(_, fields):
+                return self._with_fields({}, dict(fields))
+            case n.Binary("??", left, right):
+                parts = self.follow(left)
+                return {} if () in parts and not isinstance(right, n.Str) else parts
+            case n.Require(constraint):
+                self._assume(constraint, True)
+            case n.If():
+                return self._branches(node)
+            case n.Match():
+                return self._arms(node)
+            case n.Call():
+                return self._call(node)
+            case n.Method(n.Name(slot), name, (key, value)) if canonical_name(name) == "set":
+                lost = {at: x for at, x in self.follow(value).items() if x not in self._safe}
+                if lost and not (slot in self._safe or self._is_fresh(key)):
+                    self.losses.append((node, lost))
+            case _:
+                for child in children(node):
+                    self.follow(child)
+        return {}
+
+    def _branches(self, node: n.If) -> Parts:
+        before = set(self._safe)
+        self._assume(node.condition, True)
+        parts = self.follow(node.then)
+        self._safe = set(before)
+        self._assume(node.condition, False)
+        if node.otherwise is not None:
+            parts = {**parts, **self.follow(node.otherwise)}
+        match node.then.statements[-1:]:
+            case (n.Return() | n.Require() | n.ExprStmt(n.Call("fail")),):
+                pass  # what follows runs only if the condition is false
+            case _:
+                self._safe = before
+        return {} if () in parts else parts  # a choice for one field takes care of it
+
+    def _arms(self, node: n.Match) -> Parts:
+        subject, parts = self.follow(node.subject), dict[Path, Path]()
+        if () in subject:  # the handler distinguishes an empty field itself
+            subject = {}
+        for arm in node.arms:
+            self._variables |= {x.name: subject for x in arm.patterns if isinstance(x, n.Binding)}
+            parts |= self.follow(arm.body)
+        return parts
+
+    def _assume(self, condition: n.Node, holds: bool) -> None:
+        """Note the slots that lack a key, and the fields that are not empty, under a condition."""
+        match condition:
+            case n.Not(operand) | n.Unary("!", operand):
+                self._assume(operand, not holds)
+            case n.Binary("&&" | "||" as op, left, right) if holds == (op == "&&"):
+                self._assume(left, holds)
+                self._assume(right, holds)
+            case n.Binary("==" | "!=" as op, left, n.Unit() | n.Str("")):
+                self._assume(left, holds == (op == "!="))
+            case n.Method(n.Name(slot), name) if canonical_name(name) in ("has", "get"):
+                if not holds:
+                    self._safe.add(slot)
+            case n.Name(name) if isinstance(self._definitions.get(name), n.Method):
+                self._assume(self._definitions[name], holds)
+            case n.Name() | n.Field() if holds and () in (parts := self.follow(condition)):
+                self._safe.add(parts[()])
+
+    def _call(self, call: n.Call) -> Parts:
+        callee = self._context.resolution.callee(self._body, call)
+        if callee is None and call.name in ("map", "with") and call.args:
+            start = 1 if call.name == "with" else 0
+            keys = (literal_string(key) or "" for key in call.args[start::2])
+            fields = dict(zip(keys, call.args[start + 1 :: 2], strict=False))
+            return self._with_fields(self.follow(call.args[0]), fields)
+        given = [self.follow(argument) for argument in call.args]
+        if callee is None and call.name == "merge":
+            return {at: field for parts in given for at, field in parts.items()}
+        if callee is None or not (self._depth and any(given)):
+            return {}
+        variables = dict(zip(callee.params, given, strict=False))
+        inner = _Flow(self._context, callee, variables, set(self._safe), self._depth - 1)
+        arguments = zip(callee.params, call.args, strict=False)
+        inner._fresh = {name for name, argument in arguments if self._is_fresh(argument)}
+        result = inner.follow(callee.root)
+        self.losses += inner.losses
+        return {**inner._result, **result}
+
+    def _with_fields(self, base: Parts, fields: Mapping[str, n.Expr]) -> Parts:
+        parts = {at: field for at, field in base.items() if at and at[0] not in fields}
+        for name, value in fields.items():
+            parts |= {(name, *at): field for at, field in self.follow(value).items()}
+        return parts
+
+    def _is_fresh(self, key: n.Node) -> bool:
+        """Return whether a key is made from an id that this call has drawn."""
+        return any(
+            (isinstance(node, n.Call) and node.name in _FRESH_KEYS)
+            or (isinstance(node, n.Name) and node.name in self._fresh)
+            for node in self._context.nodes(key)
+        )
+
+
+def _warning(
+    context: CheckContext, route: Body, form: str, write: n.Method, lost: Parts
+) -> Diagnostic:
+    slot, key = write.target.span.text, write.args[0]
+    names = ", ".join(f"`{'.'.join(field)}`" for field in lost.values())
+    message = f"this erases the stored {names}, which an edit page cannot send back"
+    used = {node.name for node in context.nodes(key) if isinstance(node, n.Name)}
+    is_in_route = any(node is write for node in context.nodes(route.root))
+    has_same_fields = all(at == field for at, field in lost.items())
+    is_fixable = is_in_route and has_same_fields and used <= {*route.params} - {form}
+    row = f"{slot}[{key.span.text}]" if is_fixable else "row"
+    binding = f"let {form} = {BIND_FORM}({form}, {row})"
+    fix = f"begin the route with `{binding}`"
+    if is_secret_field(names):
+        fix += f", or mark a field that the page may show as `[{NOT_SECRET}]`"
+    diagnostic = warning("W430", message, write, fix)
+    if not is_fixable or BIND_FORM in context.handler_names:
+        return diagnostic
+    inside = route.root.span.text[1:]
+    spacing, start = inside[: len(inside) - len(inside.lstrip())], route.root.span.start + 1
+    inserted = spacing + binding if "\n" in spacing else f" {binding}\n"
+    return replace(diagnostic, edits=(Edit(start, start, inserted),))

@@ -1,0 +1,127 @@
+"""Decides which stored values an edit form keeps (design/typed-forms.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from datetime import UTC, tzinfo
+from functools import cached_property
+
+from ..model.time_zones import UnknownZone, zone_of
+from ..values import Value
+from .browser_controls import item_type, normalized, zone_in
+from .declared_types import BoolType, ListType, RecordType, is_file
+from .form_controls import Control, control_name, controls_of
+from .form_values import Fields, shown_texts
+from .forms import Form, grouped
+from .sum_types import SumType
+
+REMOVE_FIELD = "_remove"
+"""Each of its values names a control whose stored value is to be dropped."""
+UNBOUND = object()
+"""Stands for the stored value of a control that has none."""
+
+
+def stored_field(stored: Value, field: str) -> Value:
+    return stored.get(field, UNBOUND) if type(stored) is dict else UNBOUND
+
+
+class Binding:
+    """Compares one submission with the page that `new_form` has made of a stored row."""
+
+    def __init__(self, form: Form) -> None:
+        self.removed = {name for name in form.get(REMOVE_FIELD, ()) if type(name) is str}
+        self._zone_name = zone_in(form)
+
+    @cached_property
+    def zone(self) -> tzinfo:
+        try:
+            return zone_of(self._zone_name)
+        except UnknownZone:  # reading a changed time then fails at its field
+            return UTC
+
+    def remaining(self, control: Control, stored: Value) -> Value:
+        """Return a control's stored value without what the user has asked to remove."""
+        if control.name in self.removed:
+            return UNBOUND
+        if type(stored) is list and is_file(control.kind):
+            named = ((control_name(control.name, at), file) for at, file in enumerate(stored))
+            return [file for name, file in named if name not in self.removed]
+        return stored
+
+    def is_untouched(self, control: Control, sent: list[Value], stored: Value) -> bool:
+        """Return whether a control was sent as it was shown, or is not on the page."""
+        if any(type(value) is not str for value in sent):
+            return False
+        if not control.has_text:
+            return not any(sent)
+        base, shown = control.kind.base, shown_texts(control, stored, self.zone)
+        if isinstance(base, ListType):
+            before = [self._as_read(control, word) for word in shown if word]
+            after = [self._as_read(control, word) for word in sent if word]
+            # A selection is sent in the order of its options.
+            return {*before} == {*after} if isinstance(base.item.base, SumType) else before == after
+        if isinstance(base, BoolType):
+            return (stored is True and sent[-1] in ("on", "true")) if sent else not stored
+        if not sent:
+            return True
+        word = self._as_read(control, "".join(shown))
+        # HTML drops a line break that directly follows `<textarea>`.
+        return self._as_read(control, sent[-1]) in (word, word.removeprefix("\n"))
+
+    def _as_read(self, control: Control, word: str) -> str:
+        return normalized(item_type(control.kind), word, self._zone_name).replace("\r", "\n")
+
+    def is_record_untouched(self, parent: Control, form: Form, stored: Value) -> bool:
+        """Return the same for a nested record. The page shows an absent one with its defaults."""
+        record = parent.record
+        assert record is not None
+        shown = record.defaults | (stored if type(stored) is dict else {})
+        form = grouped(form, record.by_wire_name)
+        for control in controls_of(record, parent):
+            sent, value = form.get(control.wire, []), shown.get(control.field)
+            if control.name in self.removed:
+                return False
+            if control.record is None:
+                is_same = self.is_untouched(control, sent, value)
+            elif control.is_list:
+                is_same = not (sent or value)
+            else:
+                is_same = self.is_record_untouched(control, nested_form(sent), value)
+            if not is_same:
+                return False
+        return True
+
+    def holds_unshown(self, control: Control, stored: Value) -> bool:
+        """Return whether a stored value has a file, a secret or another part without a text."""
+        stored = self.remaining(control, stored)
+        if stored is UNBOUND or not stored:
+            return False
+        if control.record is None:
+            return not control.has_text
+        if type(stored) is list:
+            return any(self.holds_unshown(control.row(at), row) for at, row in enumerate(stored))
+        inner = controls_of(control.record, control)
+        return any(self.holds_unshown(part, stored_field(stored, part.field)) for part in inner)
+
+
+def nested_form(sent: list[Value]) -> Form:
+    """Return the controls of a nested record, from the values of its field."""
+    return next((part for part in sent if isinstance(part, Form)), Form())
+
+
+def with_stored(
+    record: RecordType,
+    value: Fields,
+    stored: Value,
+    omitted: Container[str],
+    parent: Control | None = None,
+) -> Fields:
+    """Return a record in which the `omitted` controls have their stored values."""
+    completed = dict(value)
+    for control in controls_of(record, parent):
+        given, old = value.get(control.field), stored_field(stored, control.field)
+        if control.name in omitted and old is not UNBOUND:
+            completed[control.field] = old
+        elif control.record and type(given) is dict:
+            completed[control.field] = with_stored(control.record, given, old, omitted, control)
+    return completed

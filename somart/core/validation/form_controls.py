@@ -1,0 +1,65 @@
+"""The controls of a record in a form: their names, and which of them show their values."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from ..base.secret_fields import is_secret_field
+from .browser_controls import item_type
+from .declared_types import ListType, RecordType, Type, is_string
+
+
+class Control(NamedTuple):
+    """A `field` of a record, which is submitted as `name`, such as `address[city]`."""
+
+    field: str
+    wire: str
+    name: str
+    kind: Type
+    is_secret: bool
+
+    @property
+    def record(self) -> RecordType | None:
+        return nested_record(self.kind)
+
+    @property
+    def is_list(self) -> bool:
+        return isinstance(self.kind.base, ListType)
+
+    @property
+    def hides_input(self) -> bool:
+        """Whether a page never gets what was entered, as for a secret or a file."""
+        item = item_type(self.kind)
+        is_text = is_string(item) or type(item.base) is Type
+        return not item.plain or (is_text and self.is_secret)
+
+    @property
+    def has_text(self) -> bool:
+        """Whether a page can show a stored value, so that the browser sends it back."""
+        return self.kind.plain and not self.hides_input
+
+    def row(self, number: int) -> Control:
+        """Return one record of a List."""
+        return self._replace(name=control_name(self.name, number), kind=item_type(self.kind))
+
+
+def controls_of(record: RecordType, parent: Control | None = None) -> Iterator[Control]:
+    """Yield the controls of the record of a form, or of the one that is nested as `parent`."""
+    for wire, field in record.by_wire_name.items():
+        kind = record.fields[field]
+        names = wire if nested_record(kind) else f"{wire} {field}"
+        is_secret = is_secret_field(names) or (parent is not None and parent.is_secret)
+        name = control_name(parent.name if parent else "", wire)
+        yield Control(field, wire, name, kind, is_secret and field not in record.options.not_secret)
+
+
+def nested_record(kind: Type) -> RecordType | None:
+    """Return the record whose fields are the controls for a type or its items. A File has none."""
+    base = item_type(kind).base
+    return base if type(base) is RecordType else None
+
+
+def control_name(prefix: str, key: str | int) -> str:
+    """Return the `name` attribute of a control inside another, such as `address[city]`."""
+    return f"{prefix}[{key}]" if prefix else str(key)

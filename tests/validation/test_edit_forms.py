@@ -1,0 +1,218 @@
+"""`bind_form`, the codes of errors, the sizes of files, and the warning for an unbound form."""
+
+from base64 import b64decode
+
+import pytest
+from wire_programs import Service, diagnostics, invalid_fields, service
+
+from somac.frontend.text_edits import apply_edits
+
+PROGRAM = """
+cell type Page { caption: String, scan: File }
+cell type Member {
+    city: String [min_length(2)], photo: File [max_size("1KB")], cv: File?,
+    extras: List<File> [max_length(2)], pages: List<Page> [max_length(3)], api_key: String?,
+    pin_code: String? [not_secret], news: Bool, tags: List<String>,
+}
+cell A {
+    memory { members: Map<Int, Member> [persistent] }
+    on save(form: Form<Member>) [POST "/", max_body("64KiB")] {
+        let form = bind_form(form, members[1])
+        if form.value != () { members.set(1, form.value) }
+        { fields: form.fields, city: error_code(form.fields.city), own: error_code(form) }
+    }
+    on echo(form: Form<Member>) [POST "/echo"] { { plain: form, spread: { ...form, n: 1 } } }
+    on taken(form: Form<Member>) [POST "/taken"] {
+        bind_form(with_error(form, "Taken.", form.fields.city), members[1])
+    }
+    on patch(form: Form<Patch<Member>>) [POST "/patch"] { bind_form(form, members[1]).value }
+    on raw(file: File [max_size("1KB")]) [POST "/raw", max_body("64KiB")] { file.size }
+    on show() [GET "/"] { members[1] }
+}
+"""
+SHOWN = {"city": "Bern", "api_key": "", "pin_code": "3000", "news": "on", "tags": "a"}
+SHOWN |= {"pages[0][caption]": "front", "pages[1][caption]": "back"}
+UNSHOWN = {"photo": b"face", "cv": b"life", "extras": b"first", "api_key": "hunter2"}
+UNSHOWN |= {"pages[0][scan]": b"recto", "pages[1][scan]": b"verso"}
+
+
+@pytest.fixture
+def api():
+    api = Service(PROGRAM)
+    save(api, UNSHOWN)
+    assert stored(api)["photo"] == b"face"
+    return api
+
+
+def save(api, changes, *removed, path="/"):
+    """Submit the edit page. A change to None clears a control."""
+    parts = [
+        (name, value) for name, value in (changes | SHOWN | changes).items() if value is not None
+    ]
+    response = api.upload(path, *parts, *(("_remove", name) for name in removed))
+    assert response.status == 200, response
+    return response.json
+
+
+def stored(api):
+    def plain(value):
+        if isinstance(value, dict) and "content" in value:
+            return b64decode(value["content"])
+        if isinstance(value, dict):
+            return {name: plain(item) for name, item in value.items()}
+        return list(map(plain, value)) if isinstance(value, list) else value
+
+    return plain(api.get("/").json)
+
+
+@pytest.mark.parametrize(
+    ("changes", "removed", "difference"),
+    [
+        ({}, [], {}),
+        ({"news": None, "tags": None}, [], {"news": False, "tags": []}),
+        ({"pin_code": ""}, [], {"pin_code": None}),
+        ({"pin_code": None}, [], {}),
+        ({"photo": b"new", "api_key": "k"}, [], {"photo": b"new", "api_key": "k"}),
+        ({}, ["cv", "api_key", "extras"], {"cv": None, "api_key": None, "extras": []}),
+        ({"cv": b"new"}, ["cv"], {"cv": b"new"}),
+        ({"extras": b"second"}, [], {"extras": [b"first", b"second"]}),
+        ({"extras": b"second"}, ["extras[0]"], {"extras": [b"second"]}),
+        ({"pages[0][caption]": None}, [], {}),
+        ({}, ["pages[0]"], {"pages": [{"caption": "back", "scan": b"verso"}]}),
+    ],
+)
+def test_an_edit_changes_only_what_the_user_has_changed(api, changes, removed, difference):
+    before = stored(api)
+    save(api, changes | {"city": "Basel"}, *removed)
+    assert stored(api) == before | difference | {"city": "Basel"}
+
+
+@pytest.mark.parametrize(
+    ("changes", "removed", "field", "code"),
+    [
+        ({}, ["photo"], "photo", "required"),
+        ({"photo": b"x" * 2000}, [], "photo", "max_size"),
+        ({"photo": "text"}, [], "photo", "invalid"),
+        ({"extras[0]": b"2", "extras[1]": b"3"}, [], "extras", "max_length"),
+        ({"city": "B"}, [], "city", "min_length"),
+    ],
+)
+def test_an_error_has_a_code_and_stores_nothing(api, changes, removed, field, code):
+    before = stored(api)
+    assert save(api, changes, *removed)["fields"][field]["code"] == code
+    assert stored(api) == before
+
+
+def test_the_next_page_has_the_stored_files_and_the_ticked_boxes(api):
+    page = save(api, {"city": "", "pages[][caption]": "new"}, "extras[0]", "api_key")
+    fields = page["fields"]
+    assert (page["city"], page["own"]) == ("required", None)
+    assert fields["extras"]["files"] == [{"name": "a.png", "control": "extras[0]", "removed": True}]
+    assert (fields["api_key"]["checked"], fields["pin_code"]["text"]) == (True, "3000")
+    assert [row["scan"]["code"] for row in fields["pages"]] == [None, None, "required"]
+    assert "hunter2" not in str(page)
+
+
+def test_a_form_does_not_send_its_submission(api):
+    assert "hunter2" not in str(save(api, {"api_key": "hunter2"}, path="/echo"))
+
+
+def test_binding_keeps_an_added_error(api):
+    form = save(api, {}, path="/taken")
+    assert (form["value"], form["fields"]["city"]["code"]) == (None, "custom")
+
+
+def test_a_bound_patch_clears_a_selection(api):
+    patch = save(api, {"tags": None}, path="/patch")
+    assert (patch["tags"], patch["api_key"]) == ([], "hunter2")
+
+
+def test_json_keeps_what_it_omits_and_clears_with_null(api):
+    before, sent = stored(api), api.get("/").json
+    del sent["cv"]
+    assert api.post("/", sent | {"api_key": None}).status == 200
+    assert stored(api) == before | {"api_key": None}
+
+
+def test_max_size_applies_outside_forms(api):
+    assert api.upload("/raw", ("file", b"x" * 1000)).json == {"result": 1000}
+    assert invalid_fields(api.upload("/raw", ("file", b"x" * 2000))) == ["file"]
+
+
+def test_a_program_with_its_own_names_keeps_the_released_members():
+    api = service("""cell type T { error_code: Int } cell A {
+        on bind_form(n: Int) { n }
+        on f() [GET "/"] { new_form(T, { error_code: bind_form(1) }) } }""")
+    form = api.get("/").json
+    assert [*form] == ["value", "fields", "errors"]
+    assert [*form["fields"]["error_code"]] == ["name", "text", "texts", "checked", "error"]
+
+
+def route(body, field="photo: File?"):
+    return f"""cell type Inner {{ scan: File? }} cell type T {{ city: String, {field} }}
+    cell A {{
+        memory {{ rows: Map<Int, T> [persistent] }}
+        on _store(key: Int, row: T) {{ rows.set(key, row) }}
+        on save(id: Int, form: Form<T>) [POST "/{{id}}"] {{
+            let row = form.value ?? fail(422, "invalid")
+            {body}
+        }}
+    }}"""
+
+
+def erasures(source):
+    reported = diagnostics(source)
+    assert not [each.message for each in reported if each.code.startswith("E")]
+    return [each for each in reported if each.code == "W430"]
+
+
+@pytest.mark.parametrize(
+    "field",
+    ["photo: File?", "all: List<File>", "raw: Bytes?", "pin_code: String", "rows: List<Inner>"],
+)
+def test_check_warns_of_an_unbound_form_and_fixes_it(field):
+    [warning] = erasures(source := route("rows.set(id, row)", field))
+    assert not erasures(apply_edits(source, warning.edits))
+
+
+@pytest.mark.parametrize(
+    "field",
+    ["photo: File", "pin: String? [not_secret]", "token: String [min_length(8)]", "pin: Int?"],
+)
+def test_check_accepts_fields_that_cannot_be_erased_unnoticed(field):
+    assert not erasures(route("rows.set(id, row)", field))
+
+
+@pytest.mark.parametrize(
+    ("body", "is_reported"),
+    [
+        ('require rows.has(id) else 404 "no"\n rows.set(id, { ...row, city: "x" })', True),
+        ('let old = rows[id] ?? fail(404, "no")\n rows.set(id, { ...old, ...row })', True),
+        ("let { city, photo } = row\n rows.set(id, { city, photo })", True),
+        ("match form.value { () -> (), valid -> rows.set(id, valid) }", True),
+        ("if !rows.has(id) { print(id) }\n _store(id, row)", True),
+        ("let bound = bind_form(form, rows[id])\n rows.set(id, row)", True),
+        ("let key = next_id()\n _store(key, row)", False),
+        ("if rows.has(id) { return 1 }\n rows.set(id, row)", False),
+        ('if rows.has(id) { fail(409, "taken") }\n rows.set(id, row)', False),
+        ('require rows[id] == () else 409 "taken"\n rows.set(id, row)', False),
+        ("rows.set(id, { ...row, photo: row.photo ?? rows[id]?.photo })", False),
+        ("if row.photo != () { rows.set(id, row) }", False),
+    ],
+)
+def test_check_follows_the_value_to_its_write(body, is_reported):
+    assert bool(erasures(route(body))) == is_reported
+
+
+@pytest.mark.parametrize(
+    ("body", "field", "message"),
+    [
+        ("bind_form(row, row)", "n: Int", "expected a Form"),
+        ("bind_form(form, { city: 1 })", "n: Int", "expected String"),
+        ("error_code(row)", "code: Int", "expected a FormField"),
+        ("1", 'all: List<File> [max_size("1MB")]', "does not apply to List"),
+        ("1", 'photo: File [max_size("big")]', "invalid argument"),
+    ],
+)
+def test_check_rejects_a_misuse(body, field, message):
+    assert any(message in each.message for each in diagnostics(route(body, field)))
