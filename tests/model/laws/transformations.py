@@ -161,9 +161,8 @@ def backup_restore(deployment, rng):
     deployment.start()
 
 
-@law(0.6, interrupts=True, excludes=("waiting_jobs", "downloads"), keeps_history=False)
+@law(0.6, interrupts=True, excludes=("waiting_jobs",), keeps_history=False)
 def export_import(deployment, rng):
-    """An export warns that it lacks the content of streamed files, which `downloads` stores."""
     deployment.settle()  # an export has no jobs
     export = deployment.export(rng.choice(["jsonl", "csv", "sqlite"]))
     deployment.stop()
