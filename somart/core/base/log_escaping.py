@@ -10,10 +10,20 @@ _SHOWN = 2000
 SECRET = "passw|secret|token|api_?key"
 SECRET_NAME = re.compile(SECRET, re.IGNORECASE)
 """Matches the names of values that are never logged or displayed."""
+_SECRET_FIELD = re.compile(
+    rf"(?!secretar|tokeni[sz])(?:{SECRET})|passphrase|passcode"
+    r"|(?<![a-z])(?:pass|pwd|pin|otp|cvc|cvv)(?![a-z])",
+    re.IGNORECASE,
+)
 
 HIDDEN = "…"
 SECRETS: list[str] = []
 """The values of the secret settings in this process."""
+
+
+def is_secret_field(name: str) -> bool:
+    """Return whether a form takes a field for a secret, and so never shows it."""
+    return _SECRET_FIELD.search(name) is not None
 
 
 def masked(text: str) -> str:
