@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from copy import copy
 from difflib import get_close_matches
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
@@ -124,7 +125,8 @@ class EmbeddedApp:
 
     async def _invoke(self, cell: str, handler: str, values: Sequence[Value]) -> Value:
         app = self.portal.value
-        result = to_python(await app.invoke(cell, handler, values, caller=self._caller))
+        call = partial(app.invoke, cell, handler, values, caller=self._caller)
+        result = to_python(await app.with_loaded_files(call))
         return self._codecs.python_objects(result, app.ready(cell, handler).info.returns)
 
     def _arguments(

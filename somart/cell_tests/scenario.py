@@ -78,8 +78,8 @@ class Scenario:
         ):
             raise AssertionError("a job has crashed, and has not succeeded since")
 
-    def _read_file(self, content: Value) -> Value:
-        return self.portal.call(self.portal.value.run, self.cell, False, loaded, [content])
+    def _read_file(self, content: Value, part: slice) -> Value:
+        return self.portal.call(self.portal.value.run, self.cell, False, loaded, [content, part])
 
     def remarks(self, has_failed: bool) -> list[str]:
         """Return what has happened out of the test's sight, for its report."""

@@ -18,6 +18,7 @@ from ..core.txn.transaction import CURRENT, waiting
 from .attempts import default_timeout_ms, note_status
 from .connection_limits import connection_limits
 from .decoding import Decompressor, media_type
+from .file_bodies import FileSink
 from .multipart import Part
 from .pool import client, port_of, ready
 from .proxies import proxy_for
@@ -61,6 +62,8 @@ class ClientRequest:
     """The file that receives the body of a successful response, instead of memory."""
     stream: StreamSink | None = None
     """Receives the body of a successful response as it arrives, if it accepts its type."""
+    as_file: bool = False
+    """Whether the body of a successful response becomes a `File`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -230,6 +233,8 @@ def _sink_for(response: httpx.Response, request: ClientRequest) -> BodySink:
     stream, kind = request.stream, media_type(response.headers.get("content-type", ""))
     if stream is not None and response.is_success and stream.accepts(kind):
         return stream
+    if request.as_file and response.is_success:
+        return FileSink(request.max_bytes)
     path = request.file if response.is_success else None
     return BodySink(request.max_bytes, path, request.truncate)
 

@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from ..core.errors import type_error
-from ..core.txn.file_store import loaded
 from ..core.values.string_format import text
 from ..core.values.value_types import Value
+from .file_bodies import outgoing_content
 
 CALL = "http_request: `files`"
 _UNNAMED = "upload"
@@ -49,7 +49,7 @@ def _file(field: str, value: Value) -> tuple[str, bytes, str | None]:
 
 def _unpacked(field: str, value: Mapping[str, Any], kind: str) -> bytes:
     if kind != "base64":
-        return _content(loaded(value[kind]))
+        return _content(outgoing_content(value[kind]))
     try:
         return b64decode(text(value[kind]), validate=True)
     except (NotBase64, ValueError):
@@ -57,7 +57,7 @@ def _unpacked(field: str, value: Mapping[str, Any], kind: str) -> bytes:
 
 
 def _content(value: Value) -> bytes:
-    return value if type(value) is bytes else text(value).encode()
+    return value if isinstance(value, bytes) else text(value).encode()
 
 
 def _type(value: Mapping[str, Any]) -> str | None:

@@ -15,10 +15,12 @@ from ..core.base import limits
 from ..core.base.url_credentials import redacted
 from ..core.context.external_effects import SAFE_METHODS
 from ..core.errors import type_error
+from ..core.std.streamed_files import safe_media_type
 from ..core.txn.transaction import check_final
 from ..core.validation.codecs import current_codecs
 from ..core.values.argument_checks import is_function
 from ..core.values.byte_strings import TYPE as BINARY
+from ..core.values.file_references import is_file_value
 from ..core.values.json_codec import parse_if_json, to_json
 from ..core.values.media_types import is_json
 from ..core.values.string_format import text
@@ -26,6 +28,7 @@ from ..core.values.value_types import Value
 from .attempts import interruptible, note_body
 from .client import Cause, ClientRequest, HTTPFailure, send
 from .decoding import body_text
+from .file_bodies import FileSink, outgoing_content
 from .multipart import parts_of
 from .streaming import STREAM_OPTIONS, StreamSink
 
@@ -41,6 +44,7 @@ OPTIONS = (
     "redirects",
     "max_bytes",
     "file",
+    "as_file",
     *STREAM_OPTIONS,
 )
 _BODIES = {
@@ -72,6 +76,8 @@ async def http_request(*args: Value) -> Value:
     head = {"status": response.status, "headers": response.headers, "url": response.url}
     if isinstance(body, StreamSink):
         return {**head, "body": body.results}
+    if isinstance(body, FileSink):
+        return {**head, "body": body.file(response.url, response.headers)}
     if body.path is not None:
         return {**head, "body": None, "file": body.path, "bytes": body.size}
     content = body_of(bytes(body.data), response.headers.get("content-type", ""))
@@ -106,11 +112,14 @@ def client_request(method: str, url: str, given: Value) -> ClientRequest:
     headers = [(k.encode(), v.encode()) for k, v in _pairs(given, "headers")]
     if kinds and not files and not any(name.lower() == b"content-type" for name, _ in headers):
         usual = BINARY if type(given[kinds[0]]) is bytes else _BODIES[kinds[0]]
+        if is_file_value(given.get("body")):
+            usual = safe_media_type(given["body"])
         headers.append((b"Content-Type", usual.encode()))
     file = given.get("file")
     if file is not None and type(file) is not str:
         raise type_error(f"{CALL}: `file` is the name of a file")
-    most = limits.HTTP_BODY if file is None else limits.HTTP_FILE
+    as_file = _wants_file(given)
+    most = limits.HTTP_BODY if file is None and not as_file else limits.HTTP_FILE
     return ClientRequest(
         method,
         url,
@@ -124,7 +133,18 @@ def client_request(method: str, url: str, given: Value) -> ClientRequest:
         max_bytes=_number(given, "max_bytes", most, 1),
         file=file,
         stream=_stream(given),
+        as_file=as_file,
     )
+
+
+def _wants_file(given: Mapping[str, Any]) -> bool:
+    as_file = given.get("as_file", False)
+    if type(as_file) is not bool:
+        raise type_error(f"{CALL}: `as_file` is a Bool")
+    for other in (*STREAM_OPTIONS, "file"):
+        if as_file and given.get(other) is not None:
+            raise type_error(f"{CALL}: only one of `as_file` and `{other}` can read the body")
+    return as_file
 
 
 def _stream(given: Mapping[str, Any]) -> StreamSink | None:
@@ -148,7 +168,9 @@ def _body(given: Mapping[str, Any], kind: str) -> bytes:
 
         return urlencode(_pairs(given, "form")).encode()
     body = given["body"]
-    return body if type(body) is bytes else text(body).encode()
+    if is_file_value(body):
+        body = outgoing_content(body["content"])
+    return body if isinstance(body, bytes) else text(body).encode()
 
 
 def _fields(given: Mapping[str, Any]) -> dict[str, list[str]]:

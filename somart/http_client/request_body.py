@@ -10,6 +10,10 @@ from collections.abc import Iterator
 
 import httpx
 
+from ..core.executor.app import current_app
+from ..core.executor.file_transfer import FileReader
+from .file_bodies import StoredContent
+
 
 class RequestBody(httpx.SyncByteStream, httpx.AsyncByteStream):
     """Wraps a body that httpx has encoded."""
@@ -27,11 +31,17 @@ class RequestBody(httpx.SyncByteStream, httpx.AsyncByteStream):
 class _Chunks:
     def __init__(self, chunks: Iterator[bytes]) -> None:
         self._chunks = chunks
+        self._file: FileReader | None = None
 
     def __aiter__(self) -> _Chunks:
         return self
 
     async def __anext__(self) -> bytes:
+        if self._file is not None and (data := await self._file()):
+            return data
         for chunk in self._chunks:
-            return chunk
+            if not isinstance(chunk, StoredContent):
+                return chunk
+            self._file = FileReader(current_app(), chunk.reference, 0, len(chunk))
+            return await self._file()
         raise StopAsyncIteration

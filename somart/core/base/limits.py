@@ -1080,6 +1080,10 @@ FILE_DELETED_CHUNKS = 64
 """The chunks that one transaction deletes, so that other commits do not wait long."""
 FILE_CACHE_BYTES = 4 * 1024 * 1024
 """The cache for chunks on an embedded node. A download seldom reads one twice."""
+FILE_INLINE_BYTES = 512 * 1024
+"""The largest generated file that stays in its row, and is read with it."""
+PYTHON_STREAM_BYTES = 512 * 1024
+"""How much of a file a Python function exchanges with its node at a time."""
 FILE_LOADED_BYTES = 64 * 1024 * 1024
 """The largest streamed file whose `content` a handler can read into memory."""
 FILE_REPLICATED_BYTES = 64 * 1024 * 1024

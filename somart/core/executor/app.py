@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import secrets
 import sys
-from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Container, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, contextmanager
 from dataclasses import replace
 from functools import cached_property, partial
@@ -43,7 +43,7 @@ from ..txn.call_metrics import CallMetrics
 from ..txn.cell import Cell, Handler
 from ..txn.entity_state_machine import Machine
 from ..txn.event_hub import EventHub
-from ..txn.file_store import FileStore
+from ..txn.file_store import FileStore, with_contents_async
 from ..txn.id_floors import IdFloor
 from ..txn.job_order import JobSequencer
 from ..txn.job_outbox import ATTEMPTS, OUTBOX, OWN_ATTEMPTS, outbox_indexes
@@ -55,10 +55,13 @@ from ..txn.sessions import SessionRegistry
 from ..txn.transaction import CURRENT, Transaction
 from ..values import Value
 from ..values.each_steps import Steps
+from ..values.file_references import referenced_files
 from .concealment import outbox_rules
 from .continued_runs import ContinuedRuns
 from .deploy_link import DeployLink
 from .each_runner import run_batches
+from .file_layout import FileLayout
+from .file_transfer import FileScope
 from .job_switch import JobSwitch
 from .node_events import NodeEvents
 from .operator_actions import OperatorActions
@@ -262,6 +265,8 @@ class App:
             slots = [slot for cell in self.spec.all_cells for slot in cell.soma_slots.values()]
             self.files = FileStore(self.spec.types, slots, self.engine, placements_of(self.spec))
             self.loop.attach(self.files)
+            tables = {slot.table for slot in slots if self.spec.types.has_file(slot.declared.row)}
+            self.loop.attach(FileLayout(self, self.files, tables))
         self._bind_key_methods()
         self.engine.open()
         if self.migrations is not None:
@@ -521,7 +526,20 @@ class App:
         self, owner: Cell, is_async: bool, body: Body, args: Sequence[Value] = ()
     ) -> Value:
         """Run any body as one transaction of a cell, and then each of the steps that it leaves."""
+        if self.files is not None and FileScope.current(self) is None:
+            async with FileScope(self, self.files):
+                return await self.run(owner, is_async, body, args)
         return await self.finish(owner, await self.settled(owner, is_async, body, args))
+
+    async def with_loaded_files(self, call: Callable[[], Awaitable[Value]]) -> Value:
+        """Return the result of a call with the Bytes of its streamed files. Raises SomaError."""
+        if self.files is None:
+            return await call()
+        async with FileScope(self, self.files):
+            result = await call()
+            if not any(referenced_files(result)):
+                return result
+            return await self.run(self.top_level[0], True, with_contents_async, [result])
 
     async def settled(
         self,

@@ -22,6 +22,7 @@ from ..context.call_context import call_scope
 from ..errors import UNAVAILABLE, SomaError, as_soma_error, error_status
 from ..executor import reentrant_calls
 from ..executor.call_queue import CallQueue, Overloaded, Permit, ShedCall
+from ..executor.file_transfer import FileScope
 from ..executor.job_switch import JOBS
 from ..executor.transaction_loop import memory_only
 from ..model import parameter_sources
@@ -61,6 +62,7 @@ from .routing import DOCS, DOCUMENT, GuardedRoute, HandlerCall, Router, StaticFi
 from .site_log import SiteLog
 from .static_files import StaticFolder
 from .stream_guard import StreamGuard
+from .streamed_body import StreamedResponse, keep_for_download
 from .trusted_proxies import TrustedProxies
 from .uploads import Uploads
 
@@ -479,6 +481,8 @@ class ProgramSite(ABC):
     ) -> Response:
         """Tie a guarded handler's response, and any stream that follows it, to its caller."""
         if response.stream is not None:
+            # An event stream has no end of its own, so it must end with its credentials.
+            request.transfer_caller = caller if isinstance(response, StreamedResponse) else None
             response.is_authorized = self.streams.access_check(info, request, sender)
         return self.gate.renew_session(response, caller, request, sender)
 
@@ -499,6 +503,8 @@ class ProgramSite(ABC):
         await self._wait_and_log(call.handler, call.args, call.cell)
         ready = self._served(call.cell, call.handler)
         run_here = partial(self._run_here, ready, call, request, sender, caller)
+        if self.app.files is not None:
+            run_here = partial(self._keeping_files, run_here)
         if self.app.calls.caller() is not None:  # it must not queue behind its own caller
             request.permit.began = perf_counter()
             return await run_here()
@@ -507,7 +513,16 @@ class ProgramSite(ABC):
             return await run_here()
         if request.identified is not None and request.identified.has_effects:
             return await run_here()  # its owner would authenticate it again
+        if request.transfer_caller is not None and request.transfer_caller.user is not None:
+            return await run_here()  # its credentials may have expired while its body arrived
         return await self.forwarding.run(request, sender, ready, call.args, run_here)
+
+    async def _keeping_files(self, respond: Callable[[], Awaitable[Response]]) -> Response:
+        """Keep the files that a handler generates until its response has been sent."""
+        async with FileScope(self.app, self.app.files) as files:
+            response = await respond()
+            keep_for_download(response, files)
+            return response
 
     async def _run_here(
         self,
@@ -584,6 +599,8 @@ class ProgramSite(ABC):
         elif response.is_binary:
             select_bytes(response, request)
         if response.stream is not None:
+            if isinstance(response, StreamedResponse):
+                response.requested_at = request.received_at
             cell, _, handler = (self.handler_of(request) or "").partition(".")
             self.streams.restrict(response, (cell, handler), transaction, request, sender)
         session = transaction.session
@@ -736,8 +753,9 @@ class ProgramSite(ABC):
         try:
             await self.queue.acquire(permit, ready, size)
             with call_scope(owner.soma_path, info.name, by, caller):
-                run = app.settled(owner, info.is_async, body, args, permit)
-                return await app.finish(owner, await run)
+                async with FileScope(app, app.files):
+                    run = app.settled(owner, info.is_async, body, args, permit)
+                    return await app.finish(owner, await run)
         except Overloaded as error:
             raise self.queue.count_rejection(error) from None
         finally:

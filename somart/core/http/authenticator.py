@@ -168,10 +168,14 @@ class Authenticator:
     def _is_signed(self, request: Request, senders: Sequence[str]) -> bool:
         if request.headers.get(_UPGRADE, b"").lower() == b"websocket":
             return False  # a signature of the handshake says nothing about the messages
+        if request.transfer_caller is not None and not set(senders).isdisjoint(request.signers):
+            return True  # its timestamp may be too old by now
         headers = {n.decode("latin-1"): v.decode("latin-1") for n, v in request.headers.items()}
         webhooks = self._credentials.webhooks
-        known = [webhooks[name] for name in senders if name in webhooks]
-        return True in [webhook.signed(headers, request.body) for webhook in known]
+        known = [name for name in senders if name in webhooks]
+        signers = [name for name in known if webhooks[name].signed(headers, request.body)]
+        request.signers = tuple({*request.signers, *signers})
+        return bool(signers)
 
     def address(self, request: Request, sender: str) -> str:
         """Return the client's address: the one a trusted proxy reports, else the peer's."""
@@ -252,7 +256,8 @@ class Authenticator:
         """Return the user that a token, an API key, a handler or a session proves, or nobody."""
         bearer = request.bearer
         if bearer is not None:
-            if (self._credentials.clock or time.time)() >= bearer.expires:
+            has_expired = (self._credentials.clock or time.time)() >= bearer.expires
+            if has_expired and request.transfer_caller is None:
                 return Caller(problem="it has expired")
             if self._is_revoked(request, _session_of(bearer)):
                 return Caller(problem="sign_out has revoked it")
@@ -305,6 +310,8 @@ class Authenticator:
         """Return the request's signed and unexpired session, whether revoked or not."""
         if not self.may_have_session(request):
             return None
+        if request.transfer_caller is not None and request.transfer_caller.token is not None:
+            return request.transfer_caller.token
         token = cookies_of(request).get(self.cookie_name(request, sender))
         return None if token is None else self._credentials.sessions.read(token)
 

@@ -5,14 +5,29 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable
 from inspect import isawaitable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from ..context.access_checks import ONLY_ACCESS, AccessGranted, assigned
 from ..txn.transaction import CURRENT
 from ..values import Value
 from ..values.each_steps import Steps, within_async
 
-if TYPE_CHECKING:
-    pass
+GRANTED = object()
+"""The result of a handler that would go on to compute its download."""
+
+
+def until_granted(body: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap a handler so that it ends as soon as it can no longer reject its caller."""
+
+    async def run(*args: Value) -> Value:
+        try:
+            with assigned(ONLY_ACCESS, True):
+                value = body(*args)
+                return await value if isawaitable(value) else value
+        except AccessGranted:
+            return GRANTED
+
+    return run
 
 
 def with_rollback(

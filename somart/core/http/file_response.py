@@ -7,8 +7,8 @@ import re
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from ..jobs.file_transfer import FileReader
-from ..values.file_references import FileReference
+from ..executor.file_transfer import FileReader
+from ..values.file_references import FileReference, size_of
 from .message import Request, Response
 from .streamed_body import StreamedResponse
 
@@ -32,7 +32,7 @@ class FileResponse(StreamedResponse):
 
     def select(self, app: App, request: Request) -> None:
         """Choose the status and the part of the file that a request asks for."""
-        size = len(self.content) if isinstance(self.content, bytes) else self.content.size
+        size = size_of(self.content)
         kept = (header for header in self.headers if header[0].lower() not in _OWN_HEADERS)
         self.headers = (*kept, ("ETag", self.etag), ("Accept-Ranges", "bytes"))
         part = range(size)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from ..base import limits
+from ..context.access_checks import CHECKED_PASSWORDS, assigned
 from ..context.call_context import SYSTEM, call_scope
 from ..errors import type_error
 from ..executor.call_queue import CallQueue, Overloaded, Permit
@@ -43,6 +44,8 @@ class HandlerAuthentication:
         """
         if request.identified is not None and trio.current_time() < request.identified_until:
             return
+        if request.identified is None:
+            request.checked_passwords = {}
         gate, caller, request.identified_until = self._gate, NOBODY, 0.0
         has_effects = False
         csrf_reason = gate.csrf_reason(info, request)
@@ -61,7 +64,8 @@ class HandlerAuthentication:
                     continue
                 ready = self._app.ready(declared.cell, declared.handler)
                 has_effects |= ready.info.effects
-                result = await self._call(ready, credential, cookies, request, sender)
+                with assigned(CHECKED_PASSWORDS, request.checked_passwords):
+                    result = await self._call(ready, credential, cookies, request, sender)
             if result is not None:
                 caller = caller_of(self._app, declared.handler, result)
                 caller = caller._replace(proof=frozenset({declared.header}))
@@ -98,7 +102,7 @@ class HandlerAuthentication:
         is_dry = ready.info.effects and (request.method == "HEAD" or request.identified is not None)
         result = await self._run_queued(ready, args, self._gate.address(request, sender), is_dry)
         if result is not None and ready.info.is_async and not ready.info.memory_only:
-            # It hashes a password or calls a service, which is too slow for every event.
+            # It may call a service, which is too slow for every event.
             request.identified_until = trio.current_time() + limits.STREAM_ACCESS_SECONDS
         return result
 

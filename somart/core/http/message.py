@@ -92,7 +92,10 @@ class Request:
     * `bearer`: the identity in its bearer token, once that has been verified.
     * `token_error`: why its bearer token is invalid. `user`: the user that was admitted.
     * `identified`: the caller according to the `[authenticate]` handlers, which need not run
-      again before `identified_until`.
+      again before `identified_until`, or to hash its `checked_passwords` again.
+    * `transfer_caller`: the caller that was admitted to an upload or download. From then on,
+      nothing expires that was valid when the request was `received_at`.
+    * `signers`: the webhook senders whose signatures have been verified.
     * `secured`: completes the response of a guarded call that runs inline.
     * `fast_path`: shared by the connection's requests that have the same head.
     * `incoming`: its `IncomingBody`, while that has yet to be read.
@@ -104,6 +107,7 @@ class Request:
 
     secure, root, is_forwarded = False, "", False
     identified_until: float
+    checked_passwords: dict[tuple[str, str], bool]
     upload_bytes: int
     charges: Any
     local: bool
@@ -114,6 +118,7 @@ class Request:
         "body",
         "call",
         "charges",
+        "checked_passwords",
         "entity",
         "fast_path",
         "headers",
@@ -128,13 +133,16 @@ class Request:
         "permit",
         "postponed",
         "query",
+        "received_at",
         "revoked",
         "route",
         "secured",
+        "signers",
         "span",
         "target",
         "token_error",
         "trace",
+        "transfer_caller",
         "unconfirmed",
         "upload",
         "upload_bytes",
@@ -167,6 +175,9 @@ class Request:
         self.postponed: Any = None
         """The routed and authorized call, while it waits for its turn or its data."""
         self.revoked = True
+        self.received_at = time.time()
+        self.transfer_caller: Caller | None = None
+        self.signers: tuple[str, ...] = ()
         self.bearer: TokenIdentity | None = None
         self.token_error: str | None = None
         self.user: str | None = None

@@ -14,6 +14,7 @@ from python_multipart.multipart import MultipartParser, parse_options_header
 from ..validation.forms import Form, outer_name
 from ..values import Value
 from ..values.byte_strings import TYPE as BINARY
+from ..values.file_names import extended_file_name
 from .message import Request, RequestRejected
 
 MAX_PARTS = 2_000
@@ -48,7 +49,7 @@ class _Part:
         options = parse_options_header(headers.get(b"content-disposition"))[1]
         self.has_name = b"name" in options
         self.field = _decode(options.get(b"name", b""), "the name of a field")
-        self.filename = options.get(b"filename")
+        self.filename = _file_name(headers)
         self.type = headers.get(b"content-type", b"").decode("latin-1")
         self.sink = sink if self.filename is not None and sink and sink.begin(self.field) else None
         self.buffer = BytesIO()
@@ -186,9 +187,15 @@ def _decode(raw: bytes, what: str) -> str:
 
 def raw_file_value(request: Request, size: int, content: Value) -> dict[str, Value]:
     """Return the `file_value` of a body that is one file."""
-    options = parse_options_header(request.headers.get(b"content-disposition"))[1]
     kind = request.headers.get(b"content-type", b"").decode("latin-1").strip()
-    return file_value(options.get(b"filename", b""), kind, size, content)
+    return file_value(_file_name(request.headers) or b"", kind, size, content)
+
+
+def _file_name(headers: dict[bytes, bytes]) -> bytes | None:
+    """Return the name in `Content-Disposition`. The library ignores a `filename*`."""
+    header = headers.get(b"content-disposition", b"")
+    extended = extended_file_name(header.decode(errors="replace"))
+    return extended.encode() if extended else parse_options_header(header)[1].get(b"filename")
 
 
 def file_value(name: bytes, kind: str, size: int, content: Value) -> dict[str, Value]:

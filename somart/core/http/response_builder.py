@@ -38,6 +38,13 @@ from .streamed_body import StreamedResponse
 
 _EMPTY = b"{}"
 RETRY_LATER = (("Retry-After", "1"),)
+_SINGLE_HEADERS = frozenset(
+    {
+        *("cache-control", "content-disposition", "content-security-policy", "content-type"),
+        *("location", "x-content-type-options"),
+    }
+)
+"""Builtins set these. A later entry replaces them, in whichever case its name is written."""
 _DATE_HEADERS = frozenset({"last-modified", "expires", "retry-after", "sunset", "memento-datetime"})
 """The headers whose standard requires an HTTP date. Others may be meant to have ISO 8601."""
 _OTHERS = (("Allow", METHODS),)
@@ -101,11 +108,13 @@ def stream_reply(value: dict[str, Value]) -> Response:
 
 def _explicit(value: dict[str, Value]) -> Response:
     """Return the response for a Map with `_status`, as from `response`, `html` or `redirect`."""
-    given = []
+    given: list[tuple[str, str]] = []
     for name, values in value.items():
         if name.startswith("_"):
             continue
         lower = name.lower()
+        if lower in _SINGLE_HEADERS:
+            given = [header for header in given if header[0].lower() != lower]
         items = values if type(values) is list and lower == SET_COOKIE else [values]
         for item in items:
             if item is not None:

@@ -11,6 +11,7 @@ from ..errors import SomaError
 from ..validation.handler_signature import ValidationError
 from ..values import Value
 from ..values.file_references import FileReference
+from .dry_run import GRANTED
 from .file_response import FileResponse
 from .message import RequestRejected, Response
 from .response_builder import error_reply, reply
@@ -39,7 +40,7 @@ class StreamAccess:
         log: Callable[[str], None],
     ) -> None:
         self._names, self._progress = set(opened.stream or ()), opened.progress
-        self._digest = _digest_of(opened)
+        self._digest = digest_of(opened)
         self._is_download = isinstance(opened, StreamedResponse)
         self._dry_run = dry_run
         self._is_repeatable = not writes
@@ -90,6 +91,8 @@ class StreamAccess:
     async def _outcome(self) -> Response:
         try:
             value = await self._dry_run()
+            if value is GRANTED:
+                return Response(200, stream=())
             return Response(400) if type(value) is dict and "error" in value else reply(value)
         except RequestRejected as rejection:
             return Response(rejection.status)
@@ -111,12 +114,12 @@ class StreamAccess:
         """Return whether a response streams at least what the listener receives."""
         if outcome.stream is None or outcome.progress != self._progress:
             return False
-        if self._digest and _digest_of(outcome) != self._digest:
+        if self._digest and digest_of(outcome) != self._digest:
             return False
         return not outcome.stream or (bool(self._names) and self._names <= set(outcome.stream))
 
 
-def _digest_of(response: Response) -> str:
+def digest_of(response: Response) -> str:
     """Return the digest of a stored file, or "". Content in memory needs no comparison."""
     content = response.content if isinstance(response, FileResponse) else None
     return content.digest if isinstance(content, FileReference) else ""

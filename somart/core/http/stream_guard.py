@@ -17,12 +17,12 @@ from ..validation.request_type import WEBSOCKET, with_request
 from ..values import Value
 from .admission import Admission
 from .authenticator import NOBODY, Caller
-from .dry_run import with_rollback
+from .dry_run import until_granted, with_rollback
 from .event_access import AccessCheck, EventAccess, EventFilter
 from .message import Request, RequestRejected, Response
 from .routing import GuardedRoute, HandlerCall, Router, path_of
 from .site_log import SiteLog
-from .stream_access import StreamAccess
+from .stream_access import StreamAccess, digest_of
 from .streamed_body import StreamedResponse
 
 if TYPE_CHECKING:
@@ -166,14 +166,16 @@ class StreamGuard:
         message: str | None = None,
     ) -> StreamAccess:
         """Return the permission for a stream that a request, or a WebSocket message, has opened."""
-        dry_run = partial(self._dry_run, info, request, sender, message)
+        # Only a complete run can tell whether a stored file has been replaced.
+        is_report = isinstance(opened, StreamedResponse) and not digest_of(opened)
+        dry_run = partial(self._dry_run, info, request, sender, message, is_report)
         log = partial(self._log.denial, request.path)
         # `restrict` checks a download only if its handler has used nothing up.
         writes = info.changes and not isinstance(opened, StreamedResponse)
         return StreamAccess(opened, dry_run, writes, request.user is not None, log)
 
     async def _dry_run(
-        self, info: HandlerInfo, request: Request, sender: str, message: str | None
+        self, info: HandlerInfo, request: Request, sender: str, message: str | None, is_report: bool
     ) -> Value:
         """Repeat a call on the current data, without effects, output or metrics."""
         await self._admission.confirm_session(request, sender)
@@ -188,7 +190,7 @@ class StreamGuard:
             assert isinstance(route, HandlerCall)
             call, caller = route, NOBODY
         ready = self._app.ready(call.cell or self._cell, call.handler)
-        body = with_rollback(ready.method, quiet=True)
+        body = with_rollback(until_granted(ready.method) if is_report else ready.method, quiet=True)
         body = memory_only(body) if info.memory_only or not info.is_async else body
         with call_scope(ready.owner.soma_path, info.name, caller=caller):
             ended = await self._app.loop.run(ready.owner, True, body, call.args)

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import weakref
 from collections.abc import Awaitable, Callable
-from typing import Protocol
 
 from ..base.log_escaping import printable
+from ..context.access_checks import clock_stopped_at
 from ..context.call_context import CallContext
 from ..errors import SomaError
+from ..executor.file_transfer import FileScope
 from ..values.row_source import BodyReader, NextChunk
 from .asgi_types import Message
 from .message import Response
@@ -17,16 +18,6 @@ _INCOMPLETE = b'"error: the response is incomplete'
 """Neither valid CSV nor JSON, for clients and proxies that overlook the missing last chunk."""
 _UNCHECKED_CHUNKS = 2
 """A body of so few parts follows its handler at once, so the handler is not run again for it."""
-
-
-class ReceivedFiles(Protocol):
-    """The files of a request, which exist at least until they are released."""
-
-    async def release(self) -> None:
-        """Let any node collect them at once."""
-
-    def abandon(self) -> None:
-        """Let them be collected once their leases have expired. Any thread may call this."""
 
 
 class StreamedResponse(Response):
@@ -39,12 +30,18 @@ class StreamedResponse(Response):
     length: int | None = None
     _chunks = _size = 0
     _first = b""
-    _received: ReceivedFiles | None = None
+    requested_at: float | None = None
+    """The Unix time of its request, by which the checks of access judge any expiry."""
+    _files: tuple[FileScope, ...] = ()
 
-    def keep(self, received: ReceivedFiles) -> None:
-        """Keep the request's files until the body, which may contain them, has been sent."""
-        self._received = received
-        weakref.finalize(self, received.abandon)  # for a response that is never sent
+    def keep(self, files: FileScope) -> None:
+        """Keep the request's new files until the body, which may contain them, has been sent."""
+        self._files += (files,)
+        weakref.finalize(self, files.abandon)  # for a response that is never sent
+
+    def _abandon_files(self) -> None:
+        for files in self._files:
+            files.abandon()
 
     def is_sent_for(self, method: str) -> bool:
         """Return whether `send` must be used. Otherwise it is a response without a body."""
@@ -53,17 +50,19 @@ class StreamedResponse(Response):
     async def read_ahead(self) -> None:
         """Read the first part while a failure can still change the status. Raises SomaError."""
         try:
-            self._first = await self.source()
+            with clock_stopped_at(self.requested_at):
+                self._first = await self.source()
         except SomaError:
-            if self._received is not None:
-                self._received.abandon()
+            self._abandon_files()
             raise
 
     async def next_chunk(self) -> bytes:
         """Return the next part of the body, on the app's event loop. Raises SomaError."""
-        chunk = b"" if self._size == self.length else await self._read()
-        if not chunk and self._received is not None:
-            await self._received.release()
+        with clock_stopped_at(self.requested_at):
+            chunk = b"" if self._size == self.length else await self._read()
+        if not chunk:
+            for files in self._files:
+                await files.release()
         return chunk
 
     async def _read(self) -> bytes:
@@ -101,8 +100,7 @@ class StreamedResponse(Response):
             await send({"type": "http.response.body", "body": ending, "more_body": True})
             return False
         finally:
-            if self._received is not None:
-                self._received.abandon()
+            self._abandon_files()
         await send({"type": "http.response.body"})
         return True
 
@@ -111,3 +109,9 @@ class StreamedResponse(Response):
         if call is not None:
             call.rows_read += self.source.rows_read
             call.round_trips += self.source.round_trips
+
+
+def keep_for_download(response: Response, files: FileScope) -> None:
+    """Hand the new files of a request over to its response, if that is a download."""
+    if files.writers and isinstance(response, StreamedResponse) and response.stream is not None:
+        response.keep(files.detach())

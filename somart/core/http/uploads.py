@@ -2,38 +2,37 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import AsyncIterator, Callable, Container, Mapping
 from contextlib import asynccontextmanager
+from io import BytesIO
 from typing import TYPE_CHECKING
 
 import trio
 
 from ..base import limits
+from ..context.access_checks import clock_stopped_at
 from ..errors import SomaError
-from ..jobs.file_transfer import FileWriter
-from ..model.parameter_sources import BODY
+from ..executor.file_transfer import FileScope, FileTooLarge, FileWriter
+from ..model.parameter_sources import BODY, HEADER
 from ..model.program_spec import HandlerInfo
-from ..txn.file_store import FileStore
 from ..validation.forms import Form, outer_name
 from ..validation.handler_signature import ValidationError
 from ..values import Value
+from ..values.json_codec import parse_if_json
 from .admission import Admission
 from .body_parsing import FORM, MULTIPART, media_type, reject_coding
 from .idempotency import HEADER as IDEMPOTENCY_KEY
-from .incoming_body import IncomingBody
+from .incoming_body import IncomingBody, too_large
 from .message import JSON_TYPE, Request, RequestRejected, Response
 from .route_parameters import RouteParameters
 from .routing import GuardedRoute, Router
-from .streamed_body import StreamedResponse
+from .streamed_body import keep_for_download
 
 if TYPE_CHECKING:
     from ..executor.app import App
 
 _LARGE_FORM_BYTES = 1024 * 1024
-_REPLICATED = (
-    f"the file is too large: under Raft or etcd, a file can have {limits.FILE_REPLICATED_BYTES}"
-    " bytes; larger ones need PostgreSQL, or a program without `scale`"
-)
 
 
 class Uploads:
@@ -109,15 +108,15 @@ class Uploads:
         """
         body: IncomingBody = request.incoming
         request.incoming = None
-        store, parameters = self._app.files, route.parameters
-        has_files = info.route and info.route.max_body and parameters and parameters.files
-        files = _ReceivedFiles(self._app, store, has_files) if store and has_files else None
+        parameters, scope = route.parameters, FileScope(self._app, self._app.files)
+        fields = info.route and info.route.max_body and parameters and parameters.files
+        files = _ReceivedFiles(scope, fields) if self._app.files and fields else None
         is_early = files is not None or not self._needs_body(info)
         if is_early:
             await self._admission.authenticate_call(info, request, sender)
-            self._admission.gate.admit(info, request, sender)
+            request.transfer_caller = self._admission.gate.admit(info, request, sender)
         began, responses = trio.current_time(), list[Response]()
-        try:
+        async with scope:
             if parameters is not None and files is not None:
                 await self._admission.wait_until_open()
                 await self._stream(request, body, parameters, files)
@@ -125,12 +124,14 @@ class Uploads:
                 await self._read_held_form(request, body, parameters)
             else:
                 request.body = await body.read_all(body.most)
-            if not is_early or trio.current_time() - began > limits.STREAM_ACCESS_SECONDS:
+            if not is_early:
                 await self._admission.authenticate_call(info, request, sender)
+            elif trio.current_time() - began > limits.STREAM_ACCESS_SECONDS:
+                with clock_stopped_at(request.received_at):
+                    await self._admission.authenticate_call(info, request, sender)
             yield responses
-        finally:
-            if files is not None:
-                await files.release_after(responses[0] if responses else None)
+            for response in responses:
+                keep_for_download(response, scope)
 
     async def _read_held_form(
         self, request: Request, body: IncomingBody, parameters: RouteParameters
@@ -176,29 +177,66 @@ class Uploads:
 
         if media_type(request) == MULTIPART:
             await self._read_form(request, body, parameters, files)
-        elif _is_raw(request) and (field := parameters.raw_file(parameters.query_fields(request))):
-            _check_is_whole(request)
-            files.begin(field)
-            while data := await body.read():
-                files.write(data)
-                await files.flush()
-            request.upload = Form({field: [raw_file_value(request, body.size, files.end(True))]})
-            request.upload_bytes = 0
-            await files.flush()
-        else:
+            return
+        field = None
+        if not _is_browser_form(request):
+            field = parameters.raw_file(parameters.query_fields(request))
+        if field is None:
             request.body = await body.read_all(self._most)
+            return
+        start = b""
+        if media_type(request) == JSON_TYPE and b"content-disposition" not in request.headers:
+            start = await _read_beyond(body, self._most)
+            if _has_arguments(start, field, is_whole=len(start) <= self._most):
+                if len(start) > self._most:
+                    raise too_large(self._most)
+                request.body = start
+                return
+        _check_is_whole(request, parameters)
+        files.begin(field)
+        files.write(start)
+        while data := await body.read():
+            files.write(data)
+            await files.flush()
+        request.upload = Form({field: [raw_file_value(request, body.size, files.end(True))]})
+        request.upload_bytes = 0
+        await files.flush()
 
 
-def _is_raw(request: Request) -> bool:
-    """Return whether a body may be a file, and is not arguments in JSON or a browser's form."""
-    kind, headers = media_type(request), request.headers
-    has_arguments = kind == JSON_TYPE or (kind == FORM and b"origin" in headers)
-    return not has_arguments or b"content-disposition" in headers
+def _is_browser_form(request: Request) -> bool:
+    """Return whether a body is a URL-encoded form. `curl --data-binary` has that type too."""
+    headers = request.headers
+    is_form = media_type(request) == FORM and b"origin" in headers
+    return is_form and b"content-disposition" not in headers
 
 
-def _check_is_whole(request: Request) -> None:
-    """Raise RequestRejected if a body is only a part of its file (RFC 9110 §14.5), or encoded."""
-    if b"content-range" in request.headers:
+async def _read_beyond(body: IncomingBody, most: int) -> bytes:
+    """Return the whole body, or else a start of more than `most` bytes."""
+    start = BytesIO()
+    while start.tell() <= most and (data := await body.read()):
+        start.write(data)
+    return start.getvalue()
+
+
+def _has_arguments(body: bytes, field: str, is_whole: bool) -> bool:
+    """Return whether JSON describes the `File` of a parameter, instead of being that file."""
+    if not is_whole:
+        opening = rb'\s*\{\s*"%s"\s*:\s*\{' % re.escape(field.encode())
+        return re.match(opening, body) is not None
+    value = parse_if_json(body.decode(errors="replace"))
+    if type(value) is not dict:
+        return not body
+    return type(value.get(field)) is dict or value.keys() >= {"name", "content_type", "content"}
+
+
+def _check_is_whole(request: Request, parameters: RouteParameters) -> None:
+    """Raise RequestRejected if a body is only a part of its file (RFC 9110 §14.5), or encoded.
+
+    A handler that has a parameter for `Content-Range` puts the parts together itself.
+    """
+    headers = (parameter for parameter in parameters.head if parameter.source == HEADER)
+    declared = {name.lower() for parameter in headers for name in parameter.sent_names}
+    if b"content-range" in request.headers and "content-range" not in declared:
         raise RequestRejected(400, "Content-Range is not supported: send the whole file")
     reject_coding(request)
 
@@ -206,25 +244,22 @@ def _check_is_whole(request: Request) -> None:
 class _ReceivedFiles:
     """The `FileSink` of one request, for the files of some `fields`."""
 
-    def __init__(self, app: App, store: FileStore, fields: Container[str]) -> None:
-        self._app, self._store, self._fields = app, store, fields
-        self._writers: list[FileWriter] = []
+    def __init__(self, scope: FileScope, fields: Container[str]) -> None:
+        self._scope, self._fields = scope, fields
         self._open: FileWriter | None = None
         self._ended: list[FileWriter] = []
-        chunks = store.chunks
-        self._is_replicated = chunks.strong and getattr(chunks, "backend", "") != "postgresql"
 
     def begin(self, field: str) -> bool:
         if outer_name(field) in self._fields or field in self._fields:
-            self._open = FileWriter(self._app, self._store)
-            self._writers.append(self._open)
+            self._open = self._scope.new_writer()
         return self._open is not None
 
     def write(self, data: bytes) -> None:
         assert self._open is not None
-        self._open.write(data)
-        if self._is_replicated and self._open.size > limits.FILE_REPLICATED_BYTES:
-            raise RequestRejected(413, _REPLICATED)
+        try:
+            self._open.write(data)
+        except FileTooLarge as error:
+            raise RequestRejected(413, error.message) from None
 
     def end(self, is_kept: bool) -> Value:
         writer, self._open = self._open, None
@@ -238,21 +273,3 @@ class _ReceivedFiles:
             await self._ended.pop().flush(is_complete=True)
         if self._open is not None:
             await self._open.flush(is_complete=False)
-
-    async def release_after(self, response: Response | None) -> None:
-        if isinstance(response, StreamedResponse) and response.stream is not None:
-            response.keep(self)
-        else:
-            await self.release()
-
-    async def release(self) -> None:
-        try:
-            for writer in self._writers:
-                await writer.end_lease()
-        finally:
-            self.abandon()
-
-    def abandon(self) -> None:
-        writers, self._writers = self._writers, []
-        for writer in writers:
-            writer.release()

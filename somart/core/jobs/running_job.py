@@ -19,6 +19,7 @@ from ..context.call_context import LATER, JobAudience, call_scope
 from ..context.job_context import ERROR_OBSERVER, Attempt
 from ..errors import SomaError
 from ..executor.concealment import shown_error, without_values
+from ..executor.file_transfer import FileScope
 from ..executor.job_binding import arguments_for, cell_of, find_handler
 from ..executor.workflow_jobs import admission_of, failure_of, resume_run, run_of
 from ..model.error_location import trace_lines
@@ -108,7 +109,8 @@ class RunningJob:
         parent = trace_context.parse_stored(job.trace)
         with trace_context.start_span(name, trace_context.CONSUMER, parent) as attributes:
             attributes["soma.tries"] = job.tried
-            await self._advance(job)
+            async with FileScope(self._app, self._app.files):  # a result may hold new files
+                await self._advance(job)
 
     async def release(self) -> None:
         """Delete the attempt once its threads have ended, unless that was done with its outcome."""

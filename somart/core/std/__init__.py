@@ -9,6 +9,7 @@ Arguments are positional, and extra ones are ignored. See docs/reference/builtin
 
 from __future__ import annotations
 
+from ..context.access_checks import end_access_check
 from ..model import row_expression
 from ..queries.aggregates import aggregated, aggregated_async
 from ..queries.conditions import unrecorded
@@ -146,7 +147,17 @@ from .row_queries import (
     sum_by,
 )
 from .row_streams import stream_csv, stream_jsonl
-from .streamed_files import file_content, file_sha256, file_size, send_file
+from .streamed_files import (
+    file_content,
+    file_content_async,
+    file_info,
+    file_sha256,
+    file_size,
+    file_slice,
+    file_slice_async,
+    join_files,
+    send_file,
+)
 from .strings import (
     concat,
     contains,

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import TypeVar
 
 from .. import parts
+from ..context.access_checks import CHECKED_PASSWORDS
 from ..errors import SomaError, type_error
 from ..executor.app import current_app
 from ..http.auth import passwords
@@ -111,11 +112,17 @@ async def check_password(password: Value, stored: Value, *_: Value) -> bool:
     _note(_PASSWORD)
     if stored is not None and type(stored) is not str:
         raise type_error("check_password(password, hash) takes the hash as a String, or ()")
+    results, pair = CHECKED_PASSWORDS.get(), (password, stored or "")
+    if results is not None and pair in results:
+        return results[pair]
     try:
         verify: Callable[[str, str], bool] = parts.load("password_hashes").verify_password
-        return await _in_thread(verify, password, stored or "")
+        matches = await _in_thread(verify, *pair)
     except ValueError as error:
         raise SomaError(f"check_password(): {error}") from None
+    if results is not None:
+        results[pair] = matches
+    return matches
 
 
 async def _in_thread(work: Callable[..., T], *args: object) -> T:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import secrets
 from collections.abc import Callable, Container, Iterable, Sequence
 from contextvars import ContextVar
 from functools import partial
@@ -17,6 +18,7 @@ from ..storage.interface import NotFetched, TableHandle
 from ..storage.rows import Key, TableEntry, slot_of
 from ..values import Value
 from ..values.file_references import (
+    ID_PREFIX,
     FileReference,
     reference_of,
     referenced_files,
@@ -33,9 +35,15 @@ FILES, CHUNKS = "#files", "#chunks"
 CHUNK_BYTES = 128 * 1024
 """The size of each chunk but a file's last. It is part of the storage format."""
 
-TESTED_READER: ContextVar[Callable[[Value], bytes]] = ContextVar("somart_tested_reader")
+TESTED_READER: ContextVar[Callable[[Value, slice], bytes]] = ContextVar("somart_tested_reader")
 """Runs `loaded` in a transaction for a test block, whose own statements are in none."""
 
+WHOLE = slice(None)
+
+_CANNOT_WAIT = (
+    "the file cannot be fetched here, after an external call: pass `file.content` instead of the"
+    " whole `File`"
+)
 _GONE = "the file no longer exists: it was deleted with the last row that held it"
 _IN_LOG = "it is a List or `versioned`; keep the file in a Map, and its key here"
 _DISABLED = "this program cannot read streamed files: give a route with a `File` a `max_body`"
@@ -52,6 +60,10 @@ class FileState(NamedTuple):
     holders: int = 0
     leased_until: int = 0
     is_deleted: bool = False
+
+
+def new_file_id() -> str:
+    return ID_PREFIX + secrets.token_hex(16)
 
 
 def chunk_key(file: str, number: int) -> str:
@@ -87,7 +99,8 @@ class FileStore(LoopExtension):
     """The files of one app. It records their holders in the commit that writes those rows.
 
     * `divergent`: the names of the tables whose replicas may differ.
-    * `uploading`: the files of this node's running requests.
+    * `uploading`: the files of this node's running requests and jobs.
+    * `creators`: the transactions of the handlers that have generated some of those.
     * `candidates`: the keys in `files` that may have become garbage, as hints for the collector.
     """
 
@@ -106,6 +119,7 @@ class FileStore(LoopExtension):
             CHUNKS, SlotRules(persistent=True, encrypted=encrypted, transient=True, binary=True)
         )
         self.uploading: set[str] = set()
+        self.creators: dict[str, Transaction] = {}
         self.candidates: dict[str, None] = {}
         self._engine, self._divergent = engine, divergent
         self._lender: _Lender | None = None
@@ -118,12 +132,37 @@ class FileStore(LoopExtension):
         """
         self._lender = _Lender(original._engine, original.chunks)
 
+    @property
+    def is_borrowing(self) -> bool:
+        return self._lender is not None
+
+    @property
+    def is_replicated(self) -> bool:
+        """Whether chunks pass through the log of Raft or etcd, which limits their size."""
+        return self.chunks.strong and getattr(self.chunks, "backend", "") != "postgresql"
+
     def state(self, file: str) -> FileState | None:
         entry = CURRENT.get().get(self.files, file)
         return None if entry is None else FileState(*entry.value)
 
     def set_state(self, file: str, state: FileState) -> None:
         CURRENT.get().write(self.files, file, TableEntry(list(state)))
+
+    def write_chunks(self, file: str, first: int, data: bytes, leased_until: int = 0) -> None:
+        """Append data to a file that has `first` full chunks, and no holder yet."""
+        starts = range(0, len(data), CHUNK_BYTES)
+        for number, start in enumerate(starts, first):
+            chunk = TableEntry(data[start : start + CHUNK_BYTES])
+            CURRENT.get().write(self.chunks, chunk_key(file, number), chunk)
+        self.set_state(file, FileState(first + len(starts), 0, leased_until))
+
+    def read(self, file: str, start: int, end: int) -> bytes:
+        """Return the bytes of a file from `start` up to `end`. Raises as `read_chunks` does."""
+        if start >= end:
+            return b""
+        first, skipped = divmod(start, CHUNK_BYTES)
+        chunks = self.read_chunks(file, range(first, -(-end // CHUNK_BYTES)))
+        return b"".join(chunks)[skipped : skipped + end - start]
 
     def read_chunks(self, file: str, numbers: Iterable[int]) -> list[bytes]:
         """Return chunks of a file. Raises `NotFetched`, or SomaError if it has been deleted."""
@@ -160,14 +199,14 @@ class FileStore(LoopExtension):
         transaction, link = CURRENT.get(), holder_key(file, table.name, key)
         if transaction.get(self.files, link) is not None:
             return
-        state, problem = self.state(file), self._problem_of(table)
+        state, problem = self.state(file), self.problem_of(table)
         if state is not None and not state.is_deleted and not problem:
             self.set_state(file, state._replace(holders=state.holders + 1, leased_until=0))
             transaction.write(self.files, link, TableEntry([table.name, key]))
         elif file in referenced_files(row.value):  # otherwise a string only resembles an id
             raise type_error(_rejection(table, problem or _GONE))
 
-    def _problem_of(self, table: TableHandle) -> str:
+    def problem_of(self, table: TableHandle) -> str:
         """Return why the collector could not tell whether a row of a table holds a file, or ""."""
         if _has_log(table):
             return _IN_LOG
@@ -214,19 +253,35 @@ def current_files() -> FileStore:
     return files
 
 
-def loaded(content: Value) -> Value:
+def loaded(content: Value, part: slice = WHOLE) -> Value:
     """Return the Bytes of a file's `content`, and any other value unchanged.
 
-    Raises SomaError, or `NotFetched`, after which the handler starts over.
+    This is for code that cannot wait. Raises SomaError, or `NotFetched`, after which the handler
+    starts over.
     """
     reference = reference_of(content)
     if reference is None:
         return content
-    if CURRENT.get(None) is not None:
-        return _load(reference)
-    if (read := TESTED_READER.get(None)) is None:
-        raise UnreadFile
-    return read(content)
+    transaction = CURRENT.get(None)
+    if transaction is None:
+        if (read := TESTED_READER.get(None)) is None:
+            raise UnreadFile
+        return read(content, part)
+    try:
+        return _load(reference, part)
+    except NotFetched:
+        # Starting over would repeat an effect, or create yet another file that is not fetched.
+        if transaction.final or current_files().creators.get(reference.id) is transaction:
+            raise type_error(_CANNOT_WAIT) from None
+        raise
+
+
+async def loaded_async(content: Value, part: slice = WHOLE) -> Value:
+    """Do what `loaded` does, but wait for chunks that are in a database."""
+    reference = reference_of(content)
+    if reference is None or CURRENT.get(None) is None:
+        return loaded(content, part)
+    return await fetched(_load, reference, part)
 
 
 def with_contents(value: Value) -> Value:
@@ -234,16 +289,22 @@ def with_contents(value: Value) -> Value:
     return replace_references(value, loaded) if any(referenced_files(value)) else value
 
 
-def _load(reference: FileReference) -> bytes:
-    if reference.size > limits.FILE_LOADED_BYTES:
+async def with_contents_async(value: Value) -> Value:
+    """Do what `with_contents` does, but wait for chunks that are in a database."""
+    if not any(referenced_files(value)):
+        return value
+    references: list[Value] = []
+    replace_references(value, references.append)
+    contents = iter([await loaded_async(reference) for reference in references])
+    return replace_references(value, lambda _: next(contents))
+
+
+def _load(reference: FileReference, part: slice) -> bytes:
+    start, end, _ = part.indices(reference.size)
+    if end - start > limits.FILE_LOADED_BYTES:
         raise invalid_value(
             f"a file of {reference.size} bytes cannot be read into memory, where the limit is"
-            f" {limits.FILE_LOADED_BYTES}: send it with `send_file`"
+            f" {limits.FILE_LOADED_BYTES}: send it with `send_file`, or read a part with"
+            " `slice(file.content, start, end)`"
         )
-    numbers = range(-(-reference.size // CHUNK_BYTES))
-    try:
-        return b"".join(current_files().read_chunks(reference.id, numbers))
-    except NotFetched:
-        if CURRENT.get().final:  # starting over would repeat the effect
-            raise type_error("read a file's `content` before the handler's external call") from None
-        raise
+    return current_files().read(reference.id, start, end)

@@ -18,14 +18,16 @@ class Stage(IntEnum):
     """The order in which the loop calls extensions, whenever they were attached."""
 
     SCHEDULE = 0
-    CHECK = 1
-    WAKE = 2
+    LAYOUT = 1
+    """Before the checks, which keep streamed files from versions that cannot read them."""
+    CHECK = 2
+    WAKE = 3
     """After the policies, which may delete states that runs wait for."""
-    ENCODE = 3
+    ENCODE = 4
     """After the checks, which must see rows as the program declares them."""
-    FILES = 4
+    FILES = 5
     """After the migrations, which decide what is stored."""
-    SEQUENCE = 5
+    SEQUENCE = 6
     """Last, so that nothing waits between the numbering of jobs and their commit."""
 
 

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from ..errors import UnreadFile
 from .string_format import text
-from .value_types import FILE_TYPE, Lambda, Value, Variant
+from .value_types import FILE_TYPE, Lambda, Value, Variant, is_content
 
 VARIANT_NAME = "chunks"
 ID_PREFIX = "soma-file-1-"
@@ -65,6 +65,50 @@ def replace_references(value: Value, convert: Callable[[Variant], Value]) -> Val
     if type(value) is dict:
         return {name: replace_references(item, convert) for name, item in value.items()}
     return [replace_references(item, convert) for item in value] if type(value) is list else value
+
+
+def is_file_value(value: Value) -> bool:
+    """Return whether a value has the fields of a `File`."""
+    if type(value) is not dict or not is_content(value.get("content")):
+        return False
+    return type(value.get("name")) is str and type(value.get("content_type")) is str
+
+
+def content_of(file: Value) -> bytes | FileReference:
+    """Return the `content` of a value for which `is_file_value` holds."""
+    content: bytes | FileReference = reference_of(file["content"]) or file["content"]
+    return content
+
+
+def size_of(content: bytes | FileReference) -> int:
+    return len(content) if isinstance(content, bytes) else content.size
+
+
+def file_values(value: Value) -> Iterator[dict[str, Value]]:
+    """Yield each `File` in a value, whether streamed or not."""
+    pending = [value]
+    while pending:
+        kind = type(item := pending.pop())
+        if kind is dict and is_file_value(item):
+            yield item
+        elif kind is dict:
+            pending += item.values()
+        elif kind is list:
+            pending += item
+        elif kind is Variant:
+            pending += item.items or (item.fields or {}).values()
+
+
+def replace_contents(value: Value, convert: Callable[[Value], Value]) -> Value:
+    """Return a copy of a value in which the `content` of each `File` is converted."""
+    if is_file_value(value):
+        return {**value, "content": convert(value["content"])}
+    if type(value) is Variant and (value.items or value.fields):
+        parts = value.payload.items()
+        return value.with_payload({name: replace_contents(part, convert) for name, part in parts})
+    if type(value) is dict:
+        return {name: replace_contents(item, convert) for name, item in value.items()}
+    return [replace_contents(item, convert) for item in value] if type(value) is list else value
 
 
 def described(value: Value) -> Value:

@@ -7,7 +7,7 @@ dicts, which ensures that stored data changes only in transactions.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import KeysView, Mapping, Set, ValuesView
+from collections.abc import Callable, Iterator, KeysView, Mapping, Set, ValuesView
 from dataclasses import fields as dataclass_fields
 from dataclasses import is_dataclass
 from datetime import date, datetime
@@ -27,24 +27,30 @@ from .value_types import Lambda, Value, Variant
 
 OBJECT, NAMED_TUPLE, MEMBER = "Python object", "Python tuple", "Python enum"
 
+StreamReader = Callable[[Any], Value]
+
 _FINAL = frozenset({str, bytes, int, float, bool, type(None), Lambda})
 """Immutable types, which need no copy."""
 
 
-def from_python(given: object, keeps_classes: bool = False) -> Value:
+def from_python(
+    given: object, keeps_classes: bool = False, read_stream: StreamReader | None = None
+) -> Value:
     """Convert a Python object to a Soma value.
 
     With `keeps_classes`, an object whose meaning depends on a declared type becomes a variant of
-    OBJECT, NAMED_TUPLE or MEMBER, for `validation/python_values.py`.
+    OBJECT, NAMED_TUPLE or MEMBER, for `validation/python_values.py`. `read_stream` converts a
+    field `content` that is a file object or an iterator.
     Raises SomaError if it has no equivalent, since a guessed conversion would not round-trip.
     """
     if type(given) in _FINAL:
         return given
-    convert = partial(from_python, keeps_classes=keeps_classes)
+    convert = partial(from_python, keeps_classes=keeps_classes, read_stream=read_stream)
+    field = partial(_field, convert, read_stream)
     if isinstance(given, Variant):
-        return _variant(given)
+        return _variant(given, read_stream)
     if isinstance(given, Mapping):
-        entries = {_key(key): convert(item) for key, item in given.items()}
+        entries = {_key(key): field(key, item) for key, item in given.items()}
         if len(entries) < len(given):
             raise type_error("two keys of a dict have the same text")
         return entries
@@ -59,11 +65,20 @@ def from_python(given: object, keeps_classes: bool = False) -> Value:
         return Variant(MEMBER, str(given.name), (value,)) if keeps_classes else value
     if (names := _field_names(type(given))) is None:
         return _scalar(given)
-    fields = {name: convert(getattr(given, name)) for name in names}
+    fields = {name: field(name, getattr(given, name)) for name in names}
     if getattr(given, "__pydantic_root_model__", False):
         return fields["root"]
     fields |= convert(getattr(given, "__pydantic_extra__", None) or {})
     return Variant(OBJECT, type(given).__name__, None, fields) if keeps_classes else fields
+
+
+def _field(
+    convert: Callable[[object], Value], read_stream: StreamReader | None, name: object, item: object
+) -> Value:
+    if read_stream is not None and name == "content" and _field_names(type(item)) is None:
+        is_stream = callable(getattr(item, "read", None)) or isinstance(item, Iterator)
+        return read_stream(item) if is_stream else convert(item)
+    return convert(item)
 
 
 def _field_names(cls: Any) -> list[str] | None:
@@ -134,7 +149,8 @@ def _key(key: object) -> str:
     raise type_error(f"Map keys must be Strings, Ints or enums, got {type(key).__name__}")
 
 
-def _variant(value: Variant) -> Variant:
-    items = None if value.items is None else tuple(from_python(item) for item in value.items)
-    fields = None if value.fields is None else {k: from_python(v) for k, v in value.fields.items()}
+def _variant(value: Variant, read_stream: StreamReader | None = None) -> Variant:
+    convert = partial(from_python, read_stream=read_stream)
+    items = None if value.items is None else tuple(convert(item) for item in value.items)
+    fields = None if value.fields is None else {k: convert(v) for k, v in value.fields.items()}
     return Variant(value.type_name, value.name, items, fields)

@@ -17,7 +17,7 @@ import traceback
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Sequence
 from contextlib import aclosing, closing, suppress
 from contextvars import Context
-from functools import cache
+from functools import cache, partial
 from importlib.machinery import PathFinder
 from inspect import isasyncgen, iscoroutine, isgenerator, signature
 from queue import SimpleQueue
@@ -31,6 +31,7 @@ from ...validation.python_values import as_declared
 from ...values import Value
 from ...values.from_python import from_python
 from .call_state import CallState
+from .file_streams import ReadFile, WriteFile, stored_stream, with_open_streams
 
 ATTEMPT_PARAMETER = "soma_attempt"
 """The keyword-only parameter in which a function receives its `CallState`."""
@@ -127,6 +128,10 @@ class Progress(NamedTuple):
     value: Value
 
 
+REQUESTS = (Progress, ReadFile, WriteFile)
+"""The messages after which a function waits for its node."""
+
+
 def call_function(
     folder: str, target: str, args: Sequence[Value] | None, call: CallState | None = None
 ) -> Value | PythonFailure | InvalidResult | Stopped | AllValues:
@@ -141,22 +146,25 @@ def call_function(
         return _failure(error, folder, loading=True)
     if args is None:
         return None
+    call = call or CallState()
     try:
         # A fresh context keeps the function out of its caller's transaction.
-        return Context().run(_invoke, function, args, call or CallState())
+        return Context().run(_invoke, function, with_open_streams(list(args), call), call)
     except _NotAValue as error:
         return InvalidResult(str(error))
     except BaseException as error:
         return _failure(error, folder)
+    finally:
+        call.end()
 
 
 class _NotAValue(Exception):
     """The function has returned or yielded something that is not a Soma value."""
 
 
-def _value_of(given: object) -> Value:
+def _value_of(given: object, call: CallState) -> Value:
     try:
-        return from_python(given, keeps_classes=True)
+        return from_python(given, keeps_classes=True, read_stream=partial(stored_stream, call))
     except (SomaError, RecursionError) as error:
         raise _NotAValue(str(error) or "it holds itself") from None
 
@@ -171,7 +179,7 @@ def _invoke(function: Callable[..., Any], args: Sequence[Value], call: CallState
             next(run_on_loop(result, call.on_interrupt))
         except StopIteration as end:
             result = end.value
-    return _exhaust(result, call) if isgenerator(result) else _value_of(result)
+    return _exhaust(result, call) if isgenerator(result) else _value_of(result, call)
 
 
 def _takes_attempt(function: Callable[..., Any]) -> bool:
@@ -188,10 +196,10 @@ def _exhaust(generator: Generator[Any, Any, Any], call: CallState) -> Value:
     with closing(generator):
         while not call.stop_requested:
             try:
-                value = _value_of(next(generator))
+                value = _value_of(next(generator), call)
             except StopIteration as end:
                 if end.value is not None:
-                    return _value_of(end.value)
+                    return _value_of(end.value, call)
                 if len(values) > limits.PYTHON_YIELDS:
                     raise _NotAValue(
                         f"a generator of more than {limits.PYTHON_YIELDS} values must return one"
@@ -199,8 +207,8 @@ def _exhaust(generator: Generator[Any, Any, Any], call: CallState) -> Value:
                 return AllValues(values)
             if len(values) <= limits.PYTHON_YIELDS:
                 values.append(value)
-            if call.emit is not None:
-                call.emit(as_declared(ANYTHING, value))
+            if call.emits:
+                call.request(Progress(as_declared(ANYTHING, value)))
     return Stopped()
 
 

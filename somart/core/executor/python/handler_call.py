@@ -16,7 +16,6 @@ from ...base.log_escaping import printable
 from ...context.external_effects import begin_effect, end_call, rule_out_effect
 from ...errors import invalid_value, type_error
 from ...model.program_spec import HandlerInfo
-from ...txn.file_store import with_contents
 from ...txn.replay_recording import observe_async
 from ...txn.transaction import check_final
 from ...validation.handler_signature import ContractRegistry, ValidationError
@@ -26,6 +25,7 @@ from ...validation.violations import with_old_values
 from ...values import Lambda, Value
 from ...values.from_python import from_python, to_python
 from ...values.response_marker import as_data
+from .file_requests import with_file_arguments
 from .function_loader import AllValues, InvalidResult, PythonFailure, Stopped
 from .supervised_call import CallRequest, CallTimeout, HandlerShare, SupervisedCall
 from .worker_pool import WorkerExited, WorkerPool
@@ -57,6 +57,7 @@ async def call_python(
     pure: bool = False,
     process: bool = False,
     limit: int | None = None,
+    file_streams: bool = False,
 ) -> Value:
     """Call `target` (`module:function`) with a handler's arguments and return its result.
 
@@ -67,7 +68,7 @@ async def call_python(
     app = cast("App", cell.app)
     border = _bridge_of(app)
     info = cell.soma_handlers[handler]
-    given = border.arguments(info, args)
+    given = await border.arguments(info, args, file_streams)
     if not pure:
         check_final(handler)
         if app.doubles is not None:
@@ -132,7 +133,9 @@ class PythonBridge:
             shares[name] = HandlerShare(info.capacity or limits.PYTHON_THREADS)
         return shares[name]
 
-    def arguments(self, info: HandlerInfo, args: Sequence[Value]) -> list[Value]:
+    async def arguments(
+        self, info: HandlerInfo, args: Sequence[Value], file_streams: bool
+    ) -> list[Value]:
         """Return copies of the arguments, validated against their types. Raises SomaError."""
         if any(type(arg) is Lambda for arg in args):
             raise type_error(f"{info.name}(): a lambda cannot go to Python")
@@ -141,8 +144,8 @@ class PythonBridge:
             valid = with_old_values(contract.values, contract.types, args)
         except ValidationError as invalid:
             raise type_error(f"{info.name}(): {invalid}") from None
-        if self._codecs.types.streams_files:
-            valid = with_contents(list(valid))
+        if file_streams or self._codecs.types.streams_files:
+            valid = await with_file_arguments(list(valid), file_streams)
         typed = zip_longest(valid, info.given.types, fillvalue="")
         return [self._codecs.python_objects(to_python(arg), declared) for arg, declared in typed]
 

@@ -6,7 +6,7 @@ import math
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import nullcontext, suppress
 from functools import partial
-from threading import Semaphore
+from queue import SimpleQueue
 from typing import Any, NamedTuple, Protocol
 
 import trio
@@ -15,7 +15,8 @@ from ...base import limits
 from ...context.job_context import ATTEMPT
 from ...values import Value
 from .call_state import CallState
-from .function_loader import Progress, call_function
+from .file_requests import FileRequests
+from .function_loader import REQUESTS, Progress, call_function
 from .worker_pool import PythonWorker, WorkerExited, WorkerPool
 
 
@@ -25,7 +26,7 @@ class FunctionThread:
     def __init__(self) -> None:
         self._token = trio.lowlevel.current_trio_token()
         self._post, self._messages = trio.open_memory_channel[Any](math.inf)  # at most two
-        self._taken = Semaphore(0)
+        self._replies: SimpleQueue[Value] = SimpleQueue()
         self._call = CallState()
         self._is_running = False
         self._on_end: Callable[[], None] | None = None
@@ -33,7 +34,8 @@ class FunctionThread:
     async def start(
         self, folder: str, target: str, args: Sequence[Value] | None, call: CallState, emits: bool
     ) -> None:
-        self._call, call.emit = call, self._emit if emits else None
+        self._call = call
+        call.exchange, call.emits = self._exchange, emits
         work = partial(call_function, folder, target, args, call)
         trio.lowlevel.start_thread_soon(work, lambda done: self._soon(self._finish, done.unwrap()))
         self._is_running = True
@@ -41,8 +43,8 @@ class FunctionThread:
     async def receive(self) -> Any:
         return await self._messages.receive()
 
-    async def resume(self) -> None:
-        self._taken.release()
+    async def resume(self, reply: Value = None) -> None:
+        self._replies.put(reply)
 
     def request_stop(self) -> None:
         self._call.stop_requested = True
@@ -54,7 +56,7 @@ class FunctionThread:
             return
         self._on_end = then
         self._call.interrupt()
-        self._taken.release()
+        self._replies.put(None)
 
     def _finish(self, result: Any) -> None:
         self._is_running = False
@@ -62,9 +64,9 @@ class FunctionThread:
         if self._on_end is not None:
             self._on_end()
 
-    def _emit(self, value: Value) -> None:
-        self._soon(self._post.send_nowait, Progress(value))
-        self._taken.acquire()
+    def _exchange(self, message: object) -> Value:
+        self._soon(self._post.send_nowait, message)
+        return self._replies.get()
 
     def _soon(self, function: Callable[[Any], None], argument: Any) -> None:
         with suppress(trio.RunFinishedError):
@@ -80,10 +82,10 @@ class Runner(Protocol):
         """Begin the call. With `emits`, a generator's values are reported as they come."""
 
     async def receive(self) -> Any:
-        """Return the result of `call_function`, or a `Progress`, which `resume` must follow."""
+        """Return the result of `call_function`, or one of `REQUESTS`, which needs a `resume`."""
 
-    async def resume(self) -> None:
-        """Let a generator produce its next value."""
+    async def resume(self, reply: Value = None) -> None:
+        """Reply to a request, so that the function continues."""
 
     def request_stop(self) -> None:
         """Set the call's `stop_requested`."""
@@ -213,12 +215,16 @@ class SupervisedCall:
             attempt.on_stop.remove(runner.request_stop)
 
     async def _converse(self, runner: Runner, call: CallState) -> Any:
-        """Start the function, and pass on what it yields until its result arrives."""
+        """Start the function, and serve its requests until its result arrives."""
         folder, target, args, _, on_yield = self._request
         with trio.move_on_after(self._seconds):
             await trio.lowlevel.checkpoint_if_cancelled()
             await runner.start(folder, target, args, call, on_yield is not None)
-            while type(message := await runner.receive()) is Progress:
+            files = FileRequests()
+            while isinstance(message := await runner.receive(), REQUESTS):
+                if not isinstance(message, Progress):
+                    await runner.resume(await files.reply(message))
+                    continue
                 if on_yield is not None and not (self._attempt and self._attempt.stop_requested):
                     await on_yield(message.value)
                 await runner.resume()

@@ -21,7 +21,7 @@ from ...errors import type_error
 from ...values import Value
 from . import worker_process
 from .call_state import CallState
-from .function_loader import Progress
+from .function_loader import REQUESTS
 from .worker_process import (
     SHUTDOWN_SIGNALS,
     STOP_SIGNAL,
@@ -86,11 +86,11 @@ class PythonWorker:
                 raise WorkerExited
             line += part
         message = decode_message(bytes(line))
-        self.is_busy = type(message) is Progress
+        self.is_busy = isinstance(message, REQUESTS)
         return message
 
-    async def resume(self) -> None:
-        await self._send(b"\n")
+    async def resume(self, reply: Value = None) -> None:
+        await self._send(encode_message(reply))
 
     def request_stop(self) -> None:
         self.was_stopped = True

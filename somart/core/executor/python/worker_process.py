@@ -23,9 +23,9 @@ from ...values import Value, Variant
 from ...values.python_variants import PythonVariant, python_variant
 from .call_state import CallState
 from .function_loader import (
+    REQUESTS,
     AllValues,
     InvalidResult,
-    Progress,
     PythonFailure,
     Stopped,
     call_function,
@@ -45,7 +45,9 @@ _MAKERS: dict[str, Callable[..., Any]] = {
     "datetime": datetime.fromisoformat,
 }
 _VALUE = "value"
-_KINDS = {one.__name__: one for one in (AllValues, InvalidResult, Progress, PythonFailure, Stopped)}
+_KINDS = {
+    kind.__name__: kind for kind in (AllValues, InvalidResult, PythonFailure, Stopped, *REQUESTS)
+}
 
 
 def main(channel: int, lifeline: int) -> None:
@@ -69,11 +71,11 @@ def _serve(request: bytes, requests: BinaryIO, responses: BinaryIO) -> None:
         responses.write(encode_message(message))
         responses.flush()
 
-    def emit(value: Value) -> None:
-        send(Progress(value))
-        requests.readline()
+    def exchange(message: object) -> Value:
+        send(message)
+        return decode_message(requests.readline())
 
-    call.emit = emit if emits else None
+    call.exchange, call.emits = exchange, emits
     signal.signal(signal.Signals[STOP_SIGNAL], lambda *_: setattr(call, "stop_requested", True))
     try:
         send(call_function(folder, target, _unpacked(args), call))
