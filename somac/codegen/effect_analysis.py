@@ -22,6 +22,7 @@ from ..resolve.jobs import is_unique
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall
 from ..resolve.scale_settings import is_shared
 from ..typecheck import infer
+from ..typecheck.file_uses import file_uses
 from ..typecheck.orders import KEYED
 from .routines import Routine, Routines
 
@@ -67,6 +68,7 @@ class EffectAnalysis:
         self.routines = routines
         self.lambdas = NOTHING  # the combined effect of all lambdas that are used as values
         self._known: dict[int, RoutineEffect] = {}
+        self._file_reads = file_uses(routines.program).waiting_reads
         self._runs: dict[int, list[Run]] = {}
         for instance in routines.instances:
             for node, run in instance.runs.items():
@@ -141,6 +143,8 @@ class EffectAnalysis:
         """Return the effect of the node's own operation, excluding its operands."""
         if type(node) not in _ACTING or routine.source.kind == "test":  # see `scenario_lowering`
             return NOTHING
+        if id(node) in self._file_reads:
+            return RoutineEffect(True, False)
         if isinstance(node, n.Call):
             return self._call(routine, node)
         if isinstance(node, n.Field | n.Method):

@@ -61,6 +61,8 @@ class KeyMethods:
         self._lowering, self._methods = lowering, methods
         self._routines, self._routine = lowering.routines, lowering.routine
         self._reads = batched_reads(lowering.routines.program)
+        self.is_lowering = False
+        """Whether expressions are being lowered for a key method, which cannot wait."""
 
     def begin_handler(self) -> None:
         """Add a handler's key method. Where the runtime does not call it first, announce it."""
@@ -145,7 +147,9 @@ class KeyMethods:
         outer = lowering.out, lowering.statics
         lowering.out = out = CodeWriter(steps[0].node.span)
         lowering.statics = dict.fromkeys(self._routine.scopes.all_variables, lowering.use("Value"))
+        self.is_lowering = True
         self._block(steps)
+        self.is_lowering = False
         lowering.out, lowering.statics = outer
         mark_unused(out.lines, self._routine)
         collector = f"{_KEYS}: {lowering.use('read_ahead')}.KeyCollector"

@@ -19,6 +19,7 @@ from ..plan.read_tracing import READING
 from ..resolve.bodies import Body, handler_bodies
 from ..resolve.name_resolution import BuiltinCall
 from ..resolve.policies import policies_at
+from ..typecheck.file_uses import file_uses
 from .effect_analysis import EffectAnalysis
 from .routines import Routine, Routines
 
@@ -69,6 +70,8 @@ class StraightLineCode:
                 return f"{name} is a Python function"
             if builtin := next(self._waiting_builtins(routine), ""):
                 return f"{name} waits for `{builtin}`"
+            if not file_uses(self._program).waiting_reads.isdisjoint(map(id, routine.nodes)):
+                return f"{name} waits for a file"
             if routine.is_async and id(routine.body) in self._code.recursive:
                 return f"{name} reads recursively"
         return ""

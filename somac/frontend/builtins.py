@@ -53,7 +53,7 @@ class Effect(Flag):
     ENVIRONMENT = 1 << 18  # depends on the node's configuration or on the running job
     PRINT = 1 << 19
     SLEEP = 1 << 20
-    WORKER = 1 << 21  # waits for a worker thread
+    WORKER = 1 << 21  # waits for a worker thread, or for other slow work on its node
     READ_FILE = 1 << 22
     WRITE_FILE = 1 << 23
     NETWORK = 1 << 24

@@ -112,19 +112,24 @@ def _problem(
 
 
 def with_file_type(program: Program) -> Program:
-    """Return the program with the record `File`, if it uses that name without declaring it."""
-    is_named = any(re.search(rf"\b{FILE}\b", source.text) for source in program.sources)
-    is_declared = any(cell.name == FILE for cell in program.all_cells)
+    """Return the program with `File` and `FileInfo`, if it uses them without declaring them."""
+    described = {"name": "String", "content_type": "String"}
+    program = _with_record(program, FILE, {**described, "content": "Bytes"})
+    return _with_record(program, "FileInfo", {**described, "size": "Int"})
+
+
+def _with_record(program: Program, name: str, types: dict[str, str]) -> Program:
+    is_named = any(re.search(rf"\b{name}\b", source.text) for source in program.sources)
+    is_declared = any(cell.name == name for cell in program.all_cells)
     if is_declared or not (is_named and program.has.exact_formats):
         return program
     refs = (node for cell in program.cells for node in walk(cell) if isinstance(node, n.TypeRef))
-    if (span := next((ref.span for ref in refs if ref.name == FILE), None)) is None:
+    if (span := next((ref.span for ref in refs if ref.name == name), None)) is None:
         return program
-    types = {"name": "String", "content_type": "String", "content": "Bytes"}
-    fields = (n.Param(name, n.TypeRef(kind, span=span), span=span) for name, kind in types.items())
+    fields = (n.Param(key, n.TypeRef(kind, span=span), span=span) for key, kind in types.items())
     record = n.RecordFields(tuple(fields), span=span)
     return program.with_cells(
-        (*program.cells, n.Cell("type", FILE, (record,), name_span=span, span=span))
+        (*program.cells, n.Cell("type", name, (record,), name_span=span, span=span))
     )
 
 

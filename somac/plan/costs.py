@@ -27,6 +27,8 @@ from ..resolve.rights import is_exempt, rights_of
 from ..resolve.rule_reads import Read, RuleReads, enforced_parts
 from ..resolve.scale_settings import SCAN, is_replicated, is_shared, is_shared_slot
 from ..resolve.unique_fields import UNIQUE, can_enforce_unique, unique_fields
+from ..resolve.wire_options import streams_files
+from ..typecheck.file_uses import file_uses
 from ..typecheck.orders import KEYED
 from .amounts import ONE, ZERO, Amount, Amounts, Bound, Symbol, capacity_of, largest
 from .code import text_of
@@ -118,8 +120,20 @@ class ProgramCosts:
         # With an edition, a node first needs the migration fence, which is usually cached.
         if cost.round_trips and self.plans.program.has.migrations:
             cost += Cost(ZERO, ONE)
-        cost += self._chosen_limits(body, cost.rows)
+        cost += self._chosen_limits(body, cost.rows) + self._sent_files(body)
         return replace(cost, repetitions=tuple(self._repetitions(body)))
+
+    def _sent_files(self, body: Body) -> Cost:
+        if not streams_files(self.plans.program):
+            return _FREE
+        uses = file_uses(self.plans.program)
+        sent = list(uses.sent_files(body))
+        for callee in self.code.graph.reachable([body]):
+            sent += uses.encodings(callee)
+        if not sent:
+            return _FREE
+        text, advice = "grows with the size of the files that it sends", "send `file_info(file)`"
+        return Cost(causes=(Cause(Growth.KEY, text, sent[0].span, compiles=True, advice=advice),))
 
     def _chosen_limits(self, body: Body, rows: Bound) -> Cost:
         if body.handler is None or self.plans.is_helper(body) or not rows.chosen:

@@ -16,7 +16,7 @@ from .type_paths import reachable_types
 
 _PASS_FILES_ON = QUERIES | {
     *("list", "push", "with", "without", "merge", "len", "first", "last", "nth"),
-    *("take", "drop", "reverse", "sum_by", "min_by", "max_by", "send_file"),
+    *("take", "drop", "reverse", "sum_by", "min_by", "max_by", "send_file", "file_info"),
 }
 """The builtins that never need the content of a file in their arguments."""
 
@@ -37,7 +37,7 @@ def may_need_content(context: Context, body: Body, node: n.Node) -> bool:
 
 
 def may_reject_file(context: Context, table: Table) -> bool:
-    """Return whether a slot's rows may have a streamed file, although it cannot store one."""
+    """Return whether a slot's rows may have a streamed file, which it must copy if it can."""
     slot = context.tables.owners[table.name]
     if not (isinstance(slot, n.Slot) and _declares_file(context.program, slot.type)):
         return False

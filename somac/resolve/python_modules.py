@@ -12,6 +12,8 @@ from typing import NamedTuple
 from ..frontend import nodes as n
 from ..frontend.program import Program, handlers_of, python_of
 
+FILE_STREAMS = "file_streams"
+"""The annotation that passes the `content` of every `File` as a stream."""
 ATTEMPT_PARAMETER = "soma_attempt"
 _CACHE = "__pycache__"
 

@@ -20,8 +20,10 @@ from ..frontend.builtins import (
 )
 from ..frontend.limits import LOOP_PASSES
 from ..frontend.spelling import misspelt
+from ..frontend.wire_notes import FILE
 from ..resolve.call_syntax import calls, literal_string
 from ..resolve.routes import ERROR_HANDLER
+from ..resolve.wire_options import is_file
 from . import forms, members, operators
 from . import model as t
 from .builtin_arguments import check_arguments
@@ -648,6 +650,21 @@ def _is_type(call: Call) -> Type:
     return t.BOOL
 
 
+def _file_info(call: Call) -> Type:
+    info = t.shape({"name": t.STRING, "content_type": t.STRING, "size": t.INT})
+    file = call.context.type(call.args[0]) if call.args else t.ANY
+    if file.kind == "Unit":
+        return file
+    return info._replace(absence=file.absence, cause=file.cause) if not file.dynamic else t.ANY
+
+
+def _join_files(call: Call) -> Type:
+    declarations, file = call.context.declarations, n.TypeRef(FILE)
+    if is_file(declarations.program, file):
+        return declarations.type(file)
+    return t.shape({"name": t.STRING, "content_type": t.STRING, "content": t.BYTES})
+
+
 def _call_key(call: Call) -> Type:
     return t.STRING if call.context.signatures.is_job(call.context.body) else _FIXED["env"]
 
@@ -697,6 +714,8 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     "response": _response,
     "new_form": lambda call: forms.new_form(call.context, call.args),
     "with_error": lambda call: forms.with_error(call.context, call.args),
+    "file_info": _file_info,
+    "join_files": _join_files,
     "call_key": _call_key,
     SETTING.name: _setting,
     "to_uuid": lambda call: call.context.declarations.formatted("UUID").optional(),

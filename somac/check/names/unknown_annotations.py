@@ -37,7 +37,7 @@ OF_HANDLERS = (
     *KINDS,
     PER_USER,
 )
-OF_PYTHON = ("python", "pure", "process", "timeout", "raises")
+OF_PYTHON = ("python", "pure", "process", "timeout", "raises", "file_streams")
 """Additional annotations of Python handlers, which the grammar has already parsed."""
 OF_MACHINES = ("max_instances",)
 OF_TOOLS = ("capability",)

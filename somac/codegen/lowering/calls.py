@@ -14,6 +14,7 @@ from ...frontend import nodes as n
 from ...frontend.builtins import suggest
 from ...plan.pipelines import Instance
 from ...resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
+from ...resolve.python_modules import FILE_STREAMS
 from .. import type_inference as k
 from ..literals import string
 from ..py_expr import (
@@ -134,6 +135,9 @@ def python_call(lowering: Lowering, node: n.PythonCall) -> PyExpr:
     """Lower the body of a handler that is implemented by a Python function."""
     own = [string(lowering.routine.name), string(node.target)]
     options = [f"{word}=True" for word in ("pure", "process") if getattr(node, word)]
+    handler = lowering.routine.source.handler
+    if handler is not None and FILE_STREAMS in handler.annotations:
+        options.append("file_streams=True")
     if node.timeout is not None:
         options.append(f"limit={node.timeout:_}")
     listed = ", ".join(["self", *own, *(v.text for v in lowering.operands(node.args)), *options])

@@ -3,64 +3,50 @@
 file.content            →       std.file_content(file["content"])
 len(file.content)       →       std.file_size(file["content"])
 sha256(file.content)    →       std.file_sha256(file["content"])
+slice(file.content, 4)  →       await std.file_slice_async(file["content"], 4)
 """
 
 from __future__ import annotations
 
 from ...frontend import nodes as n
-from ...resolve.name_resolution import BuiltinCall
 from ...resolve.wire_options import streams_files
-from ..py_expr import PyExpr, argument_list
+from ...typecheck.file_uses import CONTENT, file_uses
+from ..py_expr import PyExpr, argument_list, async_suffix
 from .members import field, method
 from .state import Lowering
 
-_CONTENT = "content"
-_SIZES = ("len", "length", "size")
-_FROM_REFERENCE = {"len": "file_size", "sha256": "file_sha256"}
+_PARTIAL_READS = {"len": "file_size", "sha256": "file_sha256", "slice": "file_slice"}
 
 
 def file_read(lowering: Lowering, node: n.Expr) -> PyExpr | None:
     """Lower an expression that may read a streamed file, or return None for any other."""
-    if not streams_files(lowering.routines.program):
+    program, body = lowering.routines.program, lowering.routine.source
+    if not streams_files(program):
         return None
-    match node:
-        case n.Field() | n.Method() if _may_be_file(lowering, node):
-            return _call(lowering, "file_content", node)
-        case n.Field(target, name) if name in _SIZES and _is_bytes(lowering, target):
-            return _call(lowering, "file_size", target)
-        case n.Call(name, (first, *rest)) if name in _FROM_REFERENCE:
-            is_builtin = isinstance(lowering.routines.call(lowering.routine, node), BuiltinCall)
-            is_simple = all(isinstance(option, n.Str) for option in rest)
-            if is_builtin and is_simple and _may_be_file(lowering, first):
-                return _call(lowering, _FROM_REFERENCE[name], first, *rest)
+    uses = file_uses(program)
+    waits = id(node) in uses.waiting_reads and not lowering.key_methods.is_lowering
+    if uses.may_be_content(body, node):
+        return _call(lowering, "file_content", waits, node)
+    if (read := uses.partial_read(body, node)) is not None:
+        return _call(lowering, _PARTIAL_READS[read[0]], waits, *read[1])
     return None
 
 
 def pattern_field(lowering: Lowering, name: str, stored: str) -> str:
     """Return the code for the value that a pattern binds to a field, given that of the field."""
-    if name == _CONTENT and streams_files(lowering.routines.program):
+    if name == CONTENT and streams_files(lowering.routines.program):
         return f"{lowering.use('std')}.file_content({stored})"
     return stored
 
 
-def _is_bytes(lowering: Lowering, node: n.Expr) -> bool:
-    return _may_be_file(lowering, node) and lowering.types.of(node).kind == "Bytes"
-
-
-def _may_be_file(lowering: Lowering, node: n.Expr) -> bool:
-    """Return whether an expression is `x.content`, or `x[key]` of a record, and may be Bytes."""
-    if not isinstance(node, n.Field | n.Method):
-        return False
-    if lowering.routines.slot(lowering.routine, node.target) is not None:
-        return False
-    is_lookup = isinstance(node, n.Method) and node.name in (n.INDEX, "get")
-    is_content = isinstance(node, n.Field) and node.name == _CONTENT
-    declared = lowering.types.of(node)
-    return (is_content or is_lookup) and (declared.dynamic or declared.kind == "Bytes")
-
-
-def _call(lowering: Lowering, helper: str, content: n.Expr, *options: n.Expr) -> PyExpr:
+def _call(
+    lowering: Lowering, helper: str, waits: bool, content: n.Expr, *options: n.Expr
+) -> PyExpr:
     assert isinstance(content, n.Field | n.Method)
     stored = field(lowering, content) if isinstance(content, n.Field) else method(lowering, content)
-    listed = argument_list([stored, *map(lowering.expr, options)])
-    return PyExpr(f"{lowering.use('std')}.{helper}({listed})", static="Value")
+    # As one of the operands, it is evaluated before an option that needs statements.
+    lowering.substitutes[id(content)] = stored
+    operands = lowering.operands([content, *options]) if options else [stored]
+    del lowering.substitutes[id(content)]
+    text = f"{lowering.use('std')}.{helper}{async_suffix(waits)}({argument_list(operands)})"
+    return lowering.awaited(text, waits)._replace(static="Value")

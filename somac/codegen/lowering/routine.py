@@ -9,6 +9,7 @@ from typing import assert_never
 from ...frontend import nodes as n
 from ...plan.pipelines import Instance
 from ...resolve.bodies import Body
+from ...resolve.download_checks import granted_statements
 from ...resolve.name_resolution import BuiltinCall, HandlerCall
 from ...resolve.scopes import Var
 from .. import type_inference as k
@@ -180,6 +181,8 @@ class RoutineLowering(Lowering):
         self.out.span = located_part(node).span
         if node is self.first_recursion:
             self.poll()
+        if id(node) in granted_statements(self.routines.program):
+            self.out.add(f"{self.use('std')}.end_access_check()")
         ends = self._statement(node, dest)
         if ends or isinstance(node, n.If | n.For | n.Each | n.ExprStmt | n.Return):
             return ends

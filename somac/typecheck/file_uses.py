@@ -1,0 +1,141 @@
+"""Finds the expressions that read the content of streamed files (design/files.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import cached_property
+
+from ..frontend import nodes as n
+from ..frontend.builtins import ROW_STREAMS, Effect
+from ..frontend.program import Program, per_program
+from ..resolve.bodies import Body
+from ..resolve.effects import effects_of
+from ..resolve.wire_options import holds_streamed_files, streams_files
+from .model import Type, has_untyped_part, inner_types
+from .program_types import infer
+from .record_sizes import SIZES, has_byte_size
+
+CONTENT = "content"
+EXTERNAL = Effect.NETWORK | Effect.SEND | Effect.PYTHON | Effect.WRITE_FILE | Effect.WORKER
+"""After one of these, a handler may be unable to start over in order to fetch chunks."""
+
+_SERIALIZERS = (
+    *("response", "to_json", "to_csv", "write_csv", "publish", "progress", "http_post"),
+    *ROW_STREAMS,
+)
+
+
+@per_program
+def file_uses(program: Program) -> FileUses:
+    return FileUses(program)
+
+
+class FileUses:
+    """The uses of files in a program. It has none unless it streams them."""
+
+    def __init__(self, program: Program) -> None:
+        self._program = program
+        self._is_streaming = streams_files(program)
+        self._effects = effects_of(program)
+        self._resolution = self._effects.resolution
+
+    def holds_file(self, node: n.Node) -> bool:
+        """Return whether the type of an expression has a streamed `File`, at any depth."""
+        return self._has_file(infer(self._program).of(node))
+
+    def is_file(self, node: n.Node) -> bool:
+        types = infer(self._program)
+        return has_byte_size(types.declarations, types.of(node).present)
+
+    def _has_file(self, static: Type) -> bool:
+        if static.kind in ("Record", "Variant"):
+            return holds_streamed_files(self._program, n.TypeRef(static.name))
+        if static.kind == "Shape" and has_byte_size(infer(self._program).declarations, static):
+            return True
+        return not static.is_response and any(map(self._has_file, inner_types(static)))
+
+    def sent_files(self, body: Body) -> Iterator[n.Node]:
+        """Yield the operations that encode whole files, and a route whose result does."""
+        handler = body.handler
+        if handler and handler.routes and self._returns_file(body):
+            yield handler
+        yield from self.encodings(body)
+
+    def _returns_file(self, body: Body) -> bool:
+        result = infer(self._program).result(body)
+        if self._has_file(result):
+            return True
+        exits = [node for node in self._resolution.nodes(body) if isinstance(node, n.Return)]
+        last = [node for node in body.block.statements[-1:] if isinstance(node, n.ExprStmt)]
+        values = [node.value for node in exits] + [node.value for node in last]
+        return has_untyped_part(result) and any(map(self.holds_file, values))
+
+    def encodings(self, body: Body) -> Iterator[n.Node]:
+        """Yield the operations that turn whole files into JSON or CSV."""
+        for node in self._resolution.nodes(body):
+            if not isinstance(node, n.Call | n.Emit):
+                continue
+            encodes = isinstance(node, n.Emit) or self.is_builtin(body, node, *_SERIALIZERS)
+            if encodes and any(map(self.holds_file, node.args)):
+                yield node
+            elif self.is_builtin(body, node, "http_request") and len(node.args) == 3:
+                options = infer(self._program).of(node.args[2]).fields or {}
+                if "json" in options and self._has_file(options["json"]):
+                    yield node
+
+    def is_builtin(self, body: Body, node: n.Node, *names: str) -> bool:
+        is_named = isinstance(node, n.Call) and node.name in names
+        return is_named and bool(self._resolution.builtin(body, node))
+
+    def may_be_content(self, body: Body, node: n.Node) -> bool:
+        """Return whether an expression is `x.content` or `x[key]` of a record, and may be Bytes."""
+        if not isinstance(node, n.Field | n.Method) or self._resolution.slot(body, node.target):
+            return False
+        is_lookup = isinstance(node, n.Method) and node.name in (n.INDEX, "get")
+        is_content = isinstance(node, n.Field) and node.name == CONTENT
+        declared = infer(self._program).of(node)
+        return (is_content or is_lookup) and (declared.dynamic or declared.kind == "Bytes")
+
+    def partial_read(self, body: Body, node: n.Node) -> tuple[str, tuple[n.Expr, ...]] | None:
+        """Return the builtin and arguments of a `len`, `sha256` or `slice` of a `content`."""
+        if isinstance(node, n.Field) and node.name in SIZES:
+            is_bytes = infer(self._program).of(node.target).kind == "Bytes"
+            is_size = is_bytes and self.may_be_content(body, node.target)
+            return ("len", (node.target,)) if is_size else None
+        if not (isinstance(node, n.Call) and self.is_builtin(body, node, "len", "sha256", "slice")):
+            return None
+        is_valid = len(node.args) in (2, 3) if node.name == "slice" else bool(node.args)
+        is_content = is_valid and self.may_be_content(body, node.args[0])
+        return (node.name, node.args) if is_content else None
+
+    def whole_reads(self, body: Body) -> list[n.Field | n.Method]:
+        """Return each `x.content` that may load a whole file."""
+        nodes = self._resolution.nodes(body)
+        partial = {id(read[1][0]) for node in nodes if (read := self.partial_read(body, node))}
+        members = (node for node in nodes if isinstance(node, n.Field | n.Method))
+        return [x for x in members if id(x) not in partial and self._names_content(body, x)]
+
+    def _names_content(self, body: Body, node: n.Node) -> bool:
+        is_named = not isinstance(node, n.Method) or self.is_file(node.target)
+        return is_named and self.may_be_content(body, node)
+
+    @cached_property
+    def waiting_reads(self) -> set[int]:
+        """The ids of the reads that wait for their chunks, instead of restarting their handler.
+
+        A restart would repeat an external call, or all earlier ranges of a loop.
+        """
+        if not self._is_streaming:
+            return set()
+        graph = self._effects.graph
+        entries = [body for body in graph.bodies if body.is_entry]
+        reads: list[n.Node] = []
+        for body in graph.reachable(x for x in entries if self._effects.summary(x) & EXTERNAL):
+            if body.is_entry:
+                reads += self.whole_reads(body)
+        for body in entries:
+            for node in self._resolution.nodes(body):
+                read = self.partial_read(body, node)
+                if read and read[0] == "slice" and self._names_content(body, read[1][0]):
+                    reads.append(node)
+        return set(map(id, reads))
