@@ -102,6 +102,8 @@ soak: $(READY) ## run the long campaigns of fuzzers, simulations and faults
 	$(BIN)/python tests/soak/proof_campaign.py $(PROGRAMS)
 	$(BIN)/python tests/soak/verdict_campaign.py $(call part,5,$(PROGRAMS))
 	$(BIN)/python tests/soak/kill_campaign.py $(KILLS)
+	$(BIN)/python tests/soak/file_campaign.py embedded
+	$(BIN)/python tests/soak/file_campaign.py postgres
 	$(BIN)/python tests/soak/simulate_campaign.py $(SEEDS)
 	$(BIN)/python tests/soak/simulate_campaign.py ring $(RUNS)
 	$(BIN)/python tests/soak/simulate_campaign.py listings $(RUNS)

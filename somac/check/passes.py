@@ -50,6 +50,7 @@ from .storage.migrations import check_migrations, with_written_names
 from .storage.query_costs import check_queries
 from .storage.scale import check_agent, check_program_scale, check_scale, check_single_shard
 from .storage.slot_properties import check_key_components, check_slots
+from .storage.streamed_files import check_streamed_files
 from .storage.unique_constraints import check_unique
 from .storage.unshared_cells import check_unshared_cells
 from .traps.passes import unreported_traps, without_consequences
@@ -116,6 +117,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_program_budget,
     check_unshared_cells,
     check_id_uses,
+    check_streamed_files,
     check_python,
     check_routes,
     check_token_issuer,

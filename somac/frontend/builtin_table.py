@@ -365,6 +365,10 @@ stream_jsonl(rows: List, filename: String?) -> Response
     -     --- ENVIRONMENT late
 send_file(file: maybe File) -> Response
     -     --- ENVIRONMENT late
+file_info(file: maybe File | ()) -> Map?
+    -     --- late returns=Any
+join_files(parts: List) -> Map
+    -     --- WORKER async late
 
 [forms]
 new_form(record: Type, values: Map?, zone: PlainString? = "UTC") -> Map
