@@ -39,6 +39,7 @@ NEED_AN_EDITION |= dict.fromkeys(("A486", "A487", "A488", "A489", "A490", "A491"
 NEED_AN_EDITION |= dict.fromkeys(("A492", "A510"), "2028")
 NOT_IN_A_TEXT |= {"A493"}  # see test_constant_defaults.py
 NEED_AN_EDITION |= dict.fromkeys(("A496", "A497", "A498", "A499", "A500", "A501"), "2028")
+NEED_AN_EDITION |= dict.fromkeys(("W420", "W421", "W422", "W423", "W424", "W425"), "2028")
 NOT_IN_A_TEXT |= NEED_AN_EDITION.keys()
 FRONTEND_CODES = {code: info for code, info in CODES.items() if code.startswith("E0")}
 CHECK_CODES = {code: info for code, info in CODES.items() if code not in FRONTEND_CODES}

@@ -19,6 +19,9 @@ PROGRAM = """cell Drive {
     on identify(token: String) -> Caller? [authenticate] { return { user: token } }
     on stored() { files["a"] ?? fail(404, "none") }
     on put(file: File) [PUT "/file", user, max_body("9MiB")] { files.set("a", file) }
+    on part(file: File, span: String [header("Content-Range")]) [PUT "/part", user, max_body(9)] {
+        span
+    }
     on get() [POST "/file", user] { send_file(stored()) }
     on buy(item: String) [POST "/buy/{item}", user] {
         counts.set(item, (counts[item] ?? 0) + 1)
@@ -76,6 +79,7 @@ def test_a_partial_or_compressed_upload_is_rejected(start):
     with start() as node:
         node.put("/file", b"tea", {"Content-Encoding": "identity"})
         assert node.send("PUT", "/file", b"pot", {"Content-Range": "bytes 3-5/6"})[0] == 400
+        assert b"3-5" in node.send("PUT", "/part", b"pot", {"Content-Range": "bytes 3-5/6"})[1]
         assert node.send("PUT", "/file", b"pot", {"Content-Encoding": "gzip"})[0] == 415
         assert node.send("POST", "/file")[1] == b"tea"
 

@@ -39,7 +39,7 @@ cell Album {
         send_file(photos[name] ?? fail(404, "none"))
     }
     on inline(name: String) [GET "/inline/{name}"] {
-        with(send_file(photos[name] ?? fail(404, "none")), "Content-Disposition", "inline")
+        return { ...send_file(photos[name] ?? fail(404, "none")), "content-disposition": "inline" }
     }
     on whole(name: String) -> File [GET "/json/{name}"] { photos[name] ?? fail(404, "none") }
 }
@@ -53,7 +53,9 @@ test "a streamed file is used like any other" {
     assert send_request("PUT", "/photos/b", { body: "ink" }).status == 200
     assert copies["b"]?.content == bytes("ink")
     assert send_request("PUT", "/photos/b", { body: "eleven byte" }).status == 413
-    assert send_request("PUT", "/photos/c", { json: {} }).status == 422
+    assert send_request("PUT", "/photos/c", { json: {} }).status == 200
+    let headers = { "Content-Type": "application/json" }
+    assert send_request("PUT", "/photos/c", { body: "", headers }).status == 422
     print(to_json(send_request("GET", "/openapi.json").body.paths))
 }
 """
@@ -175,3 +177,45 @@ def test_a_job_with_a_streamed_file_needs_the_first_database(soma):
     assert "for the job's streamed files" in output
     assert "for its streamed files" in output
     assert soma("check", text.replace('max_body("1MiB"), ', ""))[0] == 0
+
+
+@pytest.mark.slow
+def test_an_embedding_program_gets_a_large_file_back(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    text = ALBUM.replace(
+        "    on show(", "    on stored(name: String) { photos[name] }\n    on show("
+    )
+    program = load_text(text, edition="2028").program
+    asgi = AsgiApp(load_in_memory(generate(program, Manifest(), runtime="somart")))
+    file = {"name": "a", "content_type": "a/b", "content": bytes(range(256)) * 4_000}
+
+    async def exchange():
+        async with asgi.lifespan():
+            await asgi.app.acall("Album", "put", "a", file)
+            return [
+                await asgi.app.acall("Album", name, "a") == file for name in ("whole", "stored")
+            ]
+
+    assert asyncio.run(exchange()) == [True, True]
+
+
+def test_a_test_block_reads_joins_and_stubs_files(soma):
+    text = """cell A {
+        memory { files: Map<Int, File> [persistent] }
+        on relay(file: File) [PUT "/f", max_body("1MiB")] {
+            files.set(1, file)
+            let reply = http_request("PUT", "http://peer.test/b", { body: file, as_file: true })
+            files.set(2, join_files([file, reply.body]))
+        }
+        on stored(id: Int) -> File { files[id] ?? fail(404, "none") }
+    }
+    test "a file is relayed" {
+        stub("PUT http://peer.test/b", { body: "pot" })
+        assert send_request("PUT", "/f", { body: "tea" }).status == 200
+        assert calls("PUT http://peer.test/b")[0].body == "tea"
+        assert slice(stored(1).content, 1).text == "ea"
+        assert join_files([stored(2), stored(1)]).content.text == "teapottea"
+        assert send_request("PUT", "/f", { body: stored(1) }).status == 200
+    }"""
+    status, output = soma("test", text)
+    assert status == 0, output

@@ -207,9 +207,7 @@ def test_a_file_lives_as_long_as_a_row_or_a_job_holds_it(start):
         assert node.send("POST", "/copy?id=a&to=b")[0] == 200
         node.put("/docs/a", b"replaced")
         assert node.send("PUT", "/docs/bad", SMALL)[0] == 409
-        assert (
-            b"cannot store a streamed file in 'Drive.history'" in node.send("PUT", "/log", SMALL)[1]
-        )
+        node.put("/log", SMALL)  # which stores a copy, and no reference
         node.put("/queue", SMALL)
         node.put("/draft", SMALL)
         md5 = hashlib.md5(SMALL).hexdigest().encode()

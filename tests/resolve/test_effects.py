@@ -43,7 +43,7 @@ CHANGES = f"{WRITES} sign_in sign_out http_get link ws_connect"
 VARYING = "now now_ms utc_now today random uuid job_status"
 EXTERNAL = f"""{CHANGES} env call_key issue_token hash_password sleep delegate read_file read_csv
     read_files par_read_files load_template load include stream_csv stream_jsonl send_file"""
-HARMLESS = "print check_password sse_progress"
+HARMLESS = "print check_password sse_progress join_files"
 PASSWORDS = {"hash_password", "check_password"}
 EXPECTED = {
     "deterministic": f"{EXTERNAL} {VARYING}",
@@ -54,7 +54,7 @@ EXPECTED = {
     "retry": IRREVOCABLE,
     "enforced rule": f"{EXTERNAL} {VARYING} {HARMLESS}",
     "conversion": f"{EXTERNAL} {VARYING} {HARMLESS} {STATE_READS}",
-    "eval": " ".join(set(f"{EXTERNAL} {HARMLESS}".split()) - PASSWORDS),
+    "eval": " ".join(set(f"{EXTERNAL} {HARMLESS}".split()) - PASSWORDS - {"join_files"}),
     "documentation": f"{WRITES} sign_in sign_out",
     "codegen": CHANGES,
     "verifier": "transition",

@@ -22,6 +22,7 @@ TIME = '"2028-03-25T12:00:00Z"'
 ARGUMENTS = {
     name: calls.split(" ; ")
     for names, calls in {
+        "file_info": '{ name: "a", content_type: "a/b", content: bytes("tea") } ; ()',
         "to_string to_json type_of": "1.5 ; " + NUMBERS,
         "to_int to_float": '"12" ; "x"',
         "from_json": '"[1]"',

@@ -550,7 +550,10 @@ def downloads(program, rng):
     program.excluded_laws.add("weak_scale")  # it cannot store a streamed file
     body = """if attachments.has(1) { attachments.set(2, attachments[1] ?? file) }
         attachments.set(1, { ...file, name: "a.txt" })
-        return [file.size, len(file.content), sha256(file.content), file.content.text]"""
+        let twice = join_files([file, attachments[2] ?? file])
+        attachments.set(3, twice)
+        let parts = [file_info(twice), slice(file.content, 1, -1).text, twice.content.text]
+        return [file.size, len(file.content), sha256(file.content), file.content.text, parts]"""
     access = 'user, max_body("1MiB")'
     program.add_route("POST attach", {"file": "File"}, body, access=access, weight=0)
     body = 'send_file(attachments[2] ?? fail(404, "no such file"))'

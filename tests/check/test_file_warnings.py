@@ -1,0 +1,108 @@
+"""`check` reports each restriction of streamed files, and accepts each fix."""
+
+import pytest
+
+from somac.check import check
+from somac.frontend.diagnostics import Severity
+from somac.load import load_text
+from somac.manifest import Manifest
+
+PROGRAM = """cell type Row { id: Int, file: File, cover: File? }
+cell type View { id: Int, file: FileInfo, cover: FileInfo? }
+cell type Held { variants { Attached(File), Missing } }
+cell A {
+    memory { rows: Map<Int, Row> [persistent] }
+    on put(file: File) [PUT "/f", max_body("SIZE")] { rows.set(1, { id: 1, file }) }
+    on row() -> Row { rows[1] ?? fail(404, "none") }
+    on notify() { http_request("POST", "http://127.0.0.1:1") }
+    CODE
+}"""
+VIEW = "r => { ...r, file: file_info(r.file), cover: file_info(r.cover) }"
+
+
+def codes(code, size="9MiB"):
+    text = PROGRAM.replace("CODE", code).replace("SIZE", size)
+    diagnostics = check(load_text(text, edition="2028").program, Manifest())
+    assert not [d.message for d in diagnostics if d.severity is Severity.ERROR]
+    return " ".join(sorted({d.code for d in diagnostics if d.code.startswith("W4")}))
+
+
+def route(body, options=""):
+    return f'on f() [POST "/g"{options}] {{ {body} }}'
+
+
+@pytest.mark.parametrize(
+    "result",
+    [
+        "row()",
+        "rows[1]?.cover",
+        "rows.values |> take(20)",
+        'rows.values |> take(20) |> select("file")',
+        "return { items: [{ ...row().file, extra: 1 }] }",
+        "Attached(row().file)",
+        'response(201, row(), "Location", "/")',
+        "to_json(row())",
+        "stream_jsonl([row()])",
+        'publish("added", row())',
+        'http_request("POST", "http://127.0.0.1:1", { json: row() }).status',
+    ],
+)
+def test_sending_whole_files_is_reported_and_not_bounded(result):
+    assert codes(route(result, ", bounded")) == "W420 W471"
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        f'on f() -> List<View> [GET "/g", bounded] {{ rows.values |> take(9) |> map({VIEW}) }}',
+        "on f() -> Row [bounded] { row() }",
+        route("send_file(row().file)", ", bounded"),
+        route('without(row().file, "content")', ", bounded"),
+        route("return { content: row().file.content }"),
+        route('http_request("PUT", "http://127.0.0.1:1", { body: row().file }).status'),
+        route("let lines = from_csv(row().file)  notify()  lines"),
+        route("notify()  from_csv(row().file.content)"),
+        route('len(distinct([row()], "id"))'),
+    ],
+)
+def test_other_uses_are_accepted(code):
+    assert codes(code) == ""
+
+
+@pytest.mark.parametrize(
+    ("code", "expected"),
+    [
+        ("on f() [user] { row() }", ""),
+        ('on f() -> Any [GET "/g"] { row() }', "W420"),
+        ("memory { s: List<Row> [persistent] }" + route("s.append(row())"), "W421"),
+        ("memory { s: List<Any> [persistent] }" + route("s.append(row())"), "W421"),
+        ("memory { s: Map<Int, Row> [persistent, versioned] }" + route("s.set(1, row())"), "W421"),
+        ("memory { s: Map<Int, Row> [ephemeral] }" + route("s.set(1, row())"), "W421"),
+        ("scale { replicas: 3, consistency: eventual }", "W421"),
+        (route('"got {row()}"'), "W422"),
+        (route("len(distinct([row()]))"), "W422"),
+        (route('len(group_by([row().file], "content"))'), "W422"),
+        (route("notify()  g()") + "on g() { from_csv(row().file) }", "W423"),
+        (route("for n in [1, 2] { print(from_csv(row().file))  notify() }"), "W423"),
+        (route('notify()  match row().file { { content } -> md5(content), _ -> "" }'), "W423"),
+    ],
+)
+def test_a_restriction_is_reported(code, expected):
+    assert codes(code) == expected
+
+
+@pytest.mark.parametrize(
+    ("code", "expected"),
+    [
+        (route("md5(row().file.content)"), "W424"),
+        (route("from_csv(row().file)"), "W424"),
+        (route('require row().file.size < 99 else 413 "large"  md5(row().file.content)'), ""),
+        (route("[sha256(row().file.content), slice(row().file.content, 0, 4).text]"), ""),
+        ('on f(file: File) [PUT "/g", max_body("1MiB")] { md5(file.content) }', ""),
+        ('on f(file: File) -> String [python("json:dumps")]', "W424"),
+        ('on f(file: File) -> String [python("json:dumps"), file_streams]', ""),
+        ("scale { replicas: 3, consistency: strong }", "W425"),
+    ],
+)
+def test_a_limit_is_reported_if_a_route_exceeds_it(code, expected):
+    assert codes(code, "1GiB") == expected
