@@ -154,3 +154,45 @@ def test_a_route_without_a_limit_reads_an_empty_or_malformed_form_to_its_end(sta
             response = connection.getresponse()
             assert (response.status, response.will_close) == (status, False), response.read()
             response.read()
+
+
+RANGES = """cell type Doc { tag: String, file: File }
+cell Drive {
+    memory {
+        docs: Map<String, Doc> [persistent]
+        tags: Map<String, Int> [persistent, public]
+    }
+    policy "no ink" [public] for doc in docs { magic(doc.file) != "in" }
+    rule "no ox" [enforced] for doc in docs { magic(doc.file) != "ox" }
+    on magic(file: File) -> String { slice(file.content, 0, 2).text }
+    on put(file: File) [PUT "/file", public, max_body(9)] {
+        tags.set(slice(file.content, 0, 2).text, 1)
+        docs.set("a", { tag: "te", file })
+    }
+    on uses() [GET "/uses", public] {
+        let file = docs["a"]?.file ?? fail(404, "none")
+        let found = 0
+        for end in [1, 2] { found += tags[slice(file.content, 0, end).text] ?? 0 }
+        return [
+            found,
+            "<{slice(file.content, match found { 1 -> 2, _ -> fail(409, "no") }).text}>",
+            docs.values |> filter(d => d.tag == slice(file.content, 0, 2).text) |> len,
+            docs.values |> filter(d => slice(d.file.content, 0, 1) == bytes("t")) |> len,
+            docs.values |> filter(d => magic(d.file) == "te") |> len,
+            docs.values |> sort_by(d => magic(d.file)) |> take(1) |> map(d => magic(d.file)),
+        ]
+    }
+    on table() [GET "/table", public] {
+        docs.values |> map(d => { magic: magic(d.file) }) |> stream_csv()
+    }
+}
+"""
+
+
+@pytest.mark.parametrize("has_database", [False, True])
+def test_a_range_is_read_in_keys_queries_rules_and_policies(start, request, has_database):
+    with start(request.getfixturevalue("database_url") if has_database else None, RANGES) as node:
+        node.put("/file", b"tea")
+        assert [node.send("PUT", "/file", content)[0] for content in (b"ink", b"ox")] == [403, 409]
+        assert node.get("/uses") == [1, "<a>", 1, 1, 1, ["te"]]
+        assert node.get("/table") == "magic\nte\n"

@@ -24,6 +24,7 @@ from ..txn.slot import Slot
 from ..txn.transaction import CURRENT, Transaction, drive
 from ..validation.request_type import request_value
 from ..values import Value
+from ..values.file_references import described
 from ..values.string_format import excerpt
 from .cycles import EVALUATION, Evaluation
 from .rights import CHECKER, call_as, notes_of
@@ -81,7 +82,8 @@ class Predicate:
         used = [self.used_of(row) for row in rows if not self._slot.rules.encrypted]
         if all(type(row) is dict for row in used):
             for name in self.spec.fields or ():
-                changes = " -> ".join(dict.fromkeys(excerpt(row[name]) for row in used))
+                shown = (excerpt(described(row[name])) for row in used)
+                changes = " -> ".join(dict.fromkeys(shown))
                 if changes:
                     values.append(f".{name} = {changes}")
         outcome = f"failed ({self.errors[key]})" if key in self.errors else "is false"
