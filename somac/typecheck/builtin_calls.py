@@ -21,8 +21,10 @@ from ..frontend.builtins import (
 )
 from ..frontend.limits import LOOP_PASSES
 from ..frontend.spelling import misspelt
+from ..frontend.wire_notes import FILE
 from ..resolve.call_syntax import calls, literal_string
 from ..resolve.routes import ERROR_HANDLER
+from ..resolve.wire_options import is_file
 from . import forms, members, operators
 from . import model as t
 from .builtin_arguments import check_arguments
@@ -664,6 +666,21 @@ def _is_type(call: Call) -> Type:
     return t.BOOL
 
 
+def _file_info(call: Call) -> Type:
+    info = t.shape({"name": t.STRING, "content_type": t.STRING, "size": t.INT})
+    file = call.context.type(call.args[0]) if call.args else t.ANY
+    if file.kind == "Unit":
+        return file
+    return info._replace(absence=file.absence, cause=file.cause) if not file.dynamic else t.ANY
+
+
+def _join_files(call: Call) -> Type:
+    declarations, file = call.context.declarations, n.TypeRef(FILE)
+    if is_file(declarations.program, file):
+        return declarations.type(file)
+    return t.shape({"name": t.STRING, "content_type": t.STRING, "content": t.BYTES})
+
+
 def _call_key(call: Call) -> Type:
     return t.STRING if call.context.signatures.is_job(call.context.body) else _FIXED["env"]
 
@@ -715,6 +732,8 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     "bind_form": lambda call: forms.bind_form(call.context, call.args),
     "error_code": lambda call: forms.error_code(call.context, call.args),
     "with_error": lambda call: forms.with_error(call.context, call.args),
+    "file_info": _file_info,
+    "join_files": _join_files,
     "call_key": _call_key,
     SETTING.name: _setting,
     BACKFILL_SLOT.name: _backfill_slot,

@@ -8,7 +8,7 @@ from weakref import WeakKeyDictionary
 
 from ..core.base import limits
 from ..core.errors import SomaError
-from ..core.jobs.file_transfer import FileWriter
+from ..core.executor.file_transfer import FileScope
 from ..core.values import Value, Variant
 from ..core.values.file_references import FileReference, reference_of, replace_references
 
@@ -44,11 +44,11 @@ class ImportedFiles:
         sizes, store = {file.digest: file.size for file in files}, app.files
         if store is None:
             raise SomaError("the rows have streamed files: give a route with a `File` a `max_body`")
-        is_replicated = store.chunks.strong and getattr(store.chunks, "backend", "") != "postgresql"
-        if is_replicated and max(sizes.values()) > limits.FILE_REPLICATED_BYTES:
+        if store.is_replicated and max(sizes.values()) > limits.FILE_REPLICATED_BYTES:
             most = limits.FILE_REPLICATED_BYTES
             raise SomaError(f"under Raft or etcd, a file can have {most} bytes: use PostgreSQL")
-        self.writers = {digest: FileWriter(app, store) for digest in sizes}
+        self.scope = FileScope(app, store)
+        self.writers = {digest: self.scope.new_writer() for digest in sizes}
         self.ids: dict[str, str] = {}
 
 
@@ -74,11 +74,5 @@ async def receive_content(app: App, digest: str, content: bytes) -> None:
 
 async def release_files(app: App) -> None:
     """Let the collector delete the files of the batch that no row holds."""
-    if (files := RECEIVING.pop(app, None)) is None:
-        return
-    try:
-        for writer in files.writers.values():
-            await writer.end_lease()
-    finally:
-        for writer in files.writers.values():
-            writer.release()
+    if (files := RECEIVING.pop(app, None)) is not None:
+        await files.scope.release()

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from ..base.byte_sizes import bytes_of
 from ..model.stored_types import Constraint
 from ..values import Value
-from ..values.file_references import reference_of
+from ..values.file_references import content_of, size_of
 from ..values.markup import plain
 from .declared_types import OUT, RESULT, WITHIN, Direction, Schema, Type
 from .mismatch import Problem, TypeMismatch, preview_value
@@ -122,7 +122,7 @@ def _rule(type_name: str, name: str, argument: str) -> _Rule:
         return _Rule(pattern_test(given), f"String that matches {given}", {"pattern": given})
     if name == "max_size":
         most = size_limit(argument)
-        return _Rule(lambda file: _size_of(file) <= most, f"File of at most {given}", {})
+        return _Rule(lambda file: size_of(content_of(file)) <= most, f"File of at most {given}", {})
     if name in _BOUNDS:
         compare, sign, keyword = _BOUNDS[name]
         bound = Decimal(argument) if type_name == "Decimal" else given
@@ -135,11 +135,6 @@ def size_limit(argument: str) -> int:
     most = bytes_of(json.loads(argument))
     assert most is not None  # the compiler has checked it
     return most
-
-
-def _size_of(file: Value) -> int:
-    reference = reference_of(file["content"])
-    return len(file["content"]) if reference is None else reference.size
 
 
 def _length_rule(type_name: str, is_least: bool, length: int) -> _Rule:
