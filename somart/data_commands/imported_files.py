@@ -62,14 +62,16 @@ async def receive_content(app: App, digest: str, content: bytes) -> None:
     if files is None or digest not in files.writers or digest in files.ids:
         raise SomaError("the node has restarted, or another import has begun")
     writer = files.writers[digest]
-    writer.write(content)
-    await writer.flush(is_complete=not content)
-    if content:
-        return
-    if writer.reference.digest != digest:
+    try:
+        writer.write(content)
+        await writer.flush(is_complete=not content)
+        if not content and writer.reference.digest != digest:
+            raise SomaError(f"the file {digest} is damaged: its content has another SHA-256")
+    except SomaError:
         await release_files(app)
-        raise SomaError(f"the file {digest} is damaged: its content has another SHA-256")
-    files.ids[digest] = writer.reference.id
+        raise
+    if not content:
+        files.ids[digest] = writer.reference.id
 
 
 async def release_files(app: App) -> None:
