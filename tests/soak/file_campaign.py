@@ -11,6 +11,7 @@ import re
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
@@ -108,8 +109,8 @@ class Campaign:
 
     def kill_after(self, seconds):
         self._node.call("begin")
-        time.sleep(seconds)
-        self._node.kill()
+        threading.Timer(seconds, self._node.process.kill).start()
+        self._node.process.wait(seconds + PATIENCE_SECONDS)
         self._start()
         self._check_result()
 

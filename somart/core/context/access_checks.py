@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import TypeVar
 
 T = TypeVar("T")
 PasswordResults = dict[tuple[str, str], bool]
 
-STOPPED_CLOCK: ContextVar[float | None] = ContextVar("somart_stopped_clock", default=None)
-"""The Unix time that the clock builtins return instead of the current one."""
 CHECKED_PASSWORDS: ContextVar[PasswordResults | None] = ContextVar("somart_passwords", default=None)
 """The results of `check_password` for one request, by password and hash."""
 ONLY_ACCESS: ContextVar[bool] = ContextVar("somart_only_access", default=False)
@@ -36,7 +34,3 @@ def assigned(variable: ContextVar[T], value: T) -> Iterator[None]:
         yield
     finally:
         variable.reset(token)
-
-
-def clock_stopped_at(seconds: float | None) -> AbstractContextManager[None]:
-    return assigned(STOPPED_CLOCK, seconds)

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 import trio
 
 from ..base import limits
-from ..context.access_checks import clock_stopped_at
 from ..errors import SomaError
 from ..executor.file_transfer import FileScope, FileTooLarge, FileWriter
 from ..model.parameter_sources import BODY, HEADER
@@ -27,6 +26,7 @@ from .incoming_body import IncomingBody, too_large
 from .message import JSON_TYPE, Request, RequestRejected, Response
 from .route_parameters import RouteParameters
 from .routing import GuardedRoute, Router
+from .stopped_clock import clock_stopped_at
 from .streamed_body import keep_for_download
 
 if TYPE_CHECKING:

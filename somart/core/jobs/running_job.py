@@ -109,6 +109,9 @@ class RunningJob:
         parent = trace_context.parse_stored(job.trace)
         with trace_context.start_span(name, trace_context.CONSUMER, parent) as attributes:
             attributes["soma.tries"] = job.tried
+            if self._app.files is None:
+                await self._advance(job)
+                return
             async with FileScope(self._app, self._app.files):  # a result may hold new files
                 await self._advance(job)
 

@@ -6,7 +6,6 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from ..context.access_checks import STOPPED_CLOCK
 from ..txn.replay_recording import Recording, observe
 from ..txn.transaction import waiting
 from ..values.number_coercion import as_int
@@ -31,12 +30,11 @@ def today(*_: Value) -> str:
 
 
 def _seconds() -> int:
-    return int(STOPPED_CLOCK.get() or time.time())
+    return int(time.time())
 
 
 def _milliseconds() -> int:
-    stopped = STOPPED_CLOCK.get()
-    return time.time_ns() // 1_000_000 if stopped is None else int(stopped * 1000)
+    return time.time_ns() // 1_000_000
 
 
 class ClockOverride(Recording):

@@ -23,6 +23,9 @@ class Recording:
     `missed` lists the names for which a replay had no recorded value.
     """
 
+    is_sequential = True
+    """Whether it matters how often a value is taken, which keeps queries from using an index."""
+
     def __init__(self, recorded: Iterable[Taken] | None = None) -> None:
         self.taken: list[Taken] = []
         self.missed: list[str] = []
@@ -64,7 +67,8 @@ class Recording:
 
 def is_recording_active() -> bool:
     """Return whether nondeterministic values are being recorded or replayed."""
-    return _TAPE.get() is not None
+    tape = _TAPE.get()
+    return tape is not None and tape.is_sequential
 
 
 def stop_recording() -> None:

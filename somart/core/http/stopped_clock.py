@@ -1,0 +1,29 @@
+"""The clock by which a transfer's repeated checks judge expiry (design/files.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from datetime import UTC, datetime
+from typing import Any
+
+from ..txn.replay_recording import Recording, is_recording_active
+
+
+class _StoppedClock(Recording):
+    is_sequential = False
+
+    def __init__(self, seconds: float) -> None:
+        super().__init__()
+        today = datetime.fromtimestamp(seconds, UTC).date().isoformat()
+        self._readings = {"now": int(seconds), "now_ms": int(seconds * 1000), "today": today}
+
+    def take(self, name: str, draw: Callable[[], Any]) -> Any:
+        return self._readings[name] if name in self._readings else draw()
+
+
+def clock_stopped_at(seconds: float | None) -> AbstractContextManager[object]:
+    """Return a context in which programs read a Unix time, unless a test controls their clock."""
+    if seconds is None or is_recording_active():
+        return nullcontext()
+    return _StoppedClock(seconds).running()
