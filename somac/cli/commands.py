@@ -759,6 +759,16 @@ def reshard(
     _done(reshard(url, added.all if added else (), drain or (), accept_stale or ()))
 
 
+ConvertedSlots = Annotated[
+    list[str] | None,
+    typer.Option(metavar="SLOT", help="With --write: convert it although its type fits."),
+]
+BackfillSlots = Annotated[
+    str | None,
+    typer.Option(metavar="SLOT,…", help="With --write: backfill the first slot, using the others."),
+]
+
+
 @app.command()
 @has_bus_options
 def migrate(
@@ -785,16 +795,8 @@ def migrate(
     replace: Annotated[
         bool, typer.Option("--replace", help="With --write: rewrite those that OLD lacks.")
     ] = False,
-    convert: Annotated[
-        list[str] | None,
-        typer.Option(metavar="SLOT", help="With --write: convert it although its type fits."),
-    ] = None,
-    backfill: Annotated[
-        str | None,
-        typer.Option(
-            metavar="SLOT,…", help="With --write: backfill the first slot, using the others."
-        ),
-    ] = None,
+    convert: ConvertedSlots = None,
+    backfill: BackfillSlots = None,
     draft: Annotated[
         bool, typer.Option("--draft", help="Print the declarations and migrations to write.")
     ] = False,
