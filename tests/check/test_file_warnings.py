@@ -82,6 +82,8 @@ def test_other_uses_are_accepted(code):
         (route('"got {row()}"'), "W422"),
         (route("len(distinct([row()]))"), "W422"),
         (route('len(group_by([row().file], "content"))'), "W422"),
+        (route('from_csv(http_request("GET", "http://a.test", { as_file: true }).body)'), "W423"),
+        (route('from_csv(http_request("GET", "http://a.test").body)'), ""),
         (route("notify()  g()") + "on g() { from_csv(row().file) }", "W423"),
         (route("for n in [1, 2] { print(from_csv(row().file))  notify() }"), "W423"),
         (route('notify()  match row().file { { content } -> md5(content), _ -> "" }'), "W423"),

@@ -99,7 +99,9 @@ class _Flow:
                 return {at[1:]: x for at, x in self.follow(target).items() if at[:1] == (name,)}
             case n.Let(name, value) | n.Assign(name, _, value):
                 self._variables[name], self._definitions[name] = self.follow(value), value
-                if self._is_fresh(value):
+                if not self._is_fresh(value):
+                    self._fresh.discard(name)
+                elif isinstance(node, n.Let):  # an assignment may be conditional
                     self._fresh.add(name)
             case n.ExprStmt(value):
                 return self.follow(value)
@@ -198,11 +200,19 @@ class _Flow:
         return parts
 
     def _is_fresh(self, key: n.Node) -> bool:
-        """Return whether a key is made from an id that this call has drawn."""
-        return any(
-            (isinstance(node, n.Call) and node.name in _FRESH_KEYS)
-            or (isinstance(node, n.Name) and node.name in self._fresh)
-            for node in self._context.nodes(key)
+        """Return whether a key is always made from an id that this call has drawn."""
+        match key:
+            case n.Binary("??", left, _):
+                return self._is_fresh(left)
+            case n.If():
+                return all(x is not None and self._is_fresh(x) for x in (key.then, key.otherwise))
+            case n.Match():
+                return all(self._is_fresh(arm.body) for arm in key.arms)
+        parts = self._context.nodes(key) if isinstance(key, n.Str) else children(key)
+        return (
+            (isinstance(key, n.Call) and key.name in _FRESH_KEYS)
+            or (isinstance(key, n.Name) and key.name in self._fresh)
+            or any(self._is_fresh(part) for part in parts if part is not key)
         )
 
 

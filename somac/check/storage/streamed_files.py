@@ -134,10 +134,21 @@ def _implicit_reads(context: CheckContext, body: Body) -> Iterator[tuple[n.Node,
             names = ("from_csv", "pluck", "select") if is_plucked else ("from_csv",)
             if uses.is_builtin(body, node, *names):
                 yield node, node.args[0]
+        elif isinstance(node, n.Call) and node.args and uses.is_builtin(body, node, "from_csv"):
+            if _may_be_download(context, body, node.args[0]):
+                yield node, node.args[0]
         elif isinstance(node, n.Match) and uses.holds_file(node.subject):
             patterns = (part for part in walk(node) if isinstance(part, n.MapPattern))
             if any(CONTENT in dict(pattern.fields) for pattern in patterns):
                 yield node, node.subject
+
+
+def _may_be_download(context: CheckContext, body: Body, value: n.Node) -> bool:
+    """Return whether a value may be the `body` of a response with `as_file`, which has no type."""
+    is_content = isinstance(value, n.Field) and value.name == CONTENT
+    if is_content or not context.types.of(value).dynamic:
+        return False
+    return "as_file" in map(literal_string, context.resolution.nodes(body))
 
 
 def _late_reads(context: CheckContext, body: Body) -> Iterator[Diagnostic]:

@@ -37,6 +37,14 @@ _SUSPENSIONS = f"""select
     from pg_constraint where conrelid in {_FILLED} and conparentid = 0 and coninhcount = 0
     and (contype = 'f' or (contype = 'c' and not convalidated))"""
 """The statements that suspend and restore each trigger, foreign key and NOT VALID check."""
+_VIEWS = """with recursive reader(relation, depth) as (
+        select unnest(%(tables)s::regclass[])::oid, 0
+        union select ev_class, depth + 1 from reader join pg_depend on refobjid = relation
+        join pg_rewrite on pg_rewrite.oid = objid and classid = 'pg_rewrite'::regclass
+        where ev_class <> relation and ev_type = '1' and depth < 100)
+    select relation::regclass::text from reader join pg_class on pg_class.oid = relation
+    where relkind = 'm' group by relation order by max(depth)"""
+"""The materialized views that read some tables, each after the views that it reads."""
 _NEXTVAL = re.compile(r"nextval\('(.+)'::regclass\)")
 
 
@@ -71,6 +79,8 @@ def _fill(connection: Blocking, rows: SourceRows) -> None:
     _set_sequences(connection, filled, database.counters, rows)
     for table in tables:
         connection.execute(f"analyze {_name(table)}")
+    for (view,) in connection.execute(_VIEWS, {"tables": list(map(_name, tables))}).fetchall():
+        connection.execute(f"refresh materialized view {view}")
 
 
 def _name(table: Table) -> str:
