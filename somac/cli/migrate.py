@@ -294,10 +294,11 @@ def _print_plan(plan: DeployPlan) -> None:
 def _print(findings: Sequence[MigrationFinding], plan: DeployPlan | None, compatible: str) -> None:
     from ..data.access_findings import SIGN_IN_AGAIN
     from ..data.findings import DEPENDS_ON_DATA, NO_OLD_FORM, NOT_READY, NOTHING_COMPARED
+    from ..frontend.migration_files import as_written
 
     for finding in findings:
         word = "warning" if finding.is_warning else _WORDS[finding.weight]
-        print_stdout(f"{word}: {finding.text}{_rows(finding.rows)}")
+        print_stdout(f"{word}: {as_written(finding.text)}{_rows(finding.rows)}")
         if finding.hint:
             print_stdout(f"  = hint: {finding.hint}")
     if NOTHING_COMPARED in findings:

@@ -18,6 +18,7 @@ from ..data.schema_file import SchemaFile, parse_schema_file, read_schema_file, 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite
 from ..frontend.diagnostics import Severity
+from ..frontend.import_paths import MIGRATIONS
 from ..frontend.parser import ParseResult, parse
 from ..frontend.program import Program
 from ..frontend.source import Source
@@ -25,7 +26,7 @@ from ..load import load
 from .compile_pipeline import CompilationUnit, compile_in_memory, read
 from .git_revision import checked_out, file_at, has_program, revisions_of
 from .migrate import is_same_version
-from .terminal import report_diagnostics
+from .terminal import print_error, report_diagnostics
 
 if TYPE_CHECKING:
     from somart.core.txn.program import ProgramSpec
@@ -81,6 +82,7 @@ class Baseline(NamedTuple):
 def read_version(path: str, is_checked: bool) -> Version | None:
     """Return a program, or print its errors outside its migrations and return None."""
     if (unit := read(path)) is None:
+        _explain_conflicts(Path(path).parent / MIGRATIONS)
         return None
     loaded = load(unit.path, parser=_parse_without_migrations)
     if report_diagnostics(loaded.diagnostics) or loaded.program is None:
@@ -89,6 +91,15 @@ def read_version(path: str, is_checked: bool) -> Version | None:
     if report_diagnostics(d for d in diagnostics if d.severity is Severity.ERROR):
         return None
     return Version(unit, compile_in_memory(replace(unit, program=loaded.program)))
+
+
+def _explain_conflicts(folder: Path) -> None:
+    for file in sorted(folder.glob("*.cell")):
+        if file.is_file() and b"\n>>>>>>> " in file.read_bytes():
+            print_error(
+                f"two branches have written {file}: keep only the version that has run anywhere,"
+                " and run `soma migrate --write`"
+            )
 
 
 def _parse_without_migrations(source: Source, edition: str | None) -> ParseResult:

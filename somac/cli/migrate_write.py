@@ -92,11 +92,11 @@ def _write(
         missing = version.missing_since(previous, forced, outdated, backfill)
     ask_about_jobs(missing, program, previous.program)
     changed = _save(program, missing.files.values(), outdated)
-    unsettled = missing.unsettled
+    unsettled, misfits = missing.unsettled, []
     if (finished := _checked(version.unit)) is not None:
         version = Version(replace(version.unit, program=finished), version.spec)
-        unsettled = _with_migrations(version, previous.schema, unsettled)
-        unsettled += _misfits(version, previous.schema)
+        misfits = _misfits(version, previous.schema)
+        unsettled = _with_migrations(version, previous.schema, unsettled) + misfits
         if not (changed or unsettled):
             print_stdout("nothing to write: no change needs a further migration")
         _print_files(finished, previous.schema, changed)
@@ -111,7 +111,7 @@ def _write(
     # A file that records a replaced or deleted migration says nothing about stored data.
     if working and not (recorded or outdated or working.lacking_migration(version.history)):
         recorded = working
-    if recorded and not version.follows(recorded):
+    if recorded and (misfits or not version.follows(recorded)):
         _explain_kept_file(schema_path(version.unit.path))
         return int(bool(unsettled))
     is_answered = _record_schema(previous.schema, recorded, working, version)

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
 
 from somart.core.migrations.backfill_order import order_conflict
 from somart.core.migrations.history import Fence, conflict, held_back, readiness_obstacle
 from somart.core.migrations.row_types import type_as_read
 from somart.core.model.migration_spec import ConversionSpec, MigrationSpec, stranding
 from somart.core.model.stored_types import StoredTypes, parse_type
-from somart.core.schema.model import SLOT
+from somart.core.model.workflow_spec import is_generated
+from somart.core.schema.model import SLOT, Schema
 from somart.core.schema.scale_changes import STOP
 from somart.core.schema.type_changes import MISNAMES, TypeChange, TypeChanges
 from somart.core.txn.cell import Cell
@@ -99,7 +101,7 @@ def parsing_findings(versions: Versions) -> Iterator[MigrationFinding]:
 
 
 def rekeying_findings(versions: Versions) -> Iterator[MigrationFinding]:
-    """Say which states and runs each new conversion of keys takes along."""
+    """Say which states and runs each new conversion of keys takes along, or leaves."""
     for cell in versions.spec.all_cells:
         deployed = versions.old.migrations.get(cell.soma_path, 0)
         pending = (x for x in cell.soma_migrations or () if x.number > deployed)
@@ -112,6 +114,52 @@ def rekeying_findings(versions: Versions) -> Iterator[MigrationFinding]:
                     yield warning(f"{text}, and does not start while a run is at a call", hint)
                 else:
                     yield MigrationFinding("adds", text)
+            for machine in cell.soma_machines.values():
+                if machine.table in versions.old.tables and not machine.followed_slot:
+                    yield warning(
+                        f"{title} changes the keys of '{slot}', but not the ids in"
+                        f" '{machine.name}', so a new key has the wrong state there",
+                        f"if its ids are those keys, declare it as `[public, rows({slot})]`",
+                    )
+
+
+def copy_findings(versions: Versions) -> Iterator[MigrationFinding]:
+    """Warn of the copies of rows that skip a new conversion, because they fit its result too."""
+    changes = TypeChanges(versions.new.types, versions.new.types)
+    for cell in versions.spec.all_cells:
+        deployed = versions.old.migrations.get(cell.soma_path, 0)
+        pending = [x for x in cell.soma_migrations or () if x.number > deployed]
+        converted = {step.source for x in pending for step in x.rewrites if step.kind == "jobs"}
+        for number, step in ((x.number, step) for x in pending for step in x.conversions):
+            slot = cell.soma_slots.get(step.source)
+            table = versions.old.tables.get(slot.table) if slot else None
+            misfits = changes.between(parse_type(step.old), parse_type(step.new), TypeChange(""))
+            if not table or step.source != step.target or any(x.needs_conversion for x in misfits):
+                continue
+            record = parse_type(table.type).row.name
+            if holders := sorted({*_holders(versions.old, record)} - converted):
+                yield warning(
+                    f"migration {number} of '{cell.soma_name}' converts '{step.source}', but each"
+                    f" {record} in a waiting job or run keeps its values: see {', '.join(holders)}",
+                    "if a field changes its meaning, give it a new name without `was` and write"
+                    " the migration again, or let those jobs and runs finish first",
+                )
+
+
+def _holders(schema: Schema, record: str) -> Iterator[str]:
+    """Yield the names of the job handlers and workflows that store a record type."""
+    stored: list[tuple[str, Iterable[str]]] = []
+    for table in schema.tables.values():
+        handlers = (schema.handlers[name] for name, _ in table.calls)
+        stored += [(x.name, x.types) for x in handlers if not is_generated(x.name)]
+        if flow := table.workflow:
+            for step in flow.steps:
+                arguments = (x.types for x in schema.handlers.values() if x.name == step.callee)
+                stored.append((flow.name, chain(step.variables.values(), *arguments)))
+    for name, types in stored:
+        parts = (part for text in types for part in schema.types.reachable(parse_type(text)))
+        if record in schema.types.records and any(part.name == record for part in parts):
+            yield name
 
 
 def _keeping(versions: Versions, cell: type[Cell]) -> set[str]:

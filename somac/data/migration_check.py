@@ -18,7 +18,12 @@ from . import access_findings as access
 from . import background_findings as background
 from . import layout_findings as layout
 from . import value_findings as values
-from .conversion_findings import migration_findings, parsing_findings, rekeying_findings
+from .conversion_findings import (
+    copy_findings,
+    migration_findings,
+    parsing_findings,
+    rekeying_findings,
+)
 from .findings import MigrationFinding, Versions, Weight
 
 if TYPE_CHECKING:
@@ -53,7 +58,7 @@ def judges_of(kind: type[Declaration]) -> tuple[Judge, ...]:
     if issubclass(kind, n.DataRule):
         return (values.constraint_findings,)
     if issubclass(kind, n.Migration):
-        return migration_findings, parsing_findings, rekeying_findings
+        return migration_findings, parsing_findings, rekeying_findings, copy_findings
     if issubclass(kind, n.Scale):
         return (layout.declared_scale_findings,)
     if issubclass(kind, n.Setting):

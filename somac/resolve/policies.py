@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from ..frontend import nodes as n
+from ..frontend.builtin_types import tuple_key
 from ..frontend.builtins import Effect
 from ..frontend.foreign_keys import foreign_keys
 from ..frontend.policies import READ, operations_of
@@ -73,6 +74,24 @@ def is_per_user(body: Body) -> bool:
 
 
 def followed_slot(cell: n.Cell, machine: n.Machine) -> n.Slot | None:
+    """Return the slot whose policies a state machine follows."""
+    slot = _slot_of_ids(cell, machine)
+    return slot if slot and is_protected(cell, slot.name) else None
+
+
+def is_protected(cell: n.Cell, slot: str) -> bool:
+    """Return whether a slot of a cell has a policy."""
+    return any(policy.slot == slot for policy in sections(cell, n.Policy))
+
+
+def has_public_rows(cell: n.Cell, machine: n.Machine) -> bool:
+    """Return whether a machine is `[public, rows(slot)]`, for which the slot needs no policy."""
+    slot = _slot_of_ids(cell, machine)
+    has_plain_keys = slot is not None and slot.type.name != "List" and not tuple_key(slot)
+    return has_plain_keys and any(prop.name == PUBLIC for prop in machine.properties)
+
+
+def _slot_of_ids(cell: n.Cell, machine: n.Machine) -> n.Slot | None:
     """Return the slot that a state machine's `rows(…)` names."""
     for prop in machine.properties:
         match prop:

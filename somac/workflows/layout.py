@@ -12,7 +12,7 @@ from ..frontend.ast_walk import walk
 from ..frontend.printer import type_text
 from ..frontend.program import python_of, sections, slots_of
 from ..resolve.name_resolution import Resolution
-from ..resolve.policies import BYPASS, ROWS
+from ..resolve.policies import BYPASS, ROWS, is_protected
 from . import syntax as s
 from .control_flow import Boundary, Code, free_names, head_of, is_cleanup, stored_name
 from .errors import MISPLACED, UNSTORABLE, InvalidWorkflow
@@ -167,7 +167,7 @@ class Layout:
         self.rights = self.as_system if BYPASS in self.properties else ()
         rows = self.properties.get(ROWS)
         self.rows = str(getattr(rows.args[0], "value", "")) if rows and rows.args else ""
-        is_kept = has_policies and not self.rights and self.rows in slots_of(cell)
+        is_kept = not self.rights and self.rows in slots_of(cell) and is_protected(cell, self.rows)
         self.kept = self.rows if is_kept else ""
         self.adopts = "adopts" in self.properties
         self.runs, self.pending, self.parts = map(self.name, ("runs", "pending", "parts"))

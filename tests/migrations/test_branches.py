@@ -17,6 +17,7 @@ from somac.data.schema_entries import schema_from
 from somac.data.schema_file import read_schema_file
 from somart import App
 from somart.core.backends.sqlite.engine import StandaloneEngine
+from somart.testing import TestApp
 
 pytestmark = pytest.mark.slow
 
@@ -499,3 +500,76 @@ def test_a_reverted_field_gets_a_migration_from_the_data(repository):
     assert "removes: field 'gift'" in shop.migrate("--write", ".soma_data")
     shop.migrate("--check")
     assert "gift" not in shop.show()
+
+
+# --- what another branch has added ----------------------------------------------------------------
+
+
+def merge_and_write(shop, code=0):
+    """Merge the branch `other`, with a conflict in the schema file."""
+    Path(".git/info/attributes").write_text(f"{SCHEMA} merge=binary\n")
+    shop.git("merge", "other", code=1)
+    return shop.migrate("--write", code=code)
+
+
+@pytest.mark.parametrize("copy", ["line", "{ ...line, units: 1 }"])
+def test_a_backfill_loses_no_field_of_a_record_that_it_copies(repository, copy):
+    shop = repository(SHOP.replace("Int> [", "Line> [").replace("(orders[id])", '(stock["tea"])'))
+    shop.git("checkout", "-b", "other")
+    shop.migrate("--write", "--backfill", "orders,stock")
+    shop.fill(f"for line in row.lines {{ stock.set(line.sku, {copy}) }}")
+    shop.commit()
+    shop.change(WEIGHT, branch="weights")
+    shop.put(ORDER | {"lines": [{"sku": "tea", "units": 2, "weight": 7}]})
+    merge_and_write(shop)
+    if copy == "line":
+        with shop.started("app/.soma_data") as call:
+            call.finish()
+            assert json.loads(call("show", 1))["weight"] == 7
+    else:
+        assert "declare that field" in shop.migrate("--check", ".soma_data", code=1)
+
+
+def test_a_job_keeps_a_parameter_that_its_conversion_does_not_know(repository):
+    shop = repository("""cell Shop {
+        memory { sent: List<String> [persistent] }
+        on mail(
+            zip: Int,
+            copies: Int,
+        ) { sent.append(to_json([zip])) }
+        on plan() {
+            later mail(
+                5,
+                1,
+            ) [in 1d]
+        }
+        on report() { sent.list }
+    }""")
+    shop.change({"zip: Int": "zip: String", "5,": '"5",'}, "to_string(zip)", branch="other")
+    language = {") { sent": 'lang: String = "en") { sent', "[zip]": "[zip, lang]"}
+    shop.change(language | {") [in": '"de") [in'}, branch="languages")
+    with TestApp(shop.spec(), shop.root / "data") as app:
+        app.Shop.plan()
+    merge_and_write(shop)
+    shop.migrate("--check", "HEAD")
+    with TestApp(shop.spec(), shop.root / "data") as app:
+        app.clock.move(days=2)
+        assert app.Shop.report() == ['["5", "de"]']
+
+
+def test_the_file_is_not_updated_for_a_merge_that_cannot_start(repository):
+    shop = repository()
+    shop.change({"    lines: List<Line>\n": ""}, branch="other")
+    shop.change(WEIGHT, branch="weights")
+    assert f"kept {SCHEMA}" in merge_and_write(shop, code=1)
+    shop.commit()
+    shop.migrate("--check", code=1)
+
+
+def test_a_conflict_in_a_migration_file_has_a_way_out(repository):
+    shop = repository()
+    shop.change(NO_FAX, branch="other")
+    shop.change(NO_MEMO, branch="memos")
+    assert "keep only the version that has run" in merge_and_write(shop, code=1)
+    shop.git("checkout", "--ours", "migrations")
+    assert "removes: field 'fax'" in shop.migrate("--write")

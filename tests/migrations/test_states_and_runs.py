@@ -139,6 +139,38 @@ def test_runs_keep_their_users_and_timeouts_under_keys_of_another_type(tmp_path,
         assert [app.Shop.states(f"o{key}") for key in (1, 2, 3)] == [["archived", "new"]] * 3
 
 
+@pytest.mark.parametrize("policy", ["", 'policy "all" for note in notes { true }'])
+def test_ids_follow_a_slot_without_a_policy_whose_rows_change_too(tmp_path, capsys, policy):
+    source = SHOP.replace('policy "own" for o in orders { o.user == caller.user }', policy)
+    source = source.replace(", public]", "]").replace("[bypass_policies]", "")
+    source = source.replace("[rows(orders)", "[public").replace("Bool }", "Bool, fax: String? }")
+    shop = Project(tmp_path, capsys, source)
+    fill(shop.spec(), tmp_path / "data")
+    shop.edit(TO_STRING | {", fax: String?": ""})
+    shop.edit({"[public, keep": "[public, rows(orders), keep"})
+    shop.write()
+    shop.fill('"o{key}"')
+    _, plan = shop.soma("migrate", "--check", tmp_path / "old" / "main.cell", shop.main)
+    assert "but not the ids in 'payment'" in plan
+    assert "declare it as `[public, rows(orders)]`" in plan
+    shop.edit({"[public]": "[public, rows(orders)]"})
+    assert shop.errors() == []
+    with TestApp(shop.spec(), tmp_path / "data") as app:
+        assert app.Shop.states("o1") == ["settled", "waiting"]
+        app.Shop.release("o1", "ann")
+        app.clock.move(seconds=1)
+        assert app.Shop.states("o1") == ["settled", "done"]
+
+
+def test_the_plan_warns_of_copies_that_skip_a_conversion(tmp_path, capsys):
+    source = SHOP.replace("step waiting", "let copy = orders[id]\n step waiting")
+    shop = Project(tmp_path, capsys, source.replace("end expired", "print(copy)  end expired"))
+    shop.write("--convert", "orders")
+    shop.fill("{ ...old, user: uppercase(old.user) }")
+    _, plan = shop.soma("migrate", "--check", tmp_path / "old" / "main.cell", shop.main)
+    assert "each Order in a waiting job or run keeps its values: see fulfil" in plan
+
+
 def test_a_rewrite_with_runs_resumes_after_any_step(tmp_path):
     fill(spec_of(SHOP), tmp_path)
 

@@ -12,7 +12,7 @@ from ...frontend.policies import CALLER, CALLER_FIELDS, READ, WRITES
 from ...frontend.program import Program, sections, slots_of
 from ...resolve.access_control import PUBLIC
 from ...resolve.effects import effects_of
-from ...resolve.policies import ROWS, RowPolicy, followed_slot, policies_of
+from ...resolve.policies import ROWS, RowPolicy, followed_slot, has_public_rows, policies_of
 from ...resolve.scale_settings import is_shared_slot
 from ..context import CheckContext, error
 from .audiences import audience_errors, check_missing_audiences
@@ -77,6 +77,7 @@ def _machines(cell: n.Cell, policies: list[RowPolicy]) -> Problems:
     for machine in sections(cell, n.Machine):
         names = {prop.name for prop in machine.properties}
         must_follow = ROWS in names or (policies and PUBLIC not in names)
+        must_follow = must_follow and not has_public_rows(cell, machine)
         if must_follow and followed_slot(cell, machine) not in keyed:
             yield (
                 f"state machine '{machine.name}' names no Map slot whose policies it follows",

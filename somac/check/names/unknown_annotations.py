@@ -24,7 +24,7 @@ from ...resolve.access_control import (
     names_of,
 )
 from ...resolve.jobs import OUTSIDE
-from ...resolve.policies import BYPASS, PER_USER, ROWS, policies_of
+from ...resolve.policies import BYPASS, PER_USER, ROWS, has_public_rows, policies_of
 from ...resolve.routes import is_route_annotation
 from ...resolve.scale_settings import BOUNDED, SCAN, SINGLE_SHARD
 from ..context import CheckContext, advice, error
@@ -45,8 +45,9 @@ OF_TOOLS = ("capability",)
 
 def check_annotations(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     """Check the annotations of state machines, then handlers, then tools."""
-    of_machines = (*OF_MACHINES, PUBLIC, *([ROWS] if policies_of(context.program) else []))
     for machine in sections(cell, n.Machine):
+        may_have_rows = policies_of(context.program) or has_public_rows(cell, machine)
+        of_machines = (*OF_MACHINES, PUBLIC, *([ROWS] if may_have_rows else []))
         owner = f"state machine '{machine.name}'"
         for prop in machine.properties:
             yield from _unused_annotation(prop.name, of_machines, owner, prop)

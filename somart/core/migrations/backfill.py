@@ -25,7 +25,7 @@ from ..values.slot_keys import escaped, unescaped
 from ..values.string_format import excerpt
 from .cell_migrations import CellMigrations, storage_problem
 from .converter import RowFailure
-from .later_fields import with_later_fields, without_later_fields
+from .later_fields import CopiedRecords, with_later_fields, without_later_fields
 
 ProgramView = Callable[[TransactionReader], TransactionReader]
 """Returns a reader that shows stored rows in the form that the program declares."""
@@ -38,11 +38,17 @@ class BackfillSlot:
     """
 
     def __init__(
-        self, owner: CellMigrations, spec: BackfillSlotSpec, seen: list[Value], is_source: bool
+        self,
+        owner: CellMigrations,
+        spec: BackfillSlotSpec,
+        seen: list[Value],
+        copies: CopiedRecords,
+        is_source: bool,
     ) -> None:
         self._owner = owner
         self._name = spec.slot
         self._seen = seen
+        self._copies = copies
         self._is_source = is_source
         self._types = owner.converter.types
         self._declared = parse_type(spec.type)
@@ -77,6 +83,7 @@ class BackfillSlot:
         value = self._types.write(storable(row), self._name, self._declared.row.text, self._seen)
         if replaced is not None:
             value = with_later_fields(*self._row_sides, replaced.value, value)
+        value = self._copies.completed(self._name, self._declared.row, value, replaced is None)
         if problem := storage_problem(self.slot.table, value):
             raise SomaError(problem)
         self._check_unique(stored_key, value)
@@ -91,6 +98,8 @@ class BackfillSlot:
     def row_of(self, entry: TableEntry) -> Value:
         """Return a stored row with the type that the file declares."""
         known = without_later_fields(*self._row_sides, entry.value)
+        if known != entry.value:
+            self._copies.note(self._name, self._declared.row, entry.value)
         row = self._types.read_row(known, self._name, self._declared.row.text)
         self._seen.append(row)
         return row
@@ -147,11 +156,12 @@ class Backfill:
         self._view = view
         self._rules = cast("Any", cell.cell.app).rules
         self._seen: list[Value] = []
+        self._copies = CopiedRecords(cell.converter.types.spec.types)
         self._slots: dict[str, BackfillSlot] = {}
         for spec in self._migration.backfill_slots:
             owner = cell.peers[spec.cell]
             is_source = owner is cell and spec.slot == self._step.source
-            self._slots[spec.name] = BackfillSlot(owner, spec, self._seen, is_source)
+            self._slots[spec.name] = BackfillSlot(owner, spec, self._seen, self._copies, is_source)
             if is_source:
                 self._source = self._slots[spec.name]
 
@@ -190,6 +200,7 @@ class Backfill:
     def _visit(self, key: Key) -> RowFailure | None:
         source = self._source
         self._seen.clear()
+        self._copies.clear()
         for slot in self._slots.values():
             slot.written.clear()
         # The code may have changed or deleted this row while it visited an earlier one.

@@ -97,7 +97,8 @@ def conflict(
             f"this version of the program is too old: migration {fence.started} of {cell} has"
             " changed the stored data. Deploy a version that has it, or restore a backup. After"
             " `git revert`, restore the migration's file and `use migrations`, and let `soma"
-            f" migrate --write` write the way back. {_OTHER_BRANCH}"
+            f" migrate --write` write the way back; what it has dropped needs a new name."
+            f" {_OTHER_BRANCH}"
         )
     if fence.done < last_pruned(migrations):
         return (

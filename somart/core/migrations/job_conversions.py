@@ -75,11 +75,23 @@ class JobConversion:
 
     def takes(self, job: Job) -> bool:
         """Return whether the arguments of a job can be bound to the old parameters."""
+        known, _ = self._without_later_arguments(job)
         try:
-            bind_arguments(self.cell.cell.soma_handlers[self._step.old], job.params, job.args)
+            bind_arguments(self.cell.cell.soma_handlers[self._step.old], known.params, known.args)
         except SomaError:
             return False
         return self.applies_to(job)
+
+    def _without_later_arguments(self, job: Job) -> tuple[Job, dict[str, Value]]:
+        """Take out the arguments for parameters that another branch has added."""
+        handlers, own = self.cell.cell.soma_handlers, self._step
+        steps = (x for migration in self.cell.migrations.values() for x in migration.rewrites)
+        forms = [own.source, *(x.old for x in steps if (x.kind, x.source) == ("jobs", own.source))]
+        names = {name for form in forms for name in handlers[form].params}
+        names -= {*handlers[own.old].params, *handlers[own.new].params}
+        known = dict(zip(job.params or (), job.args, strict=False))
+        later = {name: known.pop(name) for name in job.params or () if name in names}
+        return replace(job, args=[*known.values()], params=(*known,)) if later else job, later
 
     def stamped(self, job: Job) -> Job:
         callbacks = [callback for callback in job.callbacks if not callback.startswith(STAMP)]
@@ -93,6 +105,7 @@ class JobConversion:
             dict(zip(signature.params, map(parse_type, signature.types), strict=False))
             for signature in (old, new)
         )
+        job, later = self._without_later_arguments(job)
         given = dict(zip(old_types, bind_arguments(old, job.params, job.args), strict=False))
         sides = {
             name: (types.spec.types, declared, new_types.get(name, declared))
@@ -114,7 +127,9 @@ class JobConversion:
             with_later_fields(*sides[name], given[name], value) if name in given else value
             for name, value in zip(new.params, args, strict=False)
         ]
-        return replace(job, args=args, params=new.params[: len(args)])
+        return replace(
+            job, args=[*args, *later.values()], params=(*new.params[: len(args)], *later)
+        )
 
     def upgraded(self, key: Key, job: Job) -> Job:
         """Return a job with the new arguments and the stamp. Raises RowFailure."""

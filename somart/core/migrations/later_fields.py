@@ -8,7 +8,7 @@ leaves that record under the same field, key or index.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 
 from ..errors import SomaError
@@ -16,6 +16,10 @@ from ..model.stored_types import RECORD_MARK, StoredRecord, StoredTypes, TypeNam
 from ..values import Value, Variant, debug
 
 _Fields = dict[str, TypeName]
+_MOVED = (
+    "the {} moves a record that has a field which the migration does not know;"
+    " declare that field in the types of the migration file"
+)
 
 
 def without_later_fields(types: StoredTypes, old: TypeName, new: TypeName, value: Value) -> Value:
@@ -56,10 +60,7 @@ def with_later_fields(
         }
     before, after = _fields_of(types, old, stored), _fields_of(types, new, converted)
     if before is None or after is None or _variant_name(stored) != _variant_name(converted):
-        raise SomaError(
-            "the conversion moves a record that has a field which the migration does not know;"
-            " declare that field in the types of the migration file"
-        )
+        raise SomaError(_MOVED.format("conversion"))
     fields = dict(_payload(converted))
     for name, item in _payload(stored).items():
         if name in before and name in after and name in fields:
@@ -171,3 +172,56 @@ def _narrowed_record(types: StoredTypes, record: StoredRecord, row: Value) -> di
     """Return a stored record with only the fields of `record`, each narrowed in turn."""
     fields = {field.stored: field.declared for field in record.fields}
     return {name: narrowed(types, fields[name], row[name]) for name in row if name in fields}
+
+
+class CopiedRecords:
+    """Gives the records that a backfill copies the fields which its file does not know."""
+
+    def __init__(self, types: StoredTypes) -> None:
+        self._types = types
+        self._read: dict[str, list[tuple[str, Value, Value]]] = {}
+        """For each record type: a slot, the known fields of a record there, and its others."""
+
+    def clear(self) -> None:
+        self._read.clear()
+
+    def note(self, slot: str, declared: TypeName, stored: Value) -> None:
+        """Remember the unknown fields in a row that the backfill reads."""
+
+        def remember(name: str, known: Value, unknown: Value) -> Value:
+            if any(item is not None for item in unknown.values()):
+                self._read.setdefault(name, []).append((slot, known, unknown))
+            return {}
+
+        self._extended(declared, stored, remember)
+
+    def completed(self, slot: str, declared: TypeName, row: Value, is_new: bool) -> Value:
+        """Return a row to store. Raises SomaError if the original of a record is unclear."""
+
+        def missing(name: str, known: Value, unknown: Value) -> Value:
+            read = [] if unknown else self._read.get(name, [])
+            candidates = [fields for _, original, fields in read if original == known]
+            if candidates and all(fields == candidates[0] for fields in candidates):
+                return candidates[0]
+            if candidates or (is_new and any(source != slot for source, _, _ in read)):
+                raise SomaError(_MOVED.format("backfill"))
+            return {}
+
+        return self._extended(declared, row, missing) if self._read else row
+
+    def _extended(
+        self, declared: TypeName, value: Value, more: Callable[[str, Value, Value], Value]
+    ) -> Value:
+        """Return a value in which each record also has the fields that `more` gives it."""
+        if type(value) is list and declared.name == "List":
+            return [self._extended(declared.item, item, more) for item in value]
+        if type(value) is dict and declared.name == "Map":
+            return {key: self._extended(declared.item, item, more) for key, item in value.items()}
+        if (types := _fields_of(self._types, declared, value)) is None:
+            return value
+        fields = dict(_payload(value))
+        unknown = {x: item for x, item in fields.items() if x not in types and x != RECORD_MARK}
+        for name in fields.keys() & types.keys():
+            fields[name] = self._extended(types[name], fields[name], more)
+        fields |= more(declared.name, narrowed(self._types, declared, value), unknown)
+        return value.with_payload(fields) if type(value) is Variant else fields

@@ -72,8 +72,9 @@ class Policies(LoopExtension):
                 if specs := [one for one in cell.soma_policies if one.slot == name]:
                     self.slots[decl.table] = SlotPolicy(cell, slot, specs, self)
             for machine in cell.soma_bound:
-                if followed := machine.decl.followed_slot:
-                    machine.policy = policy = self.slots[cell.soma_table(followed)]
+                followed = machine.decl.followed_slot
+                if followed and (policy := self.slots.get(cell.soma_table(followed))):
+                    machine.policy = policy
                     policy.lifetime.machines.append(machine)
         rules = (rule for cell in self._cells for rule in cell.soma_rules)
         for rule in (rule for rule in rules if rule.kind == FOREIGN_KEY):

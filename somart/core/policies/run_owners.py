@@ -15,6 +15,9 @@ from .job_owners import JobOwners
 from .rights import current_caller, is_restricted
 from .slot_policy import SlotPolicy
 
+_EXCLUDED = "excluded"
+"""Among the kept rights of a run: its user could not read its row when it was cancelled."""
+
 
 class RunOwner(NamedTuple):
     """Who has started a run, with their `claims`. Its state ends with its row."""
@@ -56,10 +59,23 @@ class RunOwners:
         return self._policy is not None and not owner.has_row(self._policy)
 
     def has_lost_access(self, run: Value, user: CallerIdentity, owner: RunOwner) -> bool:
-        """Return whether a run's row still exists, but is hidden from its user."""
-        if self._policy is None or self.has_lost_row(owner):
+        """Return whether a run's row is hidden from its user, or was until its deletion."""
+        if self._policy is None:
             return False
+        if self.has_lost_row(owner):
+            return _EXCLUDED in owner.audience.kept
         return self._policy.excludes(user, self._policy.slot.stored_key(text(run)))
+
+    def as_excluded(self, owner: RunOwner) -> JobAudience:
+        """Return an audience by which lost access outlasts the deletion of the run's row."""
+        return owner.audience._replace(kept=[*dict.fromkeys([_EXCLUDED, *owner.audience.kept])])
+
+    def admit_heir(self, run: Value, owner: RunOwner) -> JobAudience:
+        """Return the caller as the new owner of a run. Raises SomaError with status 403."""
+        if not self.has_lost_row(owner):
+            return self.admit(run)
+        heir, former = self._owners.current_user(), owner.audience
+        return heir._replace(table=former.table, key=former.key, token=former.token)
 
     def starter_claims(self) -> dict[str, Value]:
         """Return the claims of the user for whom a bypassing handler runs, if it is one."""

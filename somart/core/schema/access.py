@@ -86,6 +86,7 @@ def _policies(cell: type[Cell]) -> Iterator[tuple[str, StoredPolicy]]:
         policy = StoredPolicy(f'policy "{spec.name}"', spec.operations, spec.clauses)
         yield cell.soma_table(spec.slot), policy
     for machine in cell.soma_machines.values():
-        for slot in (str(prop.args[0]) for prop in machine.props if prop.name == "rows"):
+        slot = machine.followed_slot
+        if any(spec.slot == slot for spec in cell.soma_policies):
             clause = (cell.soma_table(slot),)
             yield machine.table, StoredPolicy(f"`rows({slot})`", (READ, *WRITES), (clause,))

@@ -90,7 +90,7 @@ class _JobComparison:
             return
         yield from self._callbacks(now)
         try:
-            bound = positions(self._was, now, self._count)
+            bound = positions(self._was, now, min(self._count, len(self._was.params)))
         except SomaError as error:
             text = f"pending jobs would never run, because {error.message}"
             advice = (

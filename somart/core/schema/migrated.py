@@ -189,8 +189,8 @@ def _before(
     if step.kind == "jobs":
         stored = cell.soma_handlers[step.source].was or f"{cell.soma_path}.{step.source}"
         own, taken = schema.handlers[stored], schema.handlers[f"{cell.soma_path}.{step.old}"]
-        handler = replace(taken, name=own.name, outside=own.outside)
         left = schema.handlers.get(f"{cell.soma_path}.{step.new}", own)
+        handler = _with_later_parameters(taken, left, own)
         types, (was, now, later) = schema.types, map(_parameter_types, (taken, left, own))
         for param in (param for param in was if param in now and param in later):
             types = declaring_later_fields(types, was[param], now[param], later[param])
@@ -213,6 +213,19 @@ def _before(
         args = (kind, declared.row) if step.kind == "keys" else (*declared.args[:-1], kind)
         table = replace(table, type=str(declared._replace(args=args)), constrained="")
     return replace(schema, tables={**schema.tables, name: table})
+
+
+def _with_later_parameters(taken: Signature, left: Signature, own: Signature) -> Signature:
+    """Return what a conversion takes, and the parameters that it carries along unseen."""
+    known = {*taken.params, *left.params}
+    later = {name: x.text for name, x in _parameter_types(own).items() if name not in known}
+    return replace(
+        own,
+        params=(*taken.params, *later),
+        types=(*taken.types, *later.values()),
+        optional=(*taken.optional, *later),
+        constrained=taken.constrained and (*taken.constrained, *later.values()),
+    )
 
 
 def _parameter_types(handler: Signature) -> dict[str, TypeName]:

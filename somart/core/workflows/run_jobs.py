@@ -38,9 +38,14 @@ class RunJobs:
 
     def schedule(self, handler: str, *args: Value, due: int = 0) -> Key:
         """Enqueue a generated handler without the rights of the running call."""
-        call = self._app.stored_call(self._cell.soma_path, handler, [*args])
-        params = self._cell.soma_handlers[handler].params
-        job = Job(*call, self._app.engine.clock(), due, by=".".join(call[:2]), params=params)
+        *_, stored = self._app.stored_call(self._cell.soma_path, handler, [*args])
+        return self.schedule_stored(handler, *stored, due=due)
+
+    def schedule_stored(self, handler: str, *args: Value, due: int = 0) -> Key:
+        """Do the same without validation. A stored id has its old type until `convert keys`."""
+        cell, name, _ = self._app.stored_call(self._cell.soma_path, handler, [])
+        params, now = self._cell.soma_handlers[handler].params, self._app.engine.clock()
+        job = Job(cell, name, [*args], now, due, by=f"{cell}.{name}", params=params)
         return self.add(job)
 
     def add(self, job: Job) -> Key:

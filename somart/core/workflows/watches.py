@@ -116,4 +116,4 @@ class Watches:
             if rows[most:]:
                 self._jobs.schedule(self._notify, [watch], rows[most - 1][0])
         for run in runs:
-            self._jobs.schedule(self._wake, run)
+            self._jobs.schedule_stored(self._wake, run)

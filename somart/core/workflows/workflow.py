@@ -186,9 +186,15 @@ class Workflow:
 
     def check_cancel(self, run: Value) -> None:
         """Raise SomaError with status 403 unless the caller may cancel a run."""
-        if self._owners:
-            owner = self._owner(run, self.table.record(run) or RunRecord(""))
-            self._owners.check_cancel(run, owner if self.step_of(run) else None)
+        if self._owners is None:
+            return
+        record, step = self.table.record(run) or RunRecord(""), self.step_of(run)
+        owner = self._owner(run, record)
+        self._owners.check_cancel(run, owner if step else None)
+        acts_as_user = step and self.has_users and record.caller is not None
+        # The caller may delete the row next, and nothing would then show that access was lost.
+        if acts_as_user and self._owners.has_lost_access(run, record.identity, owner):
+            self.table.save(run, record._replace(audience=[*self._owners.as_excluded(owner)]))
 
     def _owner(self, run: Value, record: RunRecord) -> RunOwner:
         return RunOwner(record.owner, record.user_claims, bool(self._state(run)))
@@ -224,14 +230,15 @@ class Workflow:
         record, step = self.table.record(run), self.step_of(run)
         if record is None or record.caller is None or step is None:
             return False
-        if self._owners.has_lost_row(self._owner(run, record)):
+        owners, owner = self._owners, self._owner(run, record)
+        if owners.has_lost_row(owner) and not owners.has_lost_access(run, record.identity, owner):
             raise refused(403, "forbidden: the run's row was deleted, so the run keeps its user")
         # After this write, policies no longer reuse their verdicts on the transaction's own caller.
         self.table.save(run, record := record._replace(caller=fields_of(user)))
         cause = CURRENT.get().cause
         assert cause is not None
         try:
-            audience = call_as(user, cause, self._owners.admit, run)
+            audience = call_as(user, cause, owners.admit_heir, run, owner)
         except Forbidden:
             problem = "with these roles and claims, the new user may not update the run's row"
             raise refused(403, f"forbidden: {problem}") from None
