@@ -51,12 +51,14 @@ class ConversionSource:
         added: Added,
         taken: Collection[str],
         is_revert: bool = False,
+        is_from_data: bool = False,
     ) -> None:
         self._source = source
         self._target = target
         self._added = added
         self._taken = taken
         self._is_revert = is_revert
+        self._is_from_data = is_from_data
         self._reusable: dict[tuple[str, str], str] = {}
         self.is_copy = True
         self.holes = 0
@@ -191,7 +193,7 @@ class ConversionSource:
                 value = self.value(read(old), old.declared, field.declared, what, default)
                 values[field.name] = value
             elif lost or not field.may_be_missing:
-                origin = _origin(lost, is_record)
+                origin = _origin(lost, is_record, self._is_from_data)
                 values[field.name] = self.hole(f"the new {what}, of type {field.type}{origin}")
             elif not is_record or any(field.name == other.name for other in was.fields):
                 values[field.name], self.is_copy = self._target.default(field), False
@@ -214,11 +216,16 @@ class ConversionSource:
         return "\n".join([f"match {expr} {{", *arms, "}"])
 
 
-def _origin(lost: list[StoredField], is_record: bool) -> str:
+def _origin(lost: list[StoredField], is_record: bool, is_from_data: bool) -> str:
     """Return the end of a question about a new field, which may have been a lost one."""
     if not is_record:
         return may_come_from(map(_variable, lost))
     names = " or ".join(f"'{field.name}'" for field in lost)
+    if is_from_data and any(field.may_be_missing for field in lost):
+        return (
+            f"; if another branch has added {names}, delete this file and merge that branch, and"
+            " if you have renamed it, declare its former name instead"
+        )
     notes = " or ".join(f"`[was {field.stored}]`" for field in lost)
     return f"; if it was {names}, declare it {notes} instead" if lost else ""
 

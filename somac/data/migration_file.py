@@ -92,12 +92,19 @@ class MigrationFile:
     """The migration `number` of the cell that is stored as `cell`. Steps take stored names."""
 
     def __init__(
-        self, cell: str, number: int, old: StoredTypes, new: StoredTypes, written: Mapping[str, str]
+        self,
+        cell: str,
+        number: int,
+        old: StoredTypes,
+        new: StoredTypes,
+        written: Mapping[str, str],
+        is_from_data: bool,
     ) -> None:
         self.cell = cell
         self.number = number
         self.reasons: list[str] = []
         self._types = _Snapshots(old, new, written)
+        self._is_from_data = is_from_data
         self._questions: list[str] = []
         self._uses: dict[str, str] = {}
         self._backfills: dict[str, list[str]] = {}
@@ -116,7 +123,9 @@ class MigrationFile:
 
     def _conversion(self, is_revert: bool = False) -> ConversionSource:
         sides = (self._types.before, self._types.after)[:: -1 if is_revert else 1]
-        return ConversionSource(sides[0], sides[1], self._types.added, self._helpers, is_revert)
+        return ConversionSource(
+            sides[0], sides[1], self._types.added, self._helpers, is_revert, self._is_from_data
+        )
 
     def _add(self, head: str, body: str) -> None:
         self._steps.append(f"{head} {{\n{body}\n}}")

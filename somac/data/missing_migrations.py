@@ -136,7 +136,8 @@ class MissingMigrations:
         ignored: Collection[Source] = (),
         backfill: Sequence[str] = (),
     ) -> None:
-        stored, self._shared, self._is_recorded, _ = previous
+        stored, self._shared, self._is_recorded, source = previous
+        self._is_from_data = source is None and not self._is_recorded
         removals = removals_between(stored, new)
         self._old = without_removals(stored, new, removals)
         self._new = new
@@ -249,7 +250,9 @@ class MissingMigrations:
             number = self._history.numbers.get(cell, 0) + 1
             copies = {name: as_written(name) for name in (*self._types.records, *self._types.sums)}
             written = {**copies, **self._program.snapshots}
-            self.files[cell] = MigrationFile(cell, number, self._types, self._new.types, written)
+            self.files[cell] = MigrationFile(
+                cell, number, self._types, self._new.types, written, self._is_from_data
+            )
         self._settled.add(table)
         self.files[cell].reasons += reasons
         return self.files[cell]

@@ -460,6 +460,8 @@ def test_no_hint_takes_the_field_of_another_branch_for_a_renamed_one(repository)
     checks = [shop.migrate("--check", old, code=1) for old in ("ann", ".soma_data")]
     assert not [output for output in (shop.refusal(), *checks) if "[was" in output]
     assert "merge that branch" in shop.refusal()
+    assert "if another branch has added 'gift'" in shop.migrate("--write", ".soma_data")
+    shop.git("stash", "--include-untracked")
     shop.git("merge", "ann")
     shop.migrate("--check", "ann")
     assert (shop.show()["gift"], shop.show()["colour"]) == ("Eve", None)
