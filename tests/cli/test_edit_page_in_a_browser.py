@@ -125,7 +125,7 @@ def test_saving_the_page_untouched_changes_nothing(page):
 def test_changes_survive_a_file_that_is_too_large(page):
     page.uncheck("[name=on_air]")
     page.select_option("[name=topics]", [])
-    page.check("[value='extras[0]']")
+    page.check("[value^='extras[0']")
     choose(page, "photo", b"x" * 2000)
     choose(page, "cv", b"x" * 3 * 2**20)
     assert save(page) == TALK

@@ -27,6 +27,7 @@ cell A {
     }
     on patch(form: Form<Patch<Member>>) [POST "/patch"] { bind_form(form, members[1]).value }
     on raw(file: File [max_size("1KB")]) [POST "/raw", max_body("64KiB")] { file.size }
+    on edit() [GET "/edit"] { new_form(Member, members[1] ?? {}).fields }
     on show() [GET "/"] { members[1] }
 }
 """
@@ -76,7 +77,6 @@ def stored(api):
         ({}, ["cv", "api_key", "extras"], {"cv": None, "api_key": None, "extras": []}),
         ({"cv": b"new"}, ["cv"], {"cv": b"new"}),
         ({"extras": b"second"}, [], {"extras": [b"first", b"second"]}),
-        ({"extras": b"second"}, ["extras[0]"], {"extras": [b"second"]}),
         ({"pages[0][caption]": None}, [], {}),
         ({}, ["pages[0]"], {"pages": [{"caption": "back", "scan": b"verso"}]}),
     ],
@@ -94,6 +94,7 @@ def test_an_edit_changes_only_what_the_user_has_changed(api, changes, removed, d
         ({"photo": b"x" * 2000}, [], "photo", "max_size"),
         ({"photo": "text"}, [], "photo", "invalid"),
         ({"extras[0]": b"2", "extras[1]": b"3"}, [], "extras", "max_length"),
+        ({}, ["extras[0]"], "extras", "stale"),
         ({"city": "B"}, [], "city", "min_length"),
     ],
 )
@@ -103,11 +104,50 @@ def test_an_error_has_a_code_and_stores_nothing(api, changes, removed, field, co
     assert stored(api) == before
 
 
+def first_extra(api):
+    return api.get("/edit").json["extras"]["files"][0]["control"]
+
+
+def test_a_repeated_removal_spares_the_next_file(api):
+    control = first_extra(api)
+    save(api, {"extras": b"second"}, control)
+    assert stored(api)["extras"] == [b"second"]
+    field = save(api, {}, control)["fields"]["extras"]
+    assert (field["code"], field["files"][0]["removed"]) == ("stale", False)
+    assert stored(api)["extras"] == [b"second"]
+
+
+@pytest.mark.parametrize("removed", [[], ["pages[0]"]])
+def test_a_stale_page_neither_moves_nor_removes_the_file_of_another_row(api, removed):
+    def captions(fields):
+        shown = {row["caption"]["name"]: row["caption"]["text"] for row in fields["pages"]}
+        return {"pages[0][caption]": None, "pages[1][caption]": None} | shown
+
+    old_page = captions(api.get("/edit").json)
+    save(api, old_page, "pages[0]")
+    rejected = save(api, old_page, *removed)
+    assert rejected["own"] == "stale"
+    save(api, captions(rejected["fields"]) | {"city": "Basel"})
+    member = stored(api)
+    assert (member["city"], member["pages"]) == ("Basel", [{"caption": "back", "scan": b"verso"}])
+
+
+@pytest.mark.parametrize("path", ["/", "/patch"])
+def test_a_required_secret_cannot_be_removed(path):
+    api = Service(
+        PROGRAM.replace("api_key: String?", "api_key: String").replace(").value }", ") }")
+    )
+    save(api, UNSHOWN)
+    assert save(api, {}, "api_key", path=path)["fields"]["api_key"]["code"] == "required"
+    assert stored(api)["api_key"] == "hunter2"
+
+
 def test_the_next_page_has_the_stored_files_and_the_ticked_boxes(api):
-    page = save(api, {"city": "", "pages[][caption]": "new"}, "extras[0]", "api_key")
+    control = first_extra(api)
+    page = save(api, {"city": "", "pages[][caption]": "new"}, control, "api_key")
     fields = page["fields"]
     assert (page["city"], page["own"]) == ("required", None)
-    assert fields["extras"]["files"] == [{"name": "a.png", "control": "extras[0]", "removed": True}]
+    assert fields["extras"]["files"] == [{"name": "a.png", "control": control, "removed": True}]
     assert (fields["api_key"]["checked"], fields["pin_code"]["text"]) == (True, "3000")
     assert [row["scan"]["code"] for row in fields["pages"]] == [None, None, "required"]
     assert "hunter2" not in str(page)

@@ -13,6 +13,7 @@ from .declared_types import BoolType, ListType, RecordType, is_file
 from .form_controls import Control, control_name, controls_of
 from .form_values import Fields, shown_texts
 from .forms import Form, grouped
+from .list_versions import list_version, sent_versions, unversioned
 from .sum_types import SumType
 
 REMOVE_FIELD = "_remove"
@@ -29,7 +30,9 @@ class Binding:
     """Compares one submission with the page that `new_form` has made of a stored row."""
 
     def __init__(self, form: Form) -> None:
-        self.removed = {name for name in form.get(REMOVE_FIELD, ()) if type(name) is str}
+        removed = [name for name in form.get(REMOVE_FIELD, ()) if type(name) is str]
+        self.removed = set(map(unversioned, removed))
+        self._versions = sent_versions([*form, *removed])
         self._zone_name = zone_in(form)
 
     @cached_property
@@ -38,6 +41,16 @@ class Binding:
             return zone_of(self._zone_name)
         except UnknownZone:  # reading a changed time then fails at its field
             return UTC
+
+    def is_stale(self, control: Control, stored: Value) -> bool:
+        """Return whether the submitted positions of a List may mean other files than the stored."""
+        if type(stored) is not list:
+            return False
+        if control.name in self._versions:
+            return self._versions[control.name] != {list_version(control, stored)}
+        # A position alone does not identify the file to remove.
+        positions = (control_name(control.name, at) for at in range(len(stored)))
+        return is_file(control.kind) and not self.removed.isdisjoint(positions)
 
     def remaining(self, control: Control, stored: Value) -> Value:
         """Return a control's stored value without what the user has asked to remove."""

@@ -18,6 +18,8 @@ class Control(NamedTuple):
     name: str
     kind: Type
     is_secret: bool
+    page_name: str
+    """The name with the versions of the Lists around it (see `list_versions.py`)."""
 
     @property
     def record(self) -> RecordType | None:
@@ -39,9 +41,11 @@ class Control(NamedTuple):
         """Whether a page can show a stored value, so that the browser sends it back."""
         return self.kind.plain and not self.hides_input
 
-    def row(self, number: int) -> Control:
-        """Return one record of a List."""
-        return self._replace(name=control_name(self.name, number), kind=item_type(self.kind))
+    def row(self, number: int, version: str = "") -> Control:
+        """Return one item of a List."""
+        name = control_name(self.name, number)
+        page_name = control_name(self.page_name, f"{number}{version}")
+        return self._replace(name=name, page_name=page_name, kind=item_type(self.kind))
 
 
 def controls_of(record: RecordType, parent: Control | None = None) -> Iterator[Control]:
@@ -51,7 +55,9 @@ def controls_of(record: RecordType, parent: Control | None = None) -> Iterator[C
         names = wire if nested_record(kind) else f"{wire} {field}"
         is_secret = is_secret_field(names) or (parent is not None and parent.is_secret)
         name = control_name(parent.name if parent else "", wire)
-        yield Control(field, wire, name, kind, is_secret and field not in record.options.not_secret)
+        page_name = control_name(parent.page_name if parent else "", wire)
+        is_secret = is_secret and field not in record.options.not_secret
+        yield Control(field, wire, name, kind, is_secret, page_name)
 
 
 def nested_record(kind: Type) -> RecordType | None:

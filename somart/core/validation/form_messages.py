@@ -25,6 +25,7 @@ class FormError(NamedTuple):
 REQUIRED = FormError("required", "This field is required.")
 INVALID = FormError("invalid", "Enter a valid value.")
 TOO_LARGE = FormError("max_size", "Choose a smaller file.")
+STALE = FormError("stale", "This list has changed since the page was loaded. Edit it again.")
 _BY_TYPE = {
     **dict.fromkeys(("Int", "BigInt"), "Enter a whole number."),
     **dict.fromkeys(("Float", "Decimal"), "Enter a number."),

@@ -13,9 +13,18 @@ from .constraints import unconstrained
 from .declared_types import WITHIN, ListType, RecordType, Type, is_file, is_string
 from .form_binding import REMOVE_FIELD, UNBOUND, Binding, nested_form, stored_field, with_stored
 from .form_controls import Control, controls_of
-from .form_messages import INVALID, REQUIRED, FormError, error_for, unmet_constraint
-from .form_values import Fields, as_declared, field_value, filled_form, form_value, shown_texts
+from .form_messages import INVALID, REQUIRED, STALE, FormError, error_for, unmet_constraint
+from .form_values import (
+    Fields,
+    as_declared,
+    field_value,
+    filled_form,
+    filled_rows,
+    form_value,
+    shown_texts,
+)
 from .forms import Form, grouped, listed_items, outer_name, read_field, unsent_control
+from .list_versions import list_version, unversioned_form
 from .mismatch import TypeMismatch
 from .sum_types import SumType
 from .work_budget import spend
@@ -54,7 +63,7 @@ def bound_form(record: RecordType, form: Fields, stored: Fields) -> Fields:
 
 def _read_form(record: RecordType, form: Form, stored: Value, submission: Value) -> Fields:
     reader = _SubmissionReader(form)
-    value, fields, is_valid = reader.record(record, form, None, True, stored)
+    value, fields, is_valid = reader.record(record, unversioned_form(form), None, True, stored)
     return form_value(record, value if is_valid else None, fields, reader.errors, submission)
 
 
@@ -124,6 +133,10 @@ class _SubmissionReader:
         self, control: Control, row: RecordType, form: Form, is_used: bool, stored: Value
     ) -> _Outcome:
         """Read a List of records. Blank rows are shown again, but are not part of the value."""
+        if self._binding.is_stale(control, stored):
+            current = filled_rows(control, row, stored, self._binding.zone)
+            return self._rejected(control, STALE, current)
+        version = list_version(control, stored)
         old_rows = dict(enumerate(stored)) if type(stored) is list else {}
         if (sent := _numbered_rows(form, len(old_rows))) is None:
             return self._rejected(
@@ -134,7 +147,7 @@ class _SubmissionReader:
                 sent.setdefault(at, Form())
         rows = []
         for at, part in sorted(sent.items()):
-            own, old = control.row(at), old_rows.get(at, UNBOUND)
+            own, old = control.row(at, version), old_rows.get(at, UNBOUND)
             is_kept = is_used and not self._is_left_out(own, [part], old)
             rows.append(self.record(row, part, own, is_kept, old))
         shows = [outcome.shows for outcome in rows]
@@ -156,6 +169,8 @@ class _SubmissionReader:
     ) -> _Outcome:
         """Read a field that is not a record, and that has a stored value."""
         kind, binding = control.kind, self._binding
+        if binding.is_stale(control, stored):
+            return _Outcome(None, field_value(record, control, [], stored, STALE), False)
         kept, texts = binding.remaining(control, stored), _texts(kind, sent)
         has_value = kept is not UNBOUND and (kept is not None or kind.optional)
         if has_value and binding.is_untouched(control, sent, kept):
@@ -163,6 +178,10 @@ class _SubmissionReader:
             texts = texts or shown_texts(control, kept, binding.zone)
         elif type(kept) is list and is_file(kind):
             value, error = _with_uploads(kind, kept, _values(kind, sent))
+        elif kept is UNBOUND and not any(sent):  # an empty control is no new value
+            value, error = self._control(record, control.field, [])
+            if value is _OMITTED and record.partial:  # the patch would keep what was removed
+                error = REQUIRED
         else:
             value, error = self._control(record, control.field, sent)
         shows = field_value(record, control, texts, stored, error, binding.removed)

@@ -14,8 +14,9 @@ from ..values import Value, text
 from ..values.dates import parse_datetime
 from .browser_controls import item_type
 from .declared_types import RESULT, WITHIN, BoolType, RecordType, Type, is_file
-from .form_controls import Control, control_name, controls_of, nested_record
+from .form_controls import Control, controls_of, nested_record
 from .form_messages import FormError
+from .list_versions import list_version
 from .mismatch import TypeMismatch
 
 Fields = dict[str, Value]
@@ -55,7 +56,7 @@ def field_value(
     if isinstance(control.kind.base, BoolType):
         with suppress(TypeMismatch):
             is_checked = control.kind.base.read(last.strip())
-    field: Fields = {"name": control.name, "text": last, "texts": texts, "checked": is_checked}
+    field: Fields = {"name": control.page_name, "text": last, "texts": texts, "checked": is_checked}
     field["error"] = error.message if error else None
     if record.has_extended_form:
         field["code"] = error.code if error else None
@@ -64,10 +65,12 @@ def field_value(
 
 
 def _stored_files(control: Control, stored: Value, removed: Container[str]) -> Iterator[Fields]:
+    version = list_version(control, stored)
     for at, file in enumerate(_items(control, stored)):
         if is_file(control.kind) and type(file) is dict:
-            name = control_name(control.name, at) if control.is_list else control.name
-            yield {"name": text(file.get("name", "")), "control": name, "removed": name in removed}
+            own = control.row(at, version) if control.is_list else control
+            name = text(file.get("name", ""))
+            yield {"name": name, "control": own.page_name, "removed": own.name in removed}
 
 
 def as_declared(kind: Type, stored: Value) -> Value:
@@ -109,11 +112,17 @@ def _filled_fields(
         if (inner := control.record) is None:
             fields[field] = field_value(record, control, shown_texts(control, value, zone), value)
         elif control.is_list:
-            rows = enumerate(_items(control, value))
-            fields[field] = [_filled_fields(inner, row, control.row(at), zone) for at, row in rows]
+            fields[field] = filled_rows(control, inner, value, zone)
         else:
             fields[field] = _filled_fields(inner, value, control, zone)
     return fields
+
+
+def filled_rows(control: Control, record: RecordType, stored: Value, zone: tzinfo) -> list[Fields]:
+    """Return the fields that show a List of records."""
+    version = list_version(control, stored) if record.has_extended_form else ""
+    rows = enumerate(_items(control, stored))
+    return [_filled_fields(record, row, control.row(at, version), zone) for at, row in rows]
 
 
 def _items(control: Control, value: Value) -> list[Value]:

@@ -30,7 +30,9 @@ MAX_FORM_DEPTH = 16
 DISCARDED = "discarded"
 """The key that marks an upload without content, since that has exceeded the route's `max_body`."""
 _NESTED = re.compile(rf"([^\[\]]*+)\[([^\[\]]*+)\]((?:\[[^\[\]]*+\]){{0,{MAX_FORM_DEPTH - 1}}})")
-_INDEX = re.compile(r"[0-9]{1,18}")
+LIST_VERSION = "~[0-9a-f]{8}"
+"""The pattern of what an edit page appends to a position (see `list_versions.py`)."""
+_INDEX = re.compile(rf"[0-9]{{1,18}}(?:{LIST_VERSION})?")
 _OAUTH_FIELDS = frozenset({"grant_type", "scope", "client_id", "client_secret"})
 
 
@@ -201,7 +203,8 @@ def listed_items(fields: Form) -> list[tuple[int, list[Value]]]:
     for key in fields:
         if key and not _INDEX.fullmatch(key):
             raise mismatch("a number or nothing between the brackets", key)
-    items = [(int(key), fields[key]) for key in sorted(filter(None, fields), key=int)]
+    items = [(int(key.partition("~")[0]), values) for key, values in fields.items() if key]
+    items.sort(key=lambda item: item[0])
     appended = (part for value in fields.get("", ()) for part in _appended(value))
     items += enumerate(([part] for part in appended), len(items))
     return items
