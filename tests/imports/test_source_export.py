@@ -27,6 +27,8 @@ create table audit_rest partition of audit default;
 create function note() returns trigger language plpgsql
     as $$ begin insert into audit values ('order', 1); return new; end $$;
 create trigger noted after insert on orders for each row execute function note();
+create materialized view totals as select id, total from orders with no data;
+create materialized view revenue as select sum(total) from totals with no data;
 """
 POSTGRES_ROWS = r"""
 insert into crm."Customers" ("fullName", code, tags, extra, photo, pause, seen) values
@@ -109,6 +111,8 @@ def test_the_original_inserts_work_after_an_export(system, request, tmp_path, ca
         statement = f"select * from {untouched}"
         assert query(target, statement) == query(source, statement)
     assert query(target, "select id, total from orders where id > 1") == [(added["id"], 5)]
+    if system == "postgres":
+        assert query(target, "select * from revenue") == [(14.5,)]
 
     insert = "insert into orders (customer, total) values ({}) returning id, number, status"
     [(key, number, status)] = query(target, insert.format("1, 2"))
@@ -134,3 +138,32 @@ def test_the_original_inserts_work_after_an_export(system, request, tmp_path, ca
     execute(other, "alter table orders add note text")
     assert run_command([*export, "-o", other]) == 1
     assert "'orders.note' is new" in capsys.readouterr().err
+
+
+def export_of_one_row(project, source, target, field_type, capsys):
+    """Adopt a table, store a row with its own number, and return the export's exit code."""
+    for database in (source, target):
+        binary = "blob" if database.endswith(".db") else "bytea"
+        number = "int" if database.endswith(".db") else "serial"
+        execute(database, f"create table docs (id integer primary key, no {number}, body {binary})")
+    create_project(source, project, capsys)
+    main = project / "main.cell"
+    route = 'on put() [PUT "/doc", public] { docs.set(1, { id: 1, no: 7 }) }\n on home()'
+    main.write_text(main.read_text().replace("Bytes?", field_type).replace("on home()", route))
+    with NodeProcess(project.parent, "node", "", "-p", str(free_port()), program=main) as node:
+        node.ready().request("PUT", "/doc")
+        record = str(project / "source-tables.toml")
+        return run_command(["export", node.address, "--source-tables", record, "-o", target])
+
+
+def test_a_file_is_not_written_to_a_binary_column_as_json(tmp_path, capsys):
+    source, target = (str(tmp_path / f"{name}.db") for name in "ab")
+    assert export_of_one_row(tmp_path / "app", source, target, "File?", capsys) == 1
+    assert "docs.body (blob) cannot hold a File?" in capsys.readouterr().err
+    assert query(target, "select * from docs") == []
+
+
+def test_a_sequence_outside_the_key_continues_above_its_column(shard_urls, tmp_path, capsys):
+    source, target, _ = shard_urls
+    assert export_of_one_row(tmp_path / "app", source, target, "Bytes?", capsys) == 0
+    assert query(target, "insert into docs (id) values (2) returning no") == [(8,)]

@@ -131,9 +131,11 @@ def _set_sequences(
         if (upcoming := rows.next_values.get(qualified_name(counter))) is not None:
             connection.execute("select setval(%s, %s, false)", (_sequence(counter.call), upcoming))
     for table, _, slot in filled:
-        for name in table.key:
-            if sequence := _sequence(table.columns[name].default):
-                advance_sequence(connection, sequence, _name(table), name, slot.last_id)
+        for name, column in table.columns.items():
+            is_key = name in table.key
+            if (is_key or column.bits) and (sequence := _sequence(column.default)):
+                last_id = slot.last_id if is_key else 0
+                advance_sequence(connection, sequence, _name(table), name, last_id)
 
 
 def _sequence(default: str) -> str:

@@ -100,6 +100,7 @@ class SourceRows:
             if column.is_generated:
                 continue
             if declared is not None:
+                self._check_type(table, column, declared)
                 columns.append(FilledColumn(column, field, declared))
             elif name in table.key:
                 raise SomaError(f"{slot.name} has no field '{field}' for the key of '{table.name}'")
@@ -112,6 +113,16 @@ class SourceRows:
         for field in unused:
             self.warn(f"the field '{field}' of {slot.name} is left out, because it has no column")
         return columns
+
+    def _check_type(self, table: Table, column: Column, declared: TypeName) -> None:
+        """Reject a type that a column would accept, but only as the text of its JSON."""
+        name = declared.item.name if column.is_array else declared.name
+        is_structured = name in ("List", "Map") or name in self._backup.codecs.types.records
+        is_binary = column.type == "Bytes" or column.is_oid
+        if (name == "File" and column.type != JSON) or (is_structured and is_binary):
+            problem = f"{table.name}.{column.name} ({column.sql_type}) cannot hold a {declared}"
+            remedy = "migrate the field to the column's type, or export without --source-tables"
+            raise SomaError(f"{problem}: {remedy}")
 
     def batches(self) -> Iterator[tuple[FilledTable, list[Value]]]:
         """Yield some records of a table at a time."""
