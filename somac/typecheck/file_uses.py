@@ -14,6 +14,7 @@ from ..resolve.wire_options import holds_streamed_files, streams_files
 from .model import Type, has_untyped_part, inner_types
 from .program_types import infer
 from .record_sizes import SIZES, has_byte_size
+from .result_sources import ResultSources
 
 CONTENT = "content"
 EXTERNAL = Effect.NETWORK | Effect.SEND | Effect.PYTHON | Effect.WRITE_FILE | Effect.WORKER
@@ -65,15 +66,60 @@ class FileUses:
         result = infer(self._program).result(body)
         if self._has_file(result):
             return True
-        exits = [node for node in self._resolution.nodes(body) if isinstance(node, n.Return)]
-        last = [node for node in body.block.statements[-1:] if isinstance(node, n.ExprStmt)]
-        values = [node.value for node in exits] + [node.value for node in last]
-        return has_untyped_part(result) and any(map(self.holds_file, values))
+        if result.is_response:
+            is_untyped = any(map(has_untyped_part, result.parts))
+        else:
+            is_untyped = has_untyped_part(result)
+        if not is_untyped:  # a declared record drops all other fields
+            return False
+        reported = {id(x.args[1]) for x in self._responses(body)}  # by `encodings`
+        return any(
+            (self.holds_file(node) and id(node) not in reported)
+            or (self.is_builtin(owner, node, "job_status") and self._has_file_job)
+            for owner, node in self._sources.of(body)
+        )
+
+    def sent_contents(self, body: Body) -> Iterator[n.Node]:
+        """Yield each `file.content` that may be in the result of a route."""
+        if body.handler and body.handler.routes:
+            for _, node in self._sources.of(body):
+                if isinstance(node, n.Field) and node.name == CONTENT and self.is_file(node.target):
+                    yield node
+
+    @cached_property
+    def _sources(self) -> ResultSources:
+        return ResultSources(self._program)
+
+    @cached_property
+    def _has_file_job(self) -> bool:
+        """Whether some job returns a file, which `job_status` then has as its `result`."""
+        jobs = (
+            self._resolution.handler(body.cell, node.name)
+            for body in self._effects.graph.bodies
+            for node in self._resolution.nodes(body)
+            if isinstance(node, n.Later)
+        )
+        return any(job and self._has_file(infer(self._program).result(job)) for job in jobs)
+
+    def _responses(self, body: Body) -> list[n.Call]:
+        calls = (node for node in self._resolution.nodes(body) if isinstance(node, n.Call))
+        return [call for call in calls if call.args[1:] and self.is_builtin(body, call, "response")]
+
+    def _drops_files(self, body: Body, node: n.Node) -> bool:
+        """Return whether a response is reduced to the `T` of a `Response<T>` that has no file."""
+        types = infer(self._program)
+        is_typed = self.is_builtin(body, node, "response") and types.of(node).parts
+        if not (is_typed and body.handler and body.handler.response):
+            return False
+        declared = types.result(body).parts
+        return bool(declared) and not any(
+            has_untyped_part(x) or self._has_file(x) for x in declared
+        )
 
     def encodings(self, body: Body) -> Iterator[n.Node]:
         """Yield the operations that turn whole files into JSON or CSV."""
         for node in self._resolution.nodes(body):
-            if not isinstance(node, n.Call | n.Emit):
+            if not isinstance(node, n.Call | n.Emit) or self._drops_files(body, node):
                 continue
             encodes = isinstance(node, n.Emit) or self.is_builtin(body, node, *_SERIALIZERS)
             if encodes and any(map(self.holds_file, node.args)):

@@ -9,6 +9,7 @@ from somac.manifest import Manifest
 
 PROGRAM = """cell type Row { id: Int, file: File, cover: File? }
 cell type View { id: Int, file: FileInfo, cover: FileInfo? }
+cell type Brief { id: Int }
 cell type Held { variants { Attached(File), Missing } }
 cell A {
     memory { rows: Map<Int, Row> [persistent] }
@@ -108,3 +109,43 @@ def test_a_restriction_is_reported(code, expected):
 )
 def test_a_limit_is_reported_if_a_route_exceeds_it(code, expected):
     assert codes(code, "1GiB") == expected
+
+
+HELPERS = """
+    on page(items: List) -> Map { return { items, count: len(items) } }
+    on ids(items: List) -> Map { return { ids: items |> map(r => r.id), count: len(items) } }
+    on infos(items: List) { items |> map(r => { ...r, file: file_info(r.file), cover: () }) }
+    on wrap(data: Any) { return { data } }
+    on convert() -> File { row().file }
+    on enqueue() { later convert() [unique "k"] }
+"""
+
+
+@pytest.mark.parametrize(
+    ("result", "expected"),
+    [
+        ("page(rows.values |> take(3))", "W420 W471"),
+        ("let wrapped = wrap(rows[1])  response(200, wrapped)", "W420 W471"),
+        ('job_status("k")', "W420 W471"),
+        ('job_status("k")?.result', "W420 W471"),
+        ("rows.values |> take(3) |> map(r => { id: r.id, content: r.file.content })", "W471"),
+        ("wrap(row().file.content)", "W471"),
+        ("ids(rows.values |> take(3))", ""),
+        ("infos(rows.values |> take(3))", ""),
+        ("wrap(slice(row().file.content, 0, 4))", ""),
+        ('job_status("k")?.state', ""),
+        ('without(job_status("k") ?? {}, "result")', ""),
+        ('send_file(job_status("k")?.result)', ""),
+    ],
+)
+def test_a_file_is_followed_where_types_do_not_show_it(result, expected):
+    assert codes(HELPERS + route(result, ", bounded")) == expected
+
+
+@pytest.mark.parametrize(
+    ("declared", "status", "expected"),
+    [("Brief", 201, ""), ("Row", 201, "W420 W471"), ("Brief", 409, "W420 W471")],
+)
+def test_a_successful_response_sends_only_its_declared_fields(declared, status, expected):
+    code = f'on f() -> Response<{declared}> [GET "/g", bounded] {{ response({status}, row()) }}'
+    assert codes(code) == expected
