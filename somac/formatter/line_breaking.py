@@ -110,8 +110,14 @@ class _LineBreaker:
     def items(self, opener: int) -> list[tuple[int, int]]:
         """Return the token ranges of a list's comma-separated items."""
         first, end = opener + 1, self.partner[opener]
-        ends = [max(i, self.partner[i]) + 1 for i in self.outside(first, end)]
-        commas = [i for i in ends if self.comma[i - 1]]
+        commas = []
+        open_types = 0  # The comma of `Map<K, V>` ends no item.
+        for index in self.outside(first, end):
+            if index in self.marks.types:
+                open_types += {"<": 1, ">": -1}.get(self.words[index], 0)
+            last = max(index, self.partner[index])
+            if self.comma[last] and not open_types:
+                commas.append(last + 1)
         return list(pairwise([first, *commas, end]))
 
     # --- Single lines -----------------------------------------------------------------------------

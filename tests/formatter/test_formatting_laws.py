@@ -38,6 +38,12 @@ def test_a_long_signature_breaks_between_parameters_and_not_in_constraints() -> 
     assert f"\n        {last},\n" in (assert_formats(text) or "")
 
 
+def test_a_signature_does_not_break_between_type_arguments() -> None:
+    first = "headers: Map<String, Map<Int, Int>> = {}"
+    text = f"cell A {{ on f({first}, n: Int = 1,) {{ 1 }} }}"
+    assert f"\n        {first},\n        n: Int = 1,\n" in (assert_formats(text) or "")
+
+
 def test_a_trailing_comma_in_the_annotations_of_a_policy_does_not_break_its_line() -> None:
     text = 'cell A { policy "own" [read, write,] for row in rows { true } }'
     assert '"own" [read, write] for row in rows { true }' in (assert_formats(text) or "")
