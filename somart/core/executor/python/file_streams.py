@@ -34,6 +34,11 @@ class WriteFile(NamedTuple):
     data: bytes
 
 
+class _InlineFile(io.BytesIO):
+    def close(self) -> None:
+        """Stay open, so that an argument can be returned after a wrapper has closed it."""
+
+
 class _StoredFile(io.RawIOBase):
     def __init__(self, reference: FileReference, call: CallState) -> None:
         self.reference = reference
@@ -76,7 +81,7 @@ def with_open_streams(value: Any, call: CallState) -> Any:
     if type(value) is Variant and value.type_name == STREAM:
         source = value.payload["0"]
         if type(source) is bytes:
-            return io.BytesIO(source)
+            return _InlineFile(source)
         stored = _StoredFile(FileReference(*source), call)
         return io.BufferedReader(stored, limits.PYTHON_STREAM_BYTES)
     if type(value) is Variant and (value.items or value.fields):
