@@ -127,7 +127,7 @@ class ProgramCosts:
         if not streams_files(self.plans.program):
             return _FREE
         uses = file_uses(self.plans.program)
-        sent = [*uses.sent_files(body), *uses.sent_contents(body)]
+        sent = [*uses.sent_files(body, is_certain=True), *uses.sent_contents(body)]
         for callee in self.code.graph.reachable([body]):
             sent += uses.encodings(callee)
         if not sent:

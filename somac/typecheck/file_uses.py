@@ -55,14 +55,17 @@ class FileUses:
             return True
         return not static.is_response and any(map(self._has_file, inner_types(static)))
 
-    def sent_files(self, body: Body) -> Iterator[n.Node]:
-        """Yield the operations that encode whole files, and a route whose result does."""
+    def sent_files(self, body: Body, *, is_certain: bool = False) -> Iterator[n.Node]:
+        """Yield the operations that encode whole files, and a route whose result does.
+
+        `is_certain` omits a result that only may, which must not refute `bounded`.
+        """
         handler = body.handler
-        if handler and handler.routes and self._returns_file(body):
+        if handler and handler.routes and self._returns_file(body, is_certain):
             yield handler
         yield from self.encodings(body)
 
-    def _returns_file(self, body: Body) -> bool:
+    def _returns_file(self, body: Body, is_certain: bool) -> bool:
         result = infer(self._program).result(body)
         if self._has_file(result):
             return True
@@ -72,17 +75,18 @@ class FileUses:
             is_untyped = has_untyped_part(result)
         if not is_untyped:  # a declared record drops all other fields
             return False
+        has_file_job = self._file_jobs == {True} if is_certain else True in self._file_jobs
         reported = {id(x.args[1]) for x in self._responses(body)}  # by `encodings`
         return any(
             (self.holds_file(node) and id(node) not in reported)
-            or (self.is_builtin(owner, node, "job_status") and self._has_file_job)
-            for owner, node in self._sources.of(body)
+            or (self.is_builtin(owner, node, "job_status") and has_file_job)
+            for owner, node in self._sources.of(body, is_certain=is_certain)
         )
 
     def sent_contents(self, body: Body) -> Iterator[n.Node]:
         """Yield each `file.content` that may be in the result of a route."""
         if body.handler and body.handler.routes:
-            for _, node in self._sources.of(body):
+            for _, node in self._sources.of(body, is_certain=True):
                 if isinstance(node, n.Field) and node.name == CONTENT and self.is_file(node.target):
                     yield node
 
@@ -91,15 +95,15 @@ class FileUses:
         return ResultSources(self._program)
 
     @cached_property
-    def _has_file_job(self) -> bool:
-        """Whether some job returns a file, which `job_status` then has as its `result`."""
+    def _file_jobs(self) -> set[bool]:
+        """For each job, whether it returns a file, which `job_status` then has as its `result`."""
         jobs = (
             self._resolution.handler(body.cell, node.name)
             for body in self._effects.graph.bodies
             for node in self._resolution.nodes(body)
             if isinstance(node, n.Later)
         )
-        return any(job and self._has_file(infer(self._program).result(job)) for job in jobs)
+        return {self._has_file(infer(self._program).result(job)) for job in jobs if job}
 
     def _responses(self, body: Body) -> list[n.Call]:
         calls = (node for node in self._resolution.nodes(body) if isinstance(node, n.Call))

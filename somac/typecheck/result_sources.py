@@ -1,7 +1,7 @@
 """Traces a result back to its parts, where its type does not say whether it holds a file.
 
 With `on page(items: List) -> Map { return { items } }`, `rows` is a source of `page(rows)`.
-Only warnings depend on this, so operations that it does not know end the search.
+An operation that the search does not know ends it.
 """
 
 from __future__ import annotations
@@ -41,8 +41,11 @@ class ResultSources:
         self._file_fields = {x.name for x in fields if holds_streamed_files(program, x.type)}
         self._file_fields.add("result")  # of `job_status`
 
-    def of(self, body: Body) -> Iterator[tuple[Body, n.Node]]:
-        """Yield the expressions whose values may be part of a body's result."""
+    def of(self, body: Body, *, is_certain: bool) -> Iterator[tuple[Body, n.Node]]:
+        """Yield the expressions whose values may be part of a body's result.
+
+        With `is_certain`, the search ends where a value may lose some of its fields.
+        """
         if not self._may_hide_file(self._types.result(body)):
             return
         pending = [(_Frame(body), node) for node in self._exits(body)]
@@ -54,7 +57,9 @@ class ResultSources:
             seen.add(key)
             yield frame.body, node
             if self._may_hide_file(self._types.of(node)):
-                pending += self._sources(frame, node)
+                sources = self._sources(frame, node)
+                reduced = _reduced_operand(node) if is_certain else None
+                pending += [(owner, part) for owner, part in sources if part is not reduced]
 
     def _may_hide_file(self, static: Type) -> bool:
         if static.kind == "Record" and (record := self._program.records.get(static.name)):
@@ -129,3 +134,10 @@ class ResultSources:
         replaced = set(map(literal_string, call.args[1:]))
         drops_file = not replaced.isdisjoint({"content", *self._file_fields})
         return list(call.args[1:] if drops_file else call.args)
+
+
+def _reduced_operand(node: n.Node) -> n.Node | None:
+    """Return the operand of which an expression may keep only some fields."""
+    if isinstance(node, n.Call) and node.args and node.name in ("merge", "with", "without"):
+        return node.args[0]
+    return node.target if isinstance(node, n.Field) else None
