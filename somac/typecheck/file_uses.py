@@ -73,7 +73,8 @@ class FileUses:
             is_untyped = any(map(has_untyped_part, result.parts))
         else:
             is_untyped = has_untyped_part(result)
-        if not is_untyped:  # a declared record drops all other fields
+        # A declared record drops all other fields, so a file in its source need not be sent.
+        if not is_untyped and (is_certain or not self._has_untyped_field(result)):
             return False
         has_file_job = self._file_jobs == {True} if is_certain else True in self._file_jobs
         reported = {id(x.args[1]) for x in self._responses(body)}  # by `encodings`
@@ -82,6 +83,9 @@ class FileUses:
             or (self.is_builtin(owner, node, "job_status") and has_file_job)
             for owner, node in self._sources.of(body, is_certain=is_certain)
         )
+
+    def _has_untyped_field(self, static: Type) -> bool:
+        return static.kind == "Record" and self._sources.may_hide_file(static)
 
     def sent_contents(self, body: Body) -> Iterator[n.Node]:
         """Yield each `file.content` that may be in the result of a route."""
@@ -103,7 +107,14 @@ class FileUses:
             for node in self._resolution.nodes(body)
             if isinstance(node, n.Later)
         )
-        return {self._has_file(infer(self._program).result(job)) for job in jobs if job}
+        return {self._is_file_job(job) for job in jobs if job}
+
+    def _is_file_job(self, job: Body) -> bool:
+        result = infer(self._program).result(job)
+        if self._has_file(result):
+            return True
+        sources = self._sources.of(job, is_certain=True)
+        return has_untyped_part(result) and any(self.holds_file(node) for _, node in sources)
 
     def _responses(self, body: Body) -> list[n.Call]:
         calls = (node for node in self._resolution.nodes(body) if isinstance(node, n.Call))

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from ..frontend import nodes as n
+from ..frontend.builtins import Items, items_of
 from ..frontend.program import Program
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import literal_string
@@ -18,8 +19,8 @@ from ..resolve.wire_options import holds_streamed_files
 from .model import Type, has_untyped_part, inner_types
 from .program_types import infer
 
-_SELECTING = ("filter", "take", "sort_by", "reverse", "first", "last", "find", "flatten")
-_COMBINING = ("map", "list", "merge", "push", "append", "with", "without", "response")
+_REARRANGING = ("flatten", "group_by", "enumerate", "values", "entries")
+_COMBINING = ("map", "list", "merge", "push", "append", "zip", "with", "without", "response")
 
 
 class _Frame(NamedTuple):
@@ -46,7 +47,7 @@ class ResultSources:
 
         With `is_certain`, the search ends where a value may lose some of its fields.
         """
-        if not self._may_hide_file(self._types.result(body)):
+        if not self.may_hide_file(self._types.result(body)):
             return
         pending = [(_Frame(body), node) for node in self._exits(body)]
         seen = set()
@@ -56,17 +57,17 @@ class ResultSources:
                 continue
             seen.add(key)
             yield frame.body, node
-            if self._may_hide_file(self._types.of(node)):
+            if self.may_hide_file(self._types.of(node)):
                 sources = self._sources(frame, node)
                 reduced = _reduced_operand(node) if is_certain else None
                 pending += [(owner, part) for owner, part in sources if part is not reduced]
 
-    def _may_hide_file(self, static: Type) -> bool:
+    def may_hide_file(self, static: Type) -> bool:
+        """Return whether a value of a type can hold a file, or its content, without saying so."""
         if static.kind == "Record" and (record := self._program.records.get(static.name)):
-            declared = (part for x in record.fields for part in (x.type, *x.type.args))
-            return any(part.name in ("Bytes", "Any") for part in declared)
+            return any(_is_opaque(field.type) for field in record.fields)
         is_opaque = static.kind == "Bytes" or has_untyped_part(static)
-        return is_opaque or any(map(self._may_hide_file, inner_types(static)))
+        return is_opaque or any(map(self.may_hide_file, inner_types(static)))
 
     def _exits(self, body: Body) -> list[n.Node]:
         returns = (node for node in self._resolution.nodes(body) if isinstance(node, n.Return))
@@ -125,8 +126,9 @@ class ResultSources:
         return []
 
     def _passed_arguments(self, call: n.Call) -> list[n.Node]:
-        if call.name in _SELECTING:
-            return list(call.args[:1])
+        if _keeps_items(call):
+            is_range = call.args and self._types.of(call.args[0]).kind == "Bytes"
+            return [] if is_range else list(call.args[:1])
         if call.name not in _COMBINING or not call.args:
             return []
         if isinstance(function := call.args[-1], n.Lambda):
@@ -134,6 +136,18 @@ class ResultSources:
         replaced = set(map(literal_string, call.args[1:]))
         drops_file = not replaced.isdisjoint({"content", *self._file_fields})
         return list(call.args[1:] if drops_file else call.args)
+
+
+def _is_opaque(declared: n.TypeRef) -> bool:
+    if declared.args:
+        return any(map(_is_opaque, declared.args))
+    return declared.name in ("Bytes", "Any", "List", "Map")
+
+
+def _keeps_items(call: n.Call) -> bool:
+    """Return whether a builtin's result consists of whole items of its first argument."""
+    items = items_of(call.name, len(call.args))
+    return items in (Items.SOME, Items.ONE) or call.name in _REARRANGING
 
 
 def _reduced_operand(node: n.Node) -> n.Node | None:

@@ -10,6 +10,7 @@ from somac.manifest import Manifest
 PROGRAM = """cell type Row { id: Int, file: File, cover: File? }
 cell type View { id: Int, file: FileInfo, cover: FileInfo? }
 cell type Brief { id: Int }
+cell type Loose { items: List }
 cell type Held { variants { Attached(File), Missing } }
 cell A {
     memory { rows: Map<Int, Row> [persistent] }
@@ -115,6 +116,8 @@ HELPERS = """
     on page(items: List) -> Map { return { items, count: len(items) } }
     on ids(items: List) -> Map { return { ids: items |> map(r => r.id), count: len(items) } }
     on infos(items: List) { items |> map(r => { ...r, file: file_info(r.file), cover: () }) }
+    on part(items: List) -> Map { return { items: slice(drop(items, 1), 0, 2) } }
+    on loose(items: List) -> Loose { return { items } }
     on wrap(data: Any) { return { data } }
     on convert() -> File { row().file }
     on enqueue() { later convert() [unique "k"] }
@@ -125,6 +128,8 @@ HELPERS = """
     ("result", "expected"),
     [
         ("page(rows.values |> take(3))", "W420 W471"),
+        ("part(rows.values |> take(3))", "W420 W471"),
+        ("loose(rows.values |> take(3))", "W420"),
         ("let wrapped = wrap(rows[1])  response(200, wrapped)", "W420 W471"),
         ('job_status("k")', "W420 W471"),
         ('job_status("k")?.result', "W420"),
@@ -150,3 +155,8 @@ def test_a_file_is_followed_where_types_do_not_show_it(result, expected):
 def test_a_successful_response_sends_only_its_declared_fields(declared, status, expected):
     code = f'on f() -> Response<{declared}> [GET "/g", bounded] {{ response({status}, row()) }}'
     assert codes(code) == expected
+
+
+def test_a_file_is_followed_through_the_untyped_result_of_a_job():
+    helpers = HELPERS.replace("-> File { row().file }", "-> Map { return { file: row().file } }")
+    assert codes(helpers + route('job_status("k")', ", bounded")) == "W420 W471"

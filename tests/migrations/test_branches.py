@@ -532,6 +532,21 @@ def test_a_backfill_loses_no_field_of_a_record_that_it_copies(repository, copy):
         assert "declare that field" in shop.migrate("--check", ".soma_data", code=1)
 
 
+def test_a_copy_does_not_inherit_the_field_of_the_row_that_it_replaces(repository):
+    stocked = 'Order))  stock.set("tea", from_json(to_json(order.stocked), Line)) }'
+    source = SHOP.replace("Int> [", "Line> [").replace("Order)) }", stocked)
+    shop = repository(source.replace("to_json(order)", 'to_json(without(order, "stocked"))'))
+    shop.git("checkout", "-b", "other")
+    shop.migrate("--write", "--backfill", "orders,stock")
+    shop.fill("for line in row.lines { stock.set(line.sku, line) }")
+    shop.commit()
+    shop.change(WEIGHT, branch="weights")
+    line = {"sku": "tea", "units": 2, "weight": 7}
+    shop.put(ORDER | {"lines": [line], "stocked": line | {"weight": 9}})
+    merge_and_write(shop)
+    assert "declare that field" in shop.migrate("--check", ".soma_data", code=1)
+
+
 def test_a_job_keeps_a_parameter_that_its_conversion_does_not_know(repository):
     shop = repository("""cell Shop {
         memory { sent: List<String> [persistent] }

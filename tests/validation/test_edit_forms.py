@@ -132,6 +132,16 @@ def test_a_stale_page_neither_moves_nor_removes_the_file_of_another_row(api, rem
     assert (member["city"], member["pages"]) == ("Basel", [{"caption": "back", "scan": b"verso"}])
 
 
+def test_a_stale_page_does_not_move_the_secret_of_another_row():
+    api = Service(PROGRAM.replace("scan: File", "secret: String?"))
+    save(api, {"photo": b"face", "pages[0][secret]": "a", "pages[1][secret]": "b"})
+    rows = api.get("/edit").json["pages"]
+    old_page = {"pages[0][caption]": None, "pages[1][caption]": None}
+    old_page |= {row["caption"]["name"]: row["caption"]["text"] for row in rows}
+    assert [save(api, old_page, "pages[0]")["own"] for _ in range(2)] == [None, "stale"]
+    assert stored(api)["pages"] == [{"caption": "back", "secret": "b"}]
+
+
 @pytest.mark.parametrize("path", ["/", "/patch"])
 def test_a_required_secret_cannot_be_removed(path):
     api = Service(
@@ -237,6 +247,8 @@ def test_check_accepts_fields_that_cannot_be_erased_unnoticed(field):
         ("let key = if id > 0 { id } else { next_id() }\n _store(key, row)", True),
         ("let key = match id { 0 -> next_id(), _ -> id }\n _store(key, row)", True),
         ("let key = id\n if id == 0 { key = next_id() }\n _store(key, row)", True),
+        ('if rows.has(id) { require id > 0 else 403 "no" }\n rows.set(id, row)', True),
+        ("if id == 0 { let id = next_id()\n return id }\n rows.set(id, row)", True),
         ("if rows.has(id) { return 1 }\n rows.set(id, row)", False),
         ('if rows.has(id) { fail(409, "taken") }\n rows.set(id, row)', False),
         ('require rows[id] == () else 409 "taken"\n rows.set(id, row)', False),

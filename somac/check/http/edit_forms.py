@@ -108,7 +108,10 @@ class _Flow:
             case n.Return(value) if value is not None:
                 self._result = {**self._result, **self.follow(value)}
             case n.Block(statements) if statements:
-                return [self.follow(statement) for statement in statements][-1]
+                outer = set(self._fresh)
+                results = [self.follow(statement) for statement in statements]
+                self._fresh &= outer  # a variable of the block may have hidden another
+                return results[-1]
             case n.Record(_, fields):
                 return self._with_fields({}, dict(fields))
             case n.Binary("??", left, right):
@@ -140,7 +143,7 @@ class _Flow:
         if node.otherwise is not None:
             parts = {**parts, **self.follow(node.otherwise)}
         match node.then.statements[-1:]:
-            case (n.Return() | n.Require() | n.ExprStmt(n.Call("fail")),):
+            case (n.Return() | n.Require(n.Bool(False)) | n.ExprStmt(n.Call("fail")),):
                 pass  # what follows runs only if the condition is false
             case _:
                 self._safe = before

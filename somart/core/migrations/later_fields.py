@@ -199,8 +199,13 @@ class CopiedRecords:
         """Return a row to store. Raises SomaError if the original of a record is unclear."""
 
         def missing(name: str, known: Value, unknown: Value) -> Value:
-            read = [] if unknown else self._read.get(name, [])
+            read = self._read.get(name, [])
             candidates = [fields for _, original, fields in read if original == known]
+            if unknown:  # those of the record that it replaces, which a copy must not inherit
+                is_copy = any(source != slot and original == known for source, original, _ in read)
+                if is_copy and any(fields != unknown for fields in candidates):
+                    raise SomaError(_MOVED.format("backfill"))
+                return {}
             if candidates and all(fields == candidates[0] for fields in candidates):
                 return candidates[0]
             if candidates or (is_new and any(source != slot for source, _, _ in read)):

@@ -1,6 +1,6 @@
-"""Detects an edit page that was made before the files of a List changed.
+"""Detects an edit page that was made before the files or secrets of a List changed.
 
-A page finds a stored file by its position, so each position also has the List's version:
+A page finds these by their positions, so each position also has the List's version:
 
     lines[0][label]   →   lines[0~1f0c9a2e][label]
 """
@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from hashlib import sha256
 from itertools import islice
 
-from ..values import Value
+from ..values import Value, text
 from ..values.file_references import content_of, file_values
 from .declared_types import is_file
 from .form_controls import Control, controls_of
@@ -22,20 +22,29 @@ _POSITION = re.compile(rf"\[([0-9]{{1,18}})({LIST_VERSION})\]")
 
 
 def list_version(control: Control, stored: Value) -> str:
-    """Return the suffix for the positions of a stored List, or "" if its type has no files."""
-    if type(stored) is not list or not _takes_files(control):
+    """Return the suffix for the positions of a stored List, or "" if a page shows all of it."""
+    if type(stored) is not list or not _has_unshown_parts(control):
         return ""
-    return "~" + sha256(ascii(list(_files(control, stored))).encode()).hexdigest()[:8]
+    return "~" + sha256(ascii(list(_identities(control, stored))).encode()).hexdigest()[:8]
 
 
-def _takes_files(control: Control) -> bool:
+def _has_unshown_parts(control: Control) -> bool:
     if control.record is None:
         return is_file(control.kind)
-    return any(map(_takes_files, controls_of(control.record, control)))
+    parts = controls_of(control.record, control)
+    return any(_is_kept_blindly(part) or _has_unshown_parts(part) for part in parts)
 
 
-def _files(control: Control, stored: Value) -> Iterator[tuple[str, str, str]]:
-    """Yield each file's control, name and digest. Blank rows that a page appends add none."""
+def _is_kept_blindly(control: Control) -> bool:
+    """Return whether a page shows nothing of a field, not even the name of a file."""
+    return control.record is None and not (control.has_text or is_file(control.kind))
+
+
+def _identities(control: Control, stored: Value) -> Iterator[tuple[str, ...]]:
+    """Yield what identifies each file and secret. Blank rows that a page appends add nothing.
+
+    A digest of a secret would let a reader guess it, so the texts beside it stand for it.
+    """
     if control.record is None:
         for file in file_values(stored):
             content = content_of(file)
@@ -43,10 +52,13 @@ def _files(control: Control, stored: Value) -> Iterator[tuple[str, str, str]]:
             yield control.name, file["name"], digest
     elif type(stored) is list:
         for at, row in enumerate(stored):
-            yield from _files(control.row(at), row)
+            yield from _identities(control.row(at), row)
     elif type(stored) is dict:
-        for part in controls_of(control.record, control):
-            yield from _files(part, stored.get(part.field))
+        parts = list(controls_of(control.record, control))
+        if any(_is_kept_blindly(part) and stored.get(part.field) for part in parts):
+            yield control.name, *(text(stored.get(part.field)) for part in parts if part.has_text)
+        for part in parts:
+            yield from _identities(part, stored.get(part.field))
 
 
 def sent_versions(names: Iterable[str]) -> dict[str, set[str]]:
