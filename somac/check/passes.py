@@ -35,6 +35,7 @@ from .handlers.python_handlers import check_python
 from .handlers.unused_expressions import check_stray
 from .http.edit_forms import check_edit_forms
 from .http.html_escaping import check_markup
+from .http.login_limits import check_login_limits
 from .http.routes import check_routes, check_token_issuer, check_unauthenticated_writes
 from .legacy.exposure import check_exposure
 from .names.ambiguous_names import check_ambiguous_names
@@ -123,6 +124,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_routes,
     check_edit_forms,
     check_token_issuer,
+    check_login_limits,
     check_identity_handlers,
     check_user_names,
     check_names,

@@ -497,7 +497,9 @@ class CellLowering:
             "tag": route and tag_of(self._cell, handler),
             "max_body": route and max_body_of(handler),
             "effects": has_effects(handler),
-            "rate_limits": rate_limits_of(self._routines.program, self._cell, handler),
+            "rate_limits": tuple(
+                map(tuple, rate_limits_of(self._routines.program, self._cell, handler))
+            ),
             "error_handler": ERROR_HANDLER in handler.annotations,
             "returns": None if is_inferred else self._result_type(routine),
             "user": access and access.user,

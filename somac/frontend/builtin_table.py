@@ -366,7 +366,7 @@ stream_jsonl(rows: List, filename: String?) -> Response
 send_file(file: maybe File) -> Response
     -     --- ENVIRONMENT late
 file_info(file: maybe File | ()) -> Map?
-    -     --- late returns=Any
+    -     --C late returns=Any
 join_files(parts: List) -> Map
     -     --- WORKER async late
 
@@ -474,6 +474,8 @@ sign_in(user: String [Number | Variant], roles: maybe List<String> | String? = [
 sign_out() -> Unit
 sign_out(user: maybe String) -> Unit
     -     --- SIGN_OUT late
+reset_rate_limit(owner: PlainString, keys: Map) -> Unit
+    -     --- RESET_LIMIT async late
 issue_token(user: maybe String, roles: maybe List<String> | String? = [],
             claims: maybe Map = {}) -> String
     -     --- CLOCK ENVIRONMENT late

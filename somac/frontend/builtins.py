@@ -62,7 +62,8 @@ class Effect(Flag):
     DELEGATE = 1 << 27
     PYTHON = 1 << 28
     BACKFILL = 1 << 29  # reads or writes a slot that a migration file declares
-    INDIRECT_CALL = 1 << 30  # may call a lambda that was created elsewhere
+    RESET_LIMIT = 1 << 30
+    INDIRECT_CALL = 1 << 31  # may call a lambda that was created elsewhere
 
     ANY = 2 * INDIRECT_CALL - 1  # INDIRECT_CALL stays the highest bit
     IMPURE = ANY & ~INDIRECT_CALL  # a lambda's effects count where it is created
@@ -73,7 +74,7 @@ class Effect(Flag):
     STREAM = READ_STREAM | WRITE_STREAM
     STATEMENT = EMIT | WRITE_JOBS | COMMIT
     WRITE_DATA = WRITE_SLOT | WRITE_STATE | WRITE_JOBS
-    TRANSACTIONAL = WRITE_DATA | NEXT_ID | EMIT | PUBLISH | SESSION | BACKFILL
+    TRANSACTIONAL = WRITE_DATA | NEXT_ID | EMIT | PUBLISH | SESSION | BACKFILL | RESET_LIMIT
     """The changes that need a transaction."""
     IRREVOCABLE = SEND | WRITE_FILE | SUBSCRIBE
     """The changes that survive a rollback, and are repeated if the transaction is retried."""

@@ -33,7 +33,7 @@ OperationTest = Callable[[Operation], bool]
 _BATCHABLE = Effect.REPEATABLE | Effect.READ_JOBS
 _REHEARSABLE = (
     _BATCHABLE | Effect.TRANSACTIONAL | Effect.DELEGATE | Effect.RANDOM | Effect.PRINT
-) & ~Effect.SESSION
+) & ~(Effect.SESSION | Effect.RESET_LIMIT)
 """The effects that a rehearsal discards or leaves out (`somart/core/txn/rehearsal.py`)."""
 _LONG_WAITS = Effect.SLEEP | Effect.NETWORK | Effect.PYTHON
 """Rows that were fetched before such a wait would be more likely to conflict."""

@@ -16,7 +16,7 @@ from somart.core.base import limits
 from somart.core.http.message import Request
 from somart.core.http.rate_limiter import RateLimited, RateLimiter
 from somart.core.http.websocket import SocketAccess
-from somart.core.model.program_spec import RateLimit
+from somart.core.model.rate_limits import RateLimit
 from somart.core.txn.transaction import Transaction
 
 API = """
@@ -205,6 +205,9 @@ def test_a_test_block_uses_its_clock_and_a_setting(tmp_path, monkeypatch, capfd)
         ('f(tags: List<String>) [GET "/", rate_limit(1, "1s", tags)]', "vary 'tags'"),
         ('f(id: Any) [POST "/", rate_limit(1, "1s", id)]', "vary 'id'"),
         ('f() [GET "/", rate_limit(1, "1min", ip), rate_limit(2, "60s", ip)]', "same period"),
+        ('f() [GET "/", rate_limit(1, "1s", failures)]', "must follow the keys"),
+        ('f() [GET "/", rate_limit(1, "1s", ip, email)]', "unknown key 'email'"),
+        ('ws(message: String) [rate_limit(1, "1s", ip, failures)]', "has no status"),
         ('g() [GET "/"] { f() } on f() [rate_limit(1, "1s", ip)]', "no client calls"),
     ],
 )

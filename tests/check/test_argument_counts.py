@@ -131,7 +131,10 @@ LIBRARY = {
     if builtin.supported
     and builtin.convention != "context"
     and not builtin.effects & Effect.SESSION
-    and name not in NETWORK | DRAWN | {"hand_over", "issue_token", "new_form"}  # they need an app
+    and name
+    not in NETWORK
+    | DRAWN
+    | {"hand_over", "issue_token", "new_form", "reset_rate_limit"}  # they need an app
 }
 
 

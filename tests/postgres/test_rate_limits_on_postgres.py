@@ -31,3 +31,32 @@ def test_two_nodes_admit_exactly_the_limit(tmp_path, database_url):
         replies = pool.map(lambda node: node.request("GET", "/files/a")[0], [first, second] * 50)
         assert Counter(replies) == {200: 60, 429: 40}
         assert second.get("/totals/a") == {"result": 60}
+
+
+LOGINS = """
+cell Accounts {
+    memory { unused: Map<String, Int> [persistent] }
+    on login(name: String, pin: Int)
+        [POST "/login/{name}/{pin}", rate_limit(3, "1h", name, failures)]
+    {
+        require pin == 7 else 401 "wrong"
+    }
+    on unlock(name: String) [POST "/unlock/{name}"] { reset_rate_limit("login", { name }) }
+}
+"""
+
+
+def test_two_nodes_count_only_failures_and_see_a_reset(tmp_path, database_url):
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (program := tmp_path / "app.cell").write_text(LOGINS)
+    with (
+        NodeProcess(tmp_path, "a", database_url, program=program).ready() as first,
+        NodeProcess(tmp_path, "b", database_url, program=program).ready() as second,
+        ThreadPoolExecutor(8) as pool,
+    ):
+        nodes = [first, second] * 6
+        assert {node.request("POST", "/login/ann/7")[0] for node in nodes} == {200}
+        guesses = pool.map(lambda node: node.request("POST", "/login/ann/1")[0], nodes)
+        assert Counter(guesses) == {401: 3, 429: 9}
+        assert first.request("POST", "/unlock/ann")[0] == 200
+        assert second.request("POST", "/login/ann/7")[0] == 200

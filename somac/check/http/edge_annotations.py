@@ -6,14 +6,22 @@ from collections.abc import Iterator
 
 from somart.core.base import limits
 from somart.core.base.units import format_duration
-from somart.core.model.parameter_sources import BY_ADDRESS, BY_USER
+from somart.core.model.rate_limits import BY_ADDRESS, BY_CLAIM, BY_USER
 
 from ...frontend import nodes as n
 from ...frontend.cell_guards import HEADER, RATE_LIMIT
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, sections
+from ...resolve.claims import claims_record
 from ...resolve.jobs import internal_handlers
-from ...resolve.rate_limits import count_of, period_of, rate_limit_notes
+from ...resolve.rate_limits import (
+    FAILURES,
+    count_of,
+    counts_failures,
+    keys_of,
+    period_of,
+    rate_limit_notes,
+)
 from ...resolve.routes import START_HOOKS
 from ..context import error
 
@@ -21,6 +29,7 @@ Problem = tuple[str, str] | None
 
 _EXAMPLE = f'write `{RATE_LIMIT}(100, "1min", {BY_USER})`'
 _FIELD = 'a field, as in `"login.email"`, or `"form.value.email"` of a `Form`'
+_CLAIM = '`"req.claims.NAME"`'
 _PER_RESPONSE = ("content-type", "set-cookie")
 
 
@@ -43,7 +52,12 @@ def _rate_limit_errors(
 ) -> Iterator[Diagnostic]:
     owner, notes = handler or cell, rate_limit_notes(handler or cell)
     for position, note in enumerate(notes):
-        problem = _rate_problem(program, note) or _key_problem(program, handler, note.names[2])
+        problem = _rate_problem(program, note)
+        for key in keys_of(note, handler):
+            problem = problem or _key_problem(program, handler, key)
+        limited = [handler] if handler else sections(cell, n.Handler)
+        if counts_failures(note) and any(each.name == "ws" and not each.routes for each in limited):
+            problem = "a WebSocket message has no status", f"use `{FAILURES}` only on routes"
         if not problem and any(_counter(other) == _counter(note) for other in notes[:position]):
             problem = "another limit has the same period and key", "keep only one"
         if not problem and handler is not None and not has_clients(program, cell, handler):
@@ -53,8 +67,8 @@ def _rate_limit_errors(
             yield error("E407", "invalid_route", message, note, problem[1])
 
 
-def _counter(note: n.Annotation) -> tuple[int, str] | None:
-    return (period_of(note.names[1]), note.names[2]) if len(note.names) == 3 else None
+def _counter(note: n.Annotation) -> tuple[int, set[str]] | None:
+    return (period_of(note.names[1]), set(note.names[2:])) if len(note.names) >= 3 else None
 
 
 def has_clients(program: Program, cell: n.Cell, handler: n.Handler) -> bool:
@@ -65,7 +79,7 @@ def has_clients(program: Program, cell: n.Cell, handler: n.Handler) -> bool:
 
 
 def _rate_problem(program: Program, note: n.Annotation) -> Problem:
-    if len(note.names) != 3:
+    if len(note.names) < 3:
         return "it takes a count, a period and a key", _EXAMPLE
     count = count_of(note.names[0])
     if isinstance(count, str):
@@ -81,22 +95,38 @@ def _rate_problem(program: Program, note: n.Annotation) -> Problem:
 
 
 def _key_problem(program: Program, handler: n.Handler | None, key: str) -> Problem:
+    if key.startswith(BY_CLAIM):
+        return _claim_problem(program, key.removeprefix(BY_CLAIM))
     params = () if handler is None else program.given(handler).params
     name, *path = key.split(".")
     declared = next((param.type for param in params if param.name == name), None)
     if key in (BY_USER, BY_ADDRESS):
         fix = f'rename the parameter, and keep its name for clients with `[wire("{key}")]`'
         return (f"'{key}' is also the name of a parameter", fix) if declared else None
+    declared = _field_type(program, declared, path)
+    if declared is None and key == FAILURES:
+        return f"`{FAILURES}` must follow the keys", f"write `{BY_ADDRESS}, {FAILURES}`"
+    if declared is None:
+        others = f"; or a parameter, or {_FIELD}" if handler else ""
+        return f"unknown key '{key}'", f"write `{BY_USER}`, `{BY_ADDRESS}` or {_CLAIM}{others}"
+    if declared.name in ("Any", "Map", "List", "File") or declared.name in program.records:
+        return f"a client can vary '{key}' at will", f"name {_FIELD}"
+    return None
+
+
+def _claim_problem(program: Program, path: str) -> Problem:
+    record = claims_record(program)
+    if record and _field_type(program, n.TypeRef(record), path.split(".")) is None:
+        return f"unknown claim '{path}'", f"name a field of the type {record}"
+    return None
+
+
+def _field_type(program: Program, declared: n.TypeRef | None, path: list[str]) -> n.TypeRef | None:
     for field in path:
         record = declared and program.records.get(declared.name)
         fields = record.fields if record else ()
         declared = next((other.type for other in fields if other.name == field), None)
-    if declared is None:
-        others = f"; or a parameter, or {_FIELD}" if handler else ""
-        return f"unknown key '{key}'", f"write `{BY_USER}` or `{BY_ADDRESS}`{others}"
-    if declared.name in ("Any", "Map", "List", "File") or declared.name in program.records:
-        return f"a client can vary '{key}' at will", f"name {_FIELD}"
-    return None
+    return declared
 
 
 def _header_problem(note: n.Annotation) -> Problem:

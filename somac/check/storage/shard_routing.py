@@ -399,6 +399,8 @@ class _Analysis:
             yield from self._job_status()
         elif effects & Effect.SIGN_OUT:
             yield EVERY, "to revoke the session"
+        elif effects & Effect.RESET_LIMIT:
+            yield EVERY, "to reset the rate limit"
         elif effects & Effect.ENQUEUE:
             yield EVERY, "to hand over the run"
 

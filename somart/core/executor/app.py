@@ -50,7 +50,7 @@ from ..txn.job_order import JobSequencer
 from ..txn.job_outbox import ATTEMPTS, OUTBOX, OWN_ATTEMPTS, outbox_indexes
 from ..txn.job_status import STATUSES
 from ..txn.program import ProgramSpec
-from ..txn.rate_counters import declare_rate_counters
+from ..txn.rate_counters import declare_rate_counters, resets_rate_limits
 from ..txn.read_ahead import rows_of
 from ..txn.sessions import SessionRegistry
 from ..txn.transaction import CURRENT, Transaction
@@ -138,6 +138,7 @@ class App:
         self.operator_actions = OperatorActions(self)
         self.sessions = SessionRegistry(spec, self.engine)
         self.rate_counters = declare_rate_counters(spec, self.engine)
+        self.resets_rate_limits = resets_rate_limits(spec)
         self.calls = ReentrantCalls()
         self.doubles: Any = None
         """The `Doubles` of an app under test."""

@@ -435,7 +435,10 @@ class ProgramSite(ABC):
         await self.wait_until_open()
         address = partial(self.proxies.limited_caller, request, sender)
         async with self.rate_limiter.counting(info, address) as request.charges:
-            return await self._call_guarded(route, info, request, sender)
+            response = await self._call_guarded(route, info, request, sender)
+            if response.status < 400 or response.status == 503:
+                await request.charges.refund()
+            return response
 
     async def _call_guarded(
         self, route: GuardedRoute, info: HandlerInfo, request: Request, sender: str

@@ -175,7 +175,8 @@ def _paths(
 def _rate_limited(info: HandlerInfo) -> Json:
     """Describe the 429 of a handler. The value of a setting is not published."""
     rates = (
-        f"{limit.most if isinstance(limit.most, int) else 'a configured number of'} requests"
+        f"{limit.most if isinstance(limit.most, int) else 'a configured number of'}"
+        f" {'failed requests' if limit.only_failures else 'requests'}"
         f" in {format_exactly(limit.period, TIME_UNITS)} by {limit.by}"
         for limit in info.rate_limits
     )

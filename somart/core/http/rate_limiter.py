@@ -4,30 +4,30 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
-from decimal import Decimal
-from fractions import Fraction
-from ipaddress import IPv6Network
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
 from weakref import WeakValueDictionary
 
 import trio
 
 from ..base import limits
 from ..errors import UNAVAILABLE, SomaError, error_status
+from ..executor.call_queue import Overloaded
 from ..executor.transaction_loop import lock_free, memory_only
-from ..model.parameter_sources import BY_ADDRESS, BY_USER
-from ..model.program_spec import HandlerInfo, RateLimit
-from ..txn.rate_counters import NO_RESERVATION, CounterId, Reservation, counter_id, reserve
+from ..model.program_spec import HandlerInfo
+from ..model.rate_limits import BY_ADDRESS, BY_CLAIM, BY_USER, RateLimit, is_of_caller
+from ..txn.rate_counters import NO_RESERVATION, CounterId, Reservation, counter_id, refund, reserve
 from ..txn.transaction import CURRENT, fetched
 from ..validation.handler_signature import ValidationError
 from ..values import Value
-from ..values.file_references import described_text
 from .message import Caller, RequestRejected
+from .rate_keys import address_key, counted_key
 
 if TYPE_CHECKING:
     from ..executor.app import App
+
+T = TypeVar("T")
 
 
 class RateLimited(RequestRejected):
@@ -45,6 +45,13 @@ class _Allowance:
 
     reservation: Reservation
     left: int
+
+
+class _Deposit(NamedTuple):
+    """A call that counts as a failure in the window that `ends`, until it has succeeded."""
+
+    counter: CounterId
+    ends: int
 
 
 class RateLimiter:
@@ -65,31 +72,56 @@ class RateLimiter:
         If the block rejects the call earlier, the other limits count it under its address too.
         """
         charges = Charges(self, info.rate_limits, address)
-        await charges.by_address()
         try:
+            await charges.by_address()
             yield charges
+        except (RateLimited, Overloaded):  # the handler has not run
+            await charges.refund()
+            raise
         except (RequestRejected, ValidationError, SomaError) as error:
-            is_failure = isinstance(error, SomaError) and error_status(error) >= 500
-            if not (is_failure or isinstance(error, RateLimited)):
+            status = error_status(error) if isinstance(error, SomaError) else 400
+            if status == 503:  # an outage must not lock users out
+                await charges.refund()
+            elif status < 500:
                 await charges.without_keys()
             raise
 
-    def user_key(self, caller: Caller) -> str | None:
-        """Return the key of a user, which differs from that of a namesake in another tenant."""
-        policies = self._app.policies
-        if caller.user is None or policies is None:
-            return caller.user
-        return f"{policies.claims.of(caller.claims)} {caller.user}"
+    def key_of(
+        self, limit: RateLimit, value_of: Callable[[str], Value], caller: Caller
+    ) -> str | None:
+        return counted_key(self._app, limit, value_of, caller.claims)
 
     async def charge(self, limit: RateLimit, key: str) -> None:
         """Count one request. Raises RateLimited, or SomaError if the store is unavailable."""
-        counter, count = counter_id(limit, key), limit.most
-        most: int = self._app.settings.read(count) if isinstance(count, str) else count
+        counter, most = counter_id(limit, key), self._most(limit)
         if self._takes_allowance(counter, most):
             return
         async with self._turn(counter.row):
             while not self._takes_allowance(counter, most):
-                await self._reserve(counter, most, limit.period)
+                await self._renew_allowance(counter, limit)
+
+    async def deposit(self, limit: RateLimit, key: str) -> _Deposit:
+        """Count a failure in advance, to stop parallel guesses. Raises like `charge`."""
+        counter = counter_id(limit, key)
+        async with self._turn(counter.row):
+            reservation = await self._reserve(counter, limit, NO_RESERVATION)
+        if not reservation.granted:
+            raise self._rejection(reservation)
+        return _Deposit(counter, reservation.ends)
+
+    async def refund(self, deposit: _Deposit) -> None:
+        """Stop counting a call as a failure."""
+        # The handler has committed, so its response is sent even if the call stays counted.
+        with suppress(SomaError):
+            async with self._turn(deposit.counter.row):
+                await self._run(refund, deposit.counter, self._app.engine.clock(), deposit.ends)
+
+    def _most(self, limit: RateLimit) -> int:
+        count = limit.most
+        return int(self._app.settings.read(count)) if isinstance(count, str) else count
+
+    def _rejection(self, reservation: Reservation) -> RateLimited:
+        return RateLimited(max(1, -((self._app.engine.clock() - reservation.ends) // 1000)))
 
     def _takes_allowance(self, counter: CounterId, most: int) -> bool:
         """Use up one reserved request, or return False to reserve more. Raises RateLimited."""
@@ -99,9 +131,9 @@ class RateLimiter:
         if allowance.left:
             allowance.left -= 1
             return True
-        if allowance.reservation.used < most:
+        if allowance.reservation.used < most or self._app.resets_rate_limits:
             return False
-        raise RateLimited(-((now - allowance.reservation.ends) // 1000))
+        raise self._rejection(allowance.reservation)
 
     @asynccontextmanager
     async def _turn(self, row: str) -> AsyncIterator[None]:
@@ -116,26 +148,38 @@ class RateLimiter:
         finally:
             lock.release()
 
-    async def _reserve(self, counter: CounterId, most: int, period: int) -> None:
-        app, known = self._app, self._allowances.get(counter)
+    async def _renew_allowance(self, counter: CounterId, limit: RateLimit) -> None:
+        known = None if self._app.resets_rate_limits else self._allowances.get(counter)
         previous = NO_RESERVATION if known is None else known.reservation
-
-        @lock_free
-        @memory_only
-        async def body() -> Value:
-            table, now = app.rate_counters, app.engine.clock()
-            return await fetched(
-                reserve, CURRENT.get(), table, counter, (most, period), now, previous
-            )
-
-        try:
-            reservation = await app.run(app.top_level[0], True, body)
-        except SomaError as error:  # whatever became of the count, the handler has not run
-            raise SomaError(f"a rate limit cannot be checked: {error}", UNAVAILABLE) from error
+        reservation = await self._reserve(counter, limit, previous)
         self._allowances[counter] = _Allowance(reservation, reservation.granted)
         self._allowances.move_to_end(counter)
         if len(self._allowances) > limits.RATE_LIMIT_CACHED_KEYS:
             self._allowances.popitem(last=False)  # the store still has its count
+        if not reservation.granted:
+            raise self._rejection(reservation)
+
+    async def _reserve(
+        self, counter: CounterId, limit: RateLimit, previous: Reservation
+    ) -> Reservation:
+        rate = self._most(limit), limit.period
+        now = self._app.engine.clock()
+        try:
+            return await self._run(reserve, counter, rate, now, previous, not limit.only_failures)
+        except SomaError as error:  # whatever became of the count, the handler has not run
+            raise SomaError(f"a rate limit cannot be checked: {error}", UNAVAILABLE) from error
+
+    async def _run(self, operation: Callable[..., T], *args: object) -> T:
+        """Apply an operation to the table of counters, in a transaction of its own."""
+        app = self._app
+
+        @lock_free
+        @memory_only
+        async def body() -> Value:
+            return await fetched(operation, CURRENT.get(), app.rate_counters, *args)
+
+        result: T = await app.run(app.top_level[0], True, body)
+        return result
 
 
 class Charges:
@@ -150,46 +194,46 @@ class Charges:
         self._limiter = limiter
         self._pending = list(pending)
         self._address = address
+        self._caller = Caller()
+        self._arguments: dict[str, Value] = {}
+        self._deposits: list[_Deposit] = []
 
     async def by_address(self) -> None:
-        await self._charge(lambda limit: limit.by == BY_ADDRESS, lambda _: None)
+        await self._charge(lambda key: key == BY_ADDRESS)
 
     async def by_user(self, caller: Caller) -> None:
-        user_key = self._limiter.user_key
-        await self._charge(lambda limit: limit.by == BY_USER, lambda _: user_key(caller))
+        self._caller = caller
+        await self._charge(lambda key: key == BY_ADDRESS or is_of_caller(key))
 
     async def by_arguments(self, info: HandlerInfo, args: Sequence[Value]) -> None:
-        named = dict(zip(info.params, args, strict=True))
-        await self._charge(lambda _: True, lambda limit: _argument_key(named, limit.by))
+        self._arguments = dict(zip(info.params, args, strict=True))
+        await self._charge(lambda _: True)
 
     async def without_keys(self) -> None:
-        await self._charge(lambda _: True, lambda _: None)
+        await self._charge(lambda _: True)
 
-    async def _charge(
-        self, is_due: Callable[[RateLimit], bool], key_of: Callable[[RateLimit], str | None]
-    ) -> None:
-        for limit in list(filter(is_due, self._pending)):
+    async def refund(self) -> None:
+        """Take the call back from the limits that count only failures."""
+        while self._deposits:
+            await self._limiter.refund(self._deposits.pop())
+
+    async def _charge(self, is_known: Callable[[str], bool]) -> None:
+        due = [limit for limit in self._pending if all(map(is_known, limit.keys))]
+        for limit in due:
             self._pending.remove(limit)
-            key = key_of(limit)
-            await self._limiter.charge(
-                limit, f"address {_network_of(self._address())}" if key is None else f"key {key}"
-            )
+            key = self._limiter.key_of(limit, self._value_of, self._caller)
+            key = key or address_key(self._address())
+            if limit.only_failures:
+                self._deposits.append(await self._limiter.deposit(limit, key))
+            else:
+                await self._limiter.charge(limit, key)
 
-
-def _argument_key(value: Value, path: str) -> str | None:
-    """Return the key of an argument or its field, without the spellings that handlers ignore."""
-    for name in path.split("."):
-        value = value.get(name) if type(value) is dict else None
-    if isinstance(value, Decimal):
-        return str(Fraction(value))  # 1.0 and 1.00 are one value
-    if type(value) is float:
-        value += 0.0  # which turns -0.0 into 0.0
-    return None if value is None else described_text(value).strip().casefold()
-
-
-def _network_of(address: str) -> str:
-    """Return an IPv6 address as its /64, all of which one client can use."""
-    try:
-        return str(IPv6Network((address, 64), strict=False)) if ":" in address else address
-    except ValueError:
-        return address
+    def _value_of(self, key: str) -> Value:
+        if key == BY_ADDRESS:
+            return self._address()
+        if key == BY_USER:
+            return self._caller.user
+        value: Value = self._caller.claims if key.startswith(BY_CLAIM) else self._arguments
+        for name in key.removeprefix(BY_CLAIM).split("."):
+            value = value.get(name) if type(value) is dict else None
+        return value

@@ -11,9 +11,6 @@ FIELD = "field"
 UPLOAD = "upload"
 """A Map without a declared source, which its handler reads as an uploaded file."""
 
-BY_USER, BY_ADDRESS = "user", "ip"
-"""The keys of a rate limit that are not arguments."""
-
 OUTSIDE_BODY = (QUERY, HEADER, COOKIE)
 
 

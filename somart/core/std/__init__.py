@@ -120,6 +120,7 @@ from .numeric import sum_ as sum
 from .part_builtins import http_get, http_post, http_request
 from .queries import query, text_search, text_search_async
 from .randomness import random, uuid
+from .rate_limits import reset_rate_limit
 from .regular_expressions import (
     regex_count,
     regex_find,

@@ -25,7 +25,6 @@ from ..model.program_spec import (
     HandlerInfo,
     HttpRoute,
     InvariantInfo,
-    RateLimit,
     RuntimeEntry,
     ScaleSpec,
     TestAssert,
@@ -33,6 +32,7 @@ from ..model.program_spec import (
     TestProperty,
     TimerInfo,
 )
+from ..model.rate_limits import RateLimit
 from ..model.retry_policy import DONE, FAILED, RetryPolicy
 from ..model.rule_spec import RuleSpec
 from ..model.wire_form import received
@@ -112,7 +112,7 @@ def handler(
     inferred: bool = False,
     shape: object = None,
     affinity: dict[str, str] | None = None,
-    rate_limits: Sequence[tuple[str, int | str, int, str]] = (),
+    rate_limits: Sequence[tuple[Any, ...]] = (),
     **wire: Any,
 ) -> Callable[[F], F]:
     """Declare `on name(params) -> returns`. The method is not wrapped, so calls have no overhead.
@@ -150,7 +150,7 @@ def handler(
         inferred=inferred,
         shape=shape,
         affinity=affinity or {},
-        rate_limits=tuple(map(RateLimit._make, rate_limits)),
+        rate_limits=tuple(RateLimit(*fields) for fields in rate_limits),
         **wire,
     )
     return _declare(info)

@@ -10,10 +10,11 @@ import hashlib
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..base import limits
-from ..model.program_spec import RateLimit
+from ..model.rate_limits import RESET_BUILTIN, RateLimit
 from ..model.slot_properties import SlotRules
 from ..storage.interface import TableHandle
 from ..storage.rows import TableEntry
+from .sessions import calls_builtin
 
 if TYPE_CHECKING:
     from ..storage.interface import Store
@@ -43,9 +44,23 @@ class Reservation(NamedTuple):
 NO_RESERVATION = Reservation(0, 0, 0)
 
 
+_Windows = dict[int, tuple[int, int]]
+"""The end and the count of each window of a row, by its fingerprint."""
+
+
+def declared_limits(spec: ProgramSpec) -> list[RateLimit]:
+    handlers = (info for cell in spec.live for info in cell.soma_handlers.values())
+    return [limit for info in handlers for limit in info.rate_limits]
+
+
+def resets_rate_limits(spec: ProgramSpec) -> bool:
+    """Return whether a handler may lower a count, which a node then cannot remember."""
+    return has_rate_limits(spec) and calls_builtin(spec, RESET_BUILTIN)
+
+
 def has_rate_limits(spec: ProgramSpec) -> bool:
     """Return whether any handler of a program declares a rate limit."""
-    return any(info.rate_limits for cell in spec.live for info in cell.soma_handlers.values())
+    return bool(declared_limits(spec))
 
 
 def declare_rate_counters(spec: ProgramSpec, engine: Store) -> TableHandle | None:
@@ -57,6 +72,8 @@ def declare_rate_counters(spec: ProgramSpec, engine: Store) -> TableHandle | Non
 def counter_id(limit: RateLimit, key: str) -> CounterId:
     """Return the counter of a key. It does not depend on the count, which a deploy may change."""
     name = f"{limit.scope} {limit.by} {limit.period}"
+    if limit.only_failures:
+        name += " failures"
     digest = hashlib.sha256(f"{name} {key}".encode("utf-8", "surrogatepass")).digest()
     row = int.from_bytes(digest[:4]) % limits.RATE_LIMIT_ROWS
     return CounterId(f"{name} {row}", int.from_bytes(digest[4:10]) + 1)
@@ -69,15 +86,14 @@ def reserve(
     rate: tuple[int, int],
     now: int,
     previous: Reservation,
+    is_batched: bool = True,
 ) -> Reservation:
     """Take the next requests of a window, under a `rate` of so many requests in so many ms.
 
     The node's `previous` reservation counts even if an `eventual` write has replaced its row.
     """
     count, period = rate
-    entry = transaction.get(table, counter.row)
-    stored = entry.value if entry else ()
-    windows = {key: (ends, used) for key, ends, used in stored if ends > now}
+    windows = _read(transaction, table, counter, now)
     key = counter.fingerprint
     # A key that may have used the shared window stays in it, or it would start again from 0.
     if key not in windows and (_SHARED in windows or len(windows) >= limits.RATE_LIMIT_ROW_KEYS):
@@ -85,10 +101,44 @@ def reserve(
     ends, used = windows.get(key, (now + period, 0))
     if previous.ends > now and previous.used > used:
         ends, used = previous.ends, previous.used
-    batch = max(1, min(used, count // limits.RATE_LIMIT_BATCHES))
+    batch = max(1, min(used, count // limits.RATE_LIMIT_BATCHES)) if is_batched else 1
     if (granted := min(batch, count - used)) <= 0:
         return Reservation(ends, used, 0)
     windows[key] = ends, used + granted
-    row = [[key, *window] for key, window in windows.items()]
-    transaction.write(table, counter.row, TableEntry(row, now, max(ends for _, ends, _ in row)))
+    _write(transaction, table, counter, now, windows)
     return Reservation(ends, used + granted, granted)
+
+
+def refund(
+    transaction: Transaction, table: TableHandle, counter: CounterId, now: int, ends: int
+) -> None:
+    """Return one request to the window that `ends` then, unless that has ended or was reset."""
+    windows = _read(transaction, table, counter, now)
+    key = counter.fingerprint if counter.fingerprint in windows else _SHARED
+    if key not in windows or windows[key][0] != ends:
+        return
+    _, used = windows.pop(key)
+    if used > 1:
+        windows[key] = ends, used - 1
+    _write(transaction, table, counter, now, windows)
+
+
+def reset(transaction: Transaction, table: TableHandle, counter: CounterId, now: int) -> None:
+    """End the window of a key. The shared one stays, since it also counts other keys."""
+    windows = _read(transaction, table, counter, now)
+    if windows.pop(counter.fingerprint, None):
+        _write(transaction, table, counter, now, windows)
+
+
+def _read(transaction: Transaction, table: TableHandle, counter: CounterId, now: int) -> _Windows:
+    entry = transaction.get(table, counter.row)
+    stored = entry.value if entry else ()
+    return {key: (ends, used) for key, ends, used in stored if ends > now}
+
+
+def _write(
+    transaction: Transaction, table: TableHandle, counter: CounterId, now: int, windows: _Windows
+) -> None:
+    row = [[key, *window] for key, window in windows.items()]
+    entry = TableEntry(row, now, max(ends for _, ends, _ in row)) if row else None
+    transaction.write(table, counter.row, entry)

@@ -560,7 +560,9 @@ def downloads(program, rng):
     program.add_route("GET attachment", {}, body, weight=0)
     program.add_slot("fetches", "List<Int>")
     counted = 'user, effects, rate_limit(1000, "1h", user), rate_limit(1000, "1min", ip)'
-    body = "fetches.append(fetches.len)\nreturn «fetches.len»"
+    counted += ', rate_limit(50, "1h", user, ip, failures)'
+    body = 'reset_rate_limit("Framed", { ip: "192.0.2.1" })\n'
+    body += "fetches.append(fetches.len)\nreturn «fetches.len»"
     program.add_route("GET count_fetch", {}, body, access=counted, weight=0)
     program.add_route("GET framed", {}, "return true", cell="Framed", weight=0)
     program.cells["Framed"].options = (
