@@ -207,6 +207,9 @@ class Request:
         new.token_error = new.user = new.identified = None
         new.unconfirmed = new.postponed = new.incoming = new.upload = None
         new.revoked = True
+        new.received_at = time.time()
+        new.transfer_caller = None
+        new.signers = ()
         new.fast_path = self.fast_path
         return new
 
