@@ -63,6 +63,7 @@ class Interpreter:
         self._types = infer(context.program)
         self._trusts_types = context.enforces_types and self._types.are_enforced
         self._stack: list[Body] = []
+        self._activations: list[tuple[int, bool]] = []
         self._nodes = 0
         self._has_caught = False  # whether a `try` has run
         self._early_returns = 0  # how often a `?` may have returned such a failure
@@ -76,7 +77,9 @@ class Interpreter:
             return NOTHING
         if body.native:
             return self.ops.opaque(TRUE, "a native handler", node)
-        if any(running.root is body.root for running in self._stack):
+        # A policy runs as the system, and may call the helper whose read it is checking.
+        activation = (id(body.root), self.run.caller is None)
+        if activation in self._activations:
             return self.unknown_call("recursion", node, [body])
         scopes = self._resolution.scopes(body)
         frame = Frame(body, scopes, {})
@@ -91,10 +94,12 @@ class Interpreter:
         parameters = [var for var in scopes.function.variables if var.origin == "param"]
         frame.variables.update(zip(parameters, given, strict=True))
         self._stack.append(body)
+        self._activations.append(activation)
         early_returns = self._early_returns
         with self.memory.as_system() if is_exempt(body) else nullcontext():
             result = self._enter(frame, body.root)
         self._stack.pop()
+        self._activations.pop()
         if self._early_returns > early_returns and self._returns_to_runtime(body, node):
             self.run.may_fail(_is_error(result))  # as `unless_failed` decides at run time
         if not self._stack:
