@@ -6,6 +6,7 @@ from ..core.base import limits
 from ..core.base.url_credentials import redacted
 from ..core.errors import type_error
 from ..core.std.client_sockets import CONNECT_SECONDS
+from ..core.txn.error_values import returned_error
 from ..core.txn.transaction import check_final
 from ..core.validation.codecs import current_codecs
 from ..core.values.json_codec import json_or_text, parse_if_json
@@ -79,10 +80,12 @@ async def _fetch(
     try:
         response = await send(request)
     except HTTPFailure as failure:
-        return {"error": f"{redacted(request.url)}: {_MESSAGES[failure.cause].format(failure)}"}
+        return returned_error(
+            {"error": f"{redacted(request.url)}: {_MESSAGES[failure.cause].format(failure)}"}
+        )
     if response.status >= 400:
         shown = response.url if response.redirected else request.url
-        return {"error": f"{redacted(shown)}: status code {response.status}"}
+        return returned_error({"error": f"{redacted(shown)}: status code {response.status}"})
     data = bytes(response.body.data)
     text = body_text(data, response.headers.get("content-type", ""), response.body.truncated)
     return data.decode("utf-8", "replace") if text is None else text

@@ -16,6 +16,7 @@ from ..core.base.url_credentials import redacted
 from ..core.context.external_effects import SAFE_METHODS
 from ..core.errors import type_error
 from ..core.std.streamed_files import safe_media_type
+from ..core.txn.error_values import returned_error
 from ..core.txn.transaction import check_final
 from ..core.validation.codecs import current_codecs
 from ..core.values.argument_checks import is_function
@@ -71,7 +72,7 @@ async def http_request(*args: Value) -> Value:
             response = await send(request)
     except HTTPFailure as failure:
         why = _MESSAGES.get(failure.cause, "{}").format(failure)
-        return {"status": 0, "error": f"{redacted(url)}: {why}"}
+        return returned_error({"status": 0, "error": f"{redacted(url)}: {why}"})
     body = response.body
     head = {"status": response.status, "headers": response.headers, "url": response.url}
     if isinstance(body, StreamSink):

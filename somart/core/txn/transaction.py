@@ -257,6 +257,7 @@ class Transaction(Overlay[TableHandle]):
     * `printed`: how many lines it has printed, less those that a preempted run printed for it.
     * `cause`: the external call that it belongs to.
     * `caught`: the failures of its `try`s, by the id of their Maps (see `caught_failures.py`).
+    * `error_values`: the errors that builtins have returned as Maps (see `error_values.py`).
     * `entity`: the entity whose state it last accessed.
     * `is_fetched`: one statement has fetched all that it may read (see `fetched_tables.py`).
     * `snapshot`: the `Snapshot` of the straight-line code that is running.
@@ -274,6 +275,7 @@ class Transaction(Overlay[TableHandle]):
         "cursors",
         "entity",
         "epoch",
+        "error_values",
         "events",
         "events_replicated",
         "expected",
@@ -334,6 +336,7 @@ class Transaction(Overlay[TableHandle]):
         self.snapshot: Any = None
         self.is_fetched = self.has_exact_result = False
         self.caught: dict[int, CaughtFailure] | None = None
+        self.error_values: tuple[object, ...] = ()
         self.policy_notes: dict[object, dict[Any, Any]] | None = None
 
     @property
@@ -542,6 +545,7 @@ class Transaction(Overlay[TableHandle]):
         self.journaling = self.marked = False
         self.loops.clear()
         self.cursors = self.session = self.policy_notes = self.caught = None
+        self.error_values = ()
         self.abort()
 
 
