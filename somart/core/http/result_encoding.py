@@ -8,7 +8,7 @@ from inspect import iscoroutinefunction
 from typing import Any
 
 from ..model.normalizer import Convert
-from ..model.program_spec import HandlerInfo
+from ..model.program_spec import ANY_STATUS, HandlerInfo
 from ..model.stored_types import StoredTypes, parse_type
 from ..txn.caught_failures import unless_failed
 from ..txn.transaction import CURRENT
@@ -17,6 +17,7 @@ from ..validation.results import checked_result, pruned_body, with_body, with_wi
 from ..values import Value, Variant
 from ..values.each_steps import Steps
 from ..values.markup import is_markup
+from .error_pages import unless_error_page
 
 Body = Callable[..., Any]
 _NO_CONTENT = 204
@@ -48,6 +49,10 @@ def encoding_result(method: Body, info: HandlerInfo, codecs: Codecs) -> Body:
         steps.append(partial(with_body, convert=partial(_under_result, codecs.types, wrapped)))
     if codecs.to_wire.is_needed:
         steps.append(codecs.to_wire)
+    if not info.error_handler and any(
+        made.startswith(("2", ANY_STATUS)) for made in info.responses
+    ):
+        steps.insert(0, unless_error_page)
     if codecs.types.has.passed_failures:
         steps.insert(0, unless_failed)  # before anything copies the result
     return _followed_by(method, steps, info.steps) if steps else method

@@ -10,6 +10,7 @@ from pathlib import Path
 from ..base.text_decoding import TextDecodingError, codec_name, decode_text
 from ..context.external_effects import begin_effect
 from ..errors import type_error
+from ..txn.error_values import returned_error
 from ..txn.transaction import check_final
 from ..validation.codecs import current_codecs
 from ..values.string_format import excerpt, text
@@ -34,8 +35,10 @@ def os_message(error: OSError | ValueError) -> str:
 
 def _failure(error: OSError | ValueError) -> Row:
     if isinstance(error, TextDecodingError):
-        return {"error": os_message(error), "line": error.line, "reason": error.reason}
-    return {"error": os_message(error)}
+        return returned_error(
+            {"error": os_message(error), "line": error.line, "reason": error.reason}
+        )
+    return returned_error({"error": os_message(error)})
 
 
 def read_text(path: str, encoding: str | None = None) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 from ..model.header_syntax import CONTROL_CHARACTER
+from ..txn.error_values import unhandled_error
 from ..values.markup import with_htmx
 from ..values.response_marker import SET_COOKIE, STATUS, STREAM
 from ..values.string_format import text
@@ -32,6 +33,8 @@ def response(*args: Value) -> dict[str, Value]:
 def html(*args: Value) -> dict[str, Value]:
     """Build an HTML response: `html(body)` or `html(status, body)`."""
     status, body = (args[0], args[1]) if len(args) > 1 else (200, args[0] if args else "")
+    if type(body) is dict and body.get("error") is not None and text(status).startswith("2"):
+        raise unhandled_error(body)  # it may be from a `try` or a slot, unlike in `error_pages.py`
     return {
         STATUS: status,
         "_body": with_htmx(text(body)),

@@ -1,0 +1,33 @@
+"""Keeps an error value from being sent as a successful page (design/front-ends.md)."""
+
+from __future__ import annotations
+
+from ..txn.error_values import unhandled_error
+from ..txn.transaction import CURRENT
+from ..validation.results import is_response
+from ..values import Value, text
+from ..values.markup import escaped, is_markup, plain
+from ..values.response_marker import response_property
+
+
+def unless_error_page(result: Value) -> Value:
+    """Return a handler's result. Raises SomaError if it presents an error value as a success."""
+    transaction = CURRENT.get()
+    if not transaction.error_values:
+        return result
+    if is_markup(result):
+        body = plain(result)
+    elif is_response(result) and text(response_property(result, "status")).startswith("2"):
+        body = plain(response_property(result, "body"))
+    else:
+        return result
+    for error in transaction.error_values:
+        if body is error or _prints(body, error):
+            raise unhandled_error(error)
+    return result
+
+
+def _prints(body: Value, error: Value) -> bool:
+    """Return whether a body contains a whole error. Showing only its message is deliberate."""
+    printed = text(error)
+    return type(body) is str and (printed in body or escaped(printed) in body)
