@@ -48,7 +48,7 @@ async def shape_error(
             "kind": _kind(error, default.status),
             "message": detail if searches_messages else message,
             "detail": detail,
-            "fields": [problem._asdict() for problem in problems],
+            "fields": [problem.as_value() for problem in problems],
             "value": error.value if isinstance(error, SomaError) else None,
             "method": request.method,
             "path": request.path,

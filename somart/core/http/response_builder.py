@@ -233,7 +233,7 @@ def validation_message(invalid: ValidationError) -> str:
     """Return the JSON that describes invalid input, for both HTTP and WebSocket clients."""
     found: dict[str, Value] = {"error": str(invalid)}
     if invalid.problems:
-        found["fields"] = [problem._asdict() for problem in invalid.problems]
+        found["fields"] = [problem.as_value() for problem in invalid.problems]
     return to_json(found)
 
 

@@ -56,6 +56,15 @@ class HeadParameter(NamedTuple):
         usual = header_name(field) if self.source == HEADER else field
         return record.options.names.get(field, usual)
 
+    def with_sent_path(self, problem: FieldError) -> FieldError:
+        """Return a problem whose path begins with the name that is sent, such as a header's."""
+        record = self.kind.base
+        if self.wire or not problem.path or not isinstance(record, RecordType):
+            return problem
+        if (field := record.by_wire_name.get(str(problem.path[0]))) is None:
+            return problem
+        return problem._replace(path=(self.sent_name(field), *problem.path[1:]))
+
     def read(self, request: Request) -> Value:
         """Return the argument. Raises TypeMismatch, with the names that the client uses."""
         if not self.wire:
@@ -125,7 +134,7 @@ class BodyForm(NamedTuple):
             else:
                 form = filled_form(self.record, self.record.decode(content), sent=content)
         except TypeMismatch as error:
-            raise invalid_fields(field_errors(error.inside(self.name))) from None
+            raise invalid_fields(field_errors(error.inside(self.name), is_body=True)) from None
         return [*args[: self.position], form, *args[self.position :]]
 
 
@@ -217,7 +226,7 @@ class RouteParameters:
             try:
                 args.insert(parameter.position, parameter.read(request))
             except TypeMismatch as error:
-                problems += field_errors(error.problems)
+                problems += map(parameter.with_sent_path, field_errors(error.problems))
         if problems:
             raise invalid_fields(problems)
         return args

@@ -47,6 +47,7 @@ from .forms import (
 from .mismatch import (
     LONGEST_NAME,
     NOTHING,
+    FieldPath,
     InvalidInput,
     Problem,
     TypeMismatch,
@@ -99,11 +100,20 @@ def start_hook(handlers: Mapping[str, HandlerLike]) -> str | None:
 
 
 class FieldError(NamedTuple):
-    """One field that failed validation."""
+    """One field that failed validation.
+
+    `field` begins with the handler's parameter, as in `order.lines.0`. `path` has only what the
+    client has sent: `("lines", 0)` if the order is the whole body.
+    """
 
     field: str
     got: str
     wanted: str
+    path: FieldPath
+
+    def as_value(self) -> dict[str, Value]:
+        """Return the entry of `fields` for clients and the error handler."""
+        return {**self._asdict(), "path": list(self.path)}
 
 
 class ValidationError(InvalidInput):
@@ -304,8 +314,17 @@ class _ArgumentBinder:
                 self._bind_param(name, kind, read_field, fields[name])
         if body is not None:
             self._bind_route_body(body, source)
-        self._check_missing(True)
+        self._check_missing(True, self._whole_body_param(source) if body is None else None)
         return [self._given[name] for name in self._contract.params]
+
+    def _whole_body_param(self, source: str) -> str | None:
+        """Return the unbound parameter whose value is the whole body of a route, if any."""
+        if len(self._given) == len(self._contract.params) or source in (FIELD, UPLOAD):
+            return None
+        name, *others = self._contract.body_params(self._given)
+        kind = dict(self._unbound_params)[name]
+        is_field = source != BODY and (kind.plain or is_binary(kind))
+        return None if others or is_field else name
 
     def _bind_route_body(self, body: Value | Form, source: str) -> None:
         names = self._contract.body_params(self._given)
@@ -321,7 +340,7 @@ class _ArgumentBinder:
             self._bind_fields(body)
         else:
             sent = body.value if isinstance(body, ScalarBody) else body
-            self._problems.append(FieldError("body", preview_value(sent), "an object"))
+            self._problems.append(FieldError("body", preview_value(sent), "an object", ()))
 
     def _is_route_body(self, name: str, kind: Type, body: dict[str, Any], source: str) -> bool:
         """Return whether the body is the value of a route's only parameter that needs one.
@@ -458,19 +477,21 @@ class _ArgumentBinder:
         try:
             self._given[name] = convert(kind, given)
         except TypeMismatch as error:
-            self._problems += field_errors(error.inside(name))
+            is_body = convert in (_declared_body, _whole_body)
+            self._problems += field_errors(error.inside(name), is_body)
 
     def _reject_unknown(self, names: Iterable[str]) -> None:
         params = self._contract.params
         for name in islice(names, MAX_UNKNOWN_FIELDS if self._contract.strict else 0):
             name = name[:LONGEST_NAME]
             meant = get_close_matches(name, params, 1) or [f"one of {', '.join(params)}"]
-            self._problems.append(FieldError(name, "an unknown field", meant[0]))
+            self._problems.append(FieldError(name, "an unknown field", meant[0], (name,)))
 
-    def _check_missing(self, named: bool) -> None:
+    def _check_missing(self, named: bool, missing_body: str | None = None) -> None:
         """Fill in defaults, then raise ValidationError if there are any problems.
 
         Missing arguments are reported by name if the call was `named`, else as a wrong count.
+        `missing_body` is the parameter that takes the whole body, if the request has none.
         """
         contract, got = self._contract, len(self._given) + self._surplus
         if len(self._given) == got == len(contract.params) and not self._problems:
@@ -483,7 +504,8 @@ class _ArgumentBinder:
                 self._given[name] = None
             else:
                 is_complete = False
-                self._problems.append(FieldError(name, NOTHING, kind.name))
+                path = () if name == missing_body else (name,)
+                self._problems.append(FieldError(name, NOTHING, kind.name, path))
         if self._surplus or not (is_complete or named):
             wrong = wrong_arity(contract.name, len(contract.params), got, contract.least)
             raise ValidationError(str(wrong), self._problems)
@@ -535,12 +557,15 @@ def _segment(kind: Type, word: str) -> Value:
     return kind.read(word)
 
 
-def field_errors(problems: Iterable[Problem]) -> list[FieldError]:
-    """Return problems as a response lists them."""
-    return [FieldError(".".join(map(str, path)), got, wanted) for wanted, got, path in problems]
+def field_errors(problems: Iterable[Problem], is_body: bool = False) -> list[FieldError]:
+    """Return problems as a response lists them. `is_body`: their parameter is the whole body."""
+    return [
+        FieldError(".".join(map(str, path)), got, wanted, path[1:] if is_body else path)
+        for wanted, got, path in problems
+    ]
 
 
 def invalid_fields(problems: Sequence[FieldError]) -> ValidationError:
     """Return the error that lists invalid fields."""
-    texts = (f"{field}: expected {wanted}, got {got}" for field, got, wanted in problems)
+    texts = (f"{field}: expected {wanted}, got {got}" for field, got, wanted, _ in problems)
     return ValidationError("; ".join(texts), problems)
