@@ -29,7 +29,7 @@ from ..validation.mismatch import TypeMismatch
 from ..validation.request_type import HTTP
 from ..values import Value
 from ..values.json_codec import parse_json
-from .auth.credential_sources import HEADER, SCHEME, AuthenticatingHandler
+from .auth.credential_sources import HEADER, SCHEME, AuthenticatingHandler, session_cookie_name
 from .auth.credentials import Credentials
 from .cors import CorsPolicy
 from .message import Caller as Caller
@@ -80,7 +80,7 @@ class Authenticator:
         self._claims = claims
         self._has_typed_claims = type(claims) is not Type
         self._program = re.sub(r"[^A-Za-z0-9_-]", "_", program)
-        self._cookie_name = f"{self._program}_session"
+        self._cookie_name = session_cookie_name(program)
         self._credentials = credentials
         self._origins = origins
         self._proxies = proxies

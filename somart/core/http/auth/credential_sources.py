@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from base64 import b64decode
 from collections.abc import Mapping
 from typing import NamedTuple
@@ -77,6 +78,11 @@ def _basic_text(credentials: bytes) -> str:
 def authenticating_handlers(exposure: Exposure) -> list[AuthenticatingHandler]:
     """Return a program's `[authenticate]` handlers, in the order in which they are tried."""
     return [AuthenticatingHandler(*fields) for fields in exposure.authenticators]
+
+
+def session_cookie_name(program: str) -> str:
+    """Return the name of a program's session cookie, without the prefix that HTTPS adds."""
+    return f"{re.sub(r'[^A-Za-z0-9_-]', '_', program)}_session"
 
 
 def handler_schemes(exposure: Exposure) -> dict[str, dict[str, str]]:
