@@ -11,6 +11,7 @@ errors are reported.
 from __future__ import annotations
 
 import math
+import os
 import re
 import tomllib
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -116,6 +117,15 @@ class PackageSection(Frozen):
         return self.import_name if self.import_name and stem == Path(self.entry).stem else stem
 
 
+def _excludes_project(directory: str) -> bool:
+    """Return whether serving a directory would leave the sources and secrets unpublished."""
+    path = Path(os.path.normpath(directory))
+    return not path.is_absolute() and path.name not in ("", "..")
+
+
+_FRONTEND = Must('a relative directory without soma.toml, such as "web/dist"', _excludes_project)
+
+
 class ServeSection(Frozen):
     """`[serve]`.
 
@@ -134,6 +144,7 @@ class ServeSection(Frozen):
     * `max_streams`: the open event streams of a process, and likewise its WebSockets.
     * `complete`: whether a deploy completes by itself ("auto") or only by a command ("manual").
     * `complete_after`: the seconds without another version after which it does so by itself.
+    * `frontend`: the directory that is served at `/`, relative to soma.toml.
     """
 
     cors: Strings = ()
@@ -155,6 +166,7 @@ class ServeSection(Frozen):
     max_streams: Annotated[int | None, Must("at least 1", lambda n: n >= 1)] = None
     complete: Annotated[str | None, _one_of("auto", "manual")] = None
     complete_after: Positive = None
+    frontend: Annotated[str | None, _FRONTEND] = None
 
 
 class AuthSection(Frozen):

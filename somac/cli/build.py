@@ -10,7 +10,7 @@ from importlib.metadata import version
 from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING, Any
 
-from somart.core.model.program_spec import PYTHON_FOLDER
+from somart.core.model.program_spec import FRONTEND_FOLDER, PYTHON_FOLDER
 
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program
@@ -43,7 +43,7 @@ def build_package(
     with progress("building"):
         unit = read_runnable(path)
         findings = None if unit is None else _checked(unit)
-        if unit is None or findings is None:
+        if unit is None or findings is None or _report_missing_frontend(unit):
             return 1
         if backend and (conflict := backend_conflict(unit.program, unit.manifest, backend)):
             print_error(f"cannot build with `--backend {backend}`: {conflict}")
@@ -73,6 +73,19 @@ def build_package(
     if verified.get("partial"):
         print_stderr("note: only required proofs were checked; `soma verify` checks all properties")
     return 0
+
+
+def _report_missing_frontend(unit: CompilationUnit) -> bool:
+    """Print an error and return True if the package would lack its front end."""
+    if unit.manifest.serve.frontend is None:
+        return False
+    from somart.core.http.frontend import INDEX, missing_index
+
+    root = unit.path.parent / unit.manifest.serve.frontend
+    if os.path.isfile(root / INDEX):
+        return False
+    print_error(missing_index(root))
+    return True
 
 
 def _checked(unit: CompilationUnit) -> tuple[Diagnostic, ...] | None:
@@ -107,7 +120,9 @@ def _files(
         modules, source_map = _formatted(generated, names, memo)
     data: dict[str, str | bytes] = {names[s.path]: s.text for s in unit.program.sources}
     data["source_map.json"] = json.dumps(source_map, ensure_ascii=False) + "\n"
-    data.update(_static_files(static_folder(unit)))
+    data.update(_static_files(static_folder(unit), STATIC))
+    if frontend := unit.manifest.serve.frontend:
+        data.update(_static_files(unit.path.parent / frontend, FRONTEND_FOLDER))
     data.update(_python_files(unit.program))
     about = unit.manifest.package
     options = PackageOptions(
@@ -174,8 +189,8 @@ def _python_files(program: Program) -> Iterator[tuple[str, bytes]]:
         yield f"{PYTHON_FOLDER}/{path.relative_to(folder).as_posix()}", path.read_bytes()
 
 
-def _static_files(root: Path) -> Iterator[tuple[str, bytes]]:
-    """Yield the files that a node would serve under `/static/`, except for private ones."""
+def _static_files(root: Path, target: str) -> Iterator[tuple[str, bytes]]:
+    """Yield the files that a node would serve from `root`, placed in the directory `target`."""
     from somart.core.http.static_files import confine, is_private
 
     real_root = os.path.realpath(root)
@@ -191,6 +206,6 @@ def _static_files(root: Path) -> Iterator[tuple[str, bytes]]:
             elif path.is_dir():
                 yield from files_in(path, above | {real})  # a link may lead to a parent
             elif path.is_file():
-                yield f"{STATIC}/{name}", path.read_bytes()
+                yield f"{target}/{name}", path.read_bytes()
 
     return files_in(root, frozenset())

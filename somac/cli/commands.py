@@ -514,6 +514,20 @@ def doc(
 
 
 @app.command()
+def openapi(
+    file: File = None,
+    out: Annotated[
+        Path | None,
+        typer.Option("-o", "--out", metavar="PATH", help="Output file (default: standard output)."),
+    ] = None,
+) -> None:
+    """Write the OpenAPI document of a program."""
+    from .openapi import write_openapi
+
+    _done(write_openapi(program_path(file), out))
+
+
+@app.command()
 def lsp() -> None:
     """Run the language server for an editor."""
     from ..lsp.server import serve as start

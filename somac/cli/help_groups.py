@@ -10,7 +10,7 @@ SECTIONS = {
     # Scripts that parse the help look for the heading "Commands", so the everyday ones have it.
     "Commands": "new check test verify run serve build",
     "Editing": "init fix fmt lint repl lsp",
-    "Documentation": "language explain doc describe",
+    "Documentation": "language explain doc openapi describe",
     "Debugging": "simulate replay",
     "Deployment": "deploy migrate auth",
     "Data": "backup restore export import eval purge",

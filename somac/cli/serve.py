@@ -6,6 +6,7 @@ import gc
 import os
 from argparse import ArgumentParser
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from .source_discovery import stored_program
@@ -58,5 +59,7 @@ def serve(words: Sequence[str]) -> int:
         return 1
     spec = program.spec()
     options = options_of(parser, found, Path(program.static).resolve(), spec.manifest)
+    if frontend := spec.manifest.serve.frontend:
+        options = replace(options, frontend_root=(Path(path).parent / frontend).resolve())
     inherit_port(options.host, options.port)
     return serve_program(spec, options)

@@ -520,6 +520,8 @@ class CellLowering:
             "shape": responses.shape(routine),
             "inferred": responses.is_inferred(routine),
             "responses": responses.of(routine),
+            "bodies": responses.bodies(routine),
+            "events": responses.events(routine),
             "requests": program.requests(handler),
             "memory_only": routine.is_async and not routine.outside,
             "steps": routine.in_steps,

@@ -17,6 +17,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from somart.core.base.build_certificate import CERTIFICATE, seal_certificate
+from somart.core.model.program_spec import FRONTEND_FOLDER
 
 from .. import __version__
 from .runtime_vendoring import VENDORED_NAME, runtime_files, vendor_runtime
@@ -124,7 +125,7 @@ def _certificate(options: PackageOptions, files: Mapping[str, str | bytes]) -> s
     covered = {
         path: text if isinstance(text, bytes) else text.encode("utf-8", "surrogatepass")
         for path, text in files.items()
-        if not path.startswith(f"{STATIC}/")
+        if not path.startswith((f"{STATIC}/", f"{FRONTEND_FOLDER}/"))
     }
     whole = seal_certificate(options.certificate, covered)
     return json.dumps(whole, indent=2, ensure_ascii=False) + "\n"

@@ -8,16 +8,23 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
+from somart.core.model.program_spec import ANY_STATUS, FAILURE, MESSAGE_BODY, RESPONSE
+from somart.core.values.media_types import is_json
+
 from ..frontend import nodes as n
+from ..frontend.identity_handlers import AUTHENTICATE, identity_handlers
 from ..frontend.program import sections
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import calls, literal_string
+from ..resolve.routes import ERROR_HANDLER
+from ..typecheck import infer
 from .collection_types import BOOL, FLOAT, INT, LIST, MAP, NAT, STRING
-from .inferred_results import inferred_shape, inferred_type
+from .event_types import EventAnalysis
+from .inferred_results import alternatives, inferred_shape, inferred_type, shape_of, shapes_of
 from .routines import Routine
 from .type_inference import TypeInference
 
-ANY_STATUS = "default"
+_STREAM = "200 text/event-stream"
 _REJECTED = "409"
 _NAMED = {
     INT: "Int",
@@ -29,13 +36,21 @@ _NAMED = {
     MAP: "Map",
 }
 
+Bodies = list[tuple[str, object]]
+"""The source and the shape of each body that a response may have."""
+
 
 class ResponseAnalysis:
     """The possible responses of every handler in a program."""
 
     def __init__(self, kinds: TypeInference) -> None:
         self._routines = kinds.routines
+        graph = self._routines.graph
+        self._direct = {id(body.root): list(self._direct_responses(body)) for body in graph.bodies}
         self._made = self._propagate()
+        self._events = EventAnalysis(graph)
+        authenticators = identity_handlers(self._routines.program, AUTHENTICATE)
+        self._authenticators = {id(handler.body) for _, handler in authenticators}
 
     def value(self, routine: Routine) -> n.TypeRef | None:
         """Return a handler's result type, or None if it is unknown.
@@ -63,8 +78,7 @@ class ResponseAnalysis:
     def shape(self, routine: Routine) -> object:
         """Return the `inferred_shape` of an undeclared result that a client may receive."""
         routines = self._routines
-        is_hidden = id(routine.body) in routines.inner or routine.name.startswith("_")
-        if is_hidden or _declared(routine) is not None or not routines.shows_types:
+        if self._is_hidden(routine) or _declared(routine) is not None or not routines.shows_types:
             return None
         return inferred_shape(routines.program, routine.source)
 
@@ -76,25 +90,86 @@ class ResponseAnalysis:
         """
         return tuple(sorted(self._made.get(id(routine.body), ())))
 
+    def bodies(self, routine: Routine) -> dict[str, Bodies]:
+        """Return the `HandlerInfo.bodies` of a handler whose responses reach clients."""
+        bodies: dict[str, Bodies] = {}
+        if routine.handler is not None and ERROR_HANDLER in routine.handler.annotations:
+            bodies[""] = self._error_results(routine)
+        elif self._is_hidden(routine) and id(routine.body) not in self._authenticators:
+            return {}
+        if self.of(routine):
+            for body in self._routines.graph.reachable([routine.source]):
+                for response, own in self._direct[id(body.root)]:
+                    known = bodies.setdefault(response, [])
+                    known += [sent for sent in own if sent not in known]
+        return {key: own for key, own in sorted(bodies.items()) if _must_be_listed(key, own)}
+
+    def events(self, routine: Routine) -> tuple[tuple[str, object], ...]:
+        """Return the `HandlerInfo.events` of a handler."""
+        return self._events.streamed_by(routine.source) if _STREAM in self.of(routine) else ()
+
+    def _is_hidden(self, routine: Routine) -> bool:
+        return id(routine.body) in self._routines.inner or routine.name.startswith("_")
+
+    def _error_results(self, routine: Routine) -> Bodies:
+        """Return the results of an error handler. With `()`, it keeps the default body."""
+        program = self._routines.program
+        result = infer(program).result(routine.source)
+        bodies: Bodies = [MESSAGE_BODY] if result.absence or result.kind == "Unit" else []
+        for option in result.options:
+            if option.is_response:
+                bodies += [(RESPONSE, shape_of(program, part)) for part in option.parts]
+            elif option.kind != "Unit":
+                bodies.append((RESPONSE, shape_of(program, option.present)))
+        return bodies
+
     def _propagate(self) -> dict[int, set[str]]:
         """Return the responses that each body creates, directly or through its callees."""
         graph = self._routines.graph
-        made = {id(body.root): set(self._direct_responses(body)) for body in graph.bodies}
+        made = {root: {response for response, _ in own} for root, own in self._direct.items()}
         for response in set().union(*made.values()):
             for body in graph.reaching(b for b in graph.bodies if response in made[id(b.root)]):
                 made[id(body.root)].add(response)
         return made
 
-    def _direct_responses(self, body: Body) -> Iterator[str]:
+    def _direct_responses(self, body: Body) -> Iterator[tuple[str, Bodies]]:
         resolution = self._routines.resolution
         for node in resolution.nodes(body):
             if isinstance(node, n.Require) and node.refusal is not None:
-                yield str(node.refusal.status)
+                yield str(node.refusal.status), self._bodies_of(FAILURE, node.refusal.value)
             elif isinstance(node, n.Require | n.Ensure):
-                yield _REJECTED
+                yield _REJECTED, [MESSAGE_BODY]
         for node in calls(resolution.nodes(body)):
-            if node.name in _MAKERS and resolution.builtin(body, node):
-                yield _MAKERS[node.name](node.args)
+            if node.name == "transition" and resolution.builtin(body, node):
+                yield _REJECTED, [MESSAGE_BODY]
+            elif node.name in _MAKERS and resolution.builtin(body, node):
+                yield from self._built_by(body, node)
+
+    def _built_by(self, body: Body, call: n.Call) -> Iterator[tuple[str, Bodies]]:
+        """Yield the responses of a builtin: two for `response(if new { 201 } else { 200 }, …)`."""
+        make = _MAKERS[call.name]
+        responses = [make(call.args)]
+        if responses[0].startswith(ANY_STATUS):
+            statuses = alternatives(self._routines.program, body, call.args[0])
+            responses = [make([status, *call.args[1:]]) for status in statuses]
+        for response in responses:
+            media = response.partition(" ")[2]
+            if call.name != "response" or (media and not is_json(media)):
+                yield response, []
+            elif len(call.args) < 2:
+                yield response, [(RESPONSE, "Map")]
+            else:
+                yield response, self._bodies_of(RESPONSE, call.args[1])
+
+    def _bodies_of(self, source: str, value: n.Node) -> Bodies:
+        if isinstance(value, n.Str):  # the checker does not visit generated code
+            return [(source, "String")]
+        return [(source, shape) for shape in shapes_of(self._routines.program, value)]
+
+
+def _must_be_listed(response: str, bodies: Bodies) -> bool:
+    """Return whether the runtime cannot assume the bodies of a response."""
+    return bool(bodies) and (not response or bodies != [MESSAGE_BODY])
 
 
 def _declared(routine: Routine) -> n.TypeRef | None:
@@ -126,10 +201,9 @@ _MAKERS: Mapping[str, Callable[[Sequence[n.Node]], str]] = {
     "html": _html,
     "markup": lambda args: "200 text/html",
     "redirect": lambda args: "302",
-    "sse": lambda args: "200 text/event-stream",
-    "sse_progress": lambda args: "200 text/event-stream",
+    "sse": lambda args: _STREAM,
+    "sse_progress": lambda args: _STREAM,
     "send_file": lambda args: "200 application/octet-stream",
     "stream_csv": lambda args: "200 text/csv",
     "stream_jsonl": lambda args: "200 application/x-ndjson",
-    "transition": lambda args: _REJECTED,
 }

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.slow
 
 PROGRAM = """
 cell type Error { code: Int }
-cell type Line { sku: String, count: Int }
+cell type Line { sku: String, count: Int, gift: Bool = false }
 cell type Order { id: String, lines: List<Line>, note: String?, extra: Map }
 cell Shop {
     memory { orders: Map<String, Order> [persistent] }
@@ -39,10 +39,10 @@ PYTHON = """
 import json, sys
 from shop import Client
 from shop.api.default import last, page, put, tag, title
-from shop.models import Order, TagBody
+from shop.models import OrderInput, TagBody
 
 client = Client(sys.argv[1], raise_on_unexpected_status=True)
-order = Order.from_dict({"id": "p", "lines": [{"sku": "tea", "count": 2}], "extra": {"a": 1}})
+order = OrderInput.from_dict({"id": "p", "lines": [{"sku": "tea", "count": 2}], "extra": {"a": 1}})
 results = [
     put.sync(client=client, body=order),
     put.sync(client=client, body=order),
@@ -66,6 +66,7 @@ const count: number | undefined = stored.data?.lines[0]?.count;
 const missing = await client.GET("/title", { params: { query: { id: "none" } } });
 const tagged = await client.POST("/tag", { body: { labels: { a: 1 }, items: [2] } });
 const code: number | undefined = (await client.GET("/last")).data?.code;
+const message: string | undefined = stored.error?.fields?.[0]?.path.join() ?? missing.error?.error;
 // @ts-expect-error: the types are not `any`
 const wrong = () => client.POST("/put", { body: { ...order, id: 1 } });
 console.log(JSON.stringify([count, missing.error, tagged.data, code]));
@@ -102,7 +103,10 @@ def test_a_python_client_gets_every_response(node, tmp_path):
     run(tmp_path, generator, "generate", "--url", f"{node.url}/openapi.json", *options)
     printed = run(tmp_path, generator.with_name("python"), "-c", PYTHON, node.url)
     stored, again, *rest = json.loads(printed)
-    assert (stored["lines"], stored["extra"]) == ([{"sku": "tea", "count": 2}], {"a": 1})
+    assert (stored["lines"], stored["extra"]) == (
+        [{"sku": "tea", "count": 2, "gift": False}],
+        {"a": 1},
+    )
     assert again["error"] == "known"
     assert rest == [
         {"result": "Order p"},

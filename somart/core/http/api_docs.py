@@ -2,34 +2,35 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from ..model.program_spec import HandlerInfo
-from ..validation.handler_signature import ContractRegistry
+from ..txn.program import ProgramSpec
+from ..validation.dispatcher import Dispatcher
 from ..values.json_codec import to_json
 from .message import Request, Response
 from .routing import DOCS, DOCUMENT, Router
 
-if TYPE_CHECKING:
-    from ..executor.app import App
+
+def document_of(spec: ProgramSpec, dispatcher: Dispatcher, router: Router) -> dict[str, Any]:
+    """Return the OpenAPI document of the handlers that `router` serves."""
+    from .openapi import document  # lazy: rarely requested
+
+    handlers = dispatcher.handlers
+    public = {path: (cell, handlers[cell, name]) for path, (cell, name) in router.paths.items()}
+    public |= {
+        f"/{name}" if cell == dispatcher.served else f"/{cell}/{name}": (cell, info)
+        for (cell, name), info in handlers.items()
+        if info.route is not None
+    }
+    return document(spec, public, dispatcher.contracts)
 
 
 class ApiDocs:
-    """Describes the routes of the served `cell`. The document is built on the first request."""
+    """Describes the routes of a program. The document is built on the first request."""
 
-    def __init__(
-        self,
-        app: App,
-        cell: str,
-        handlers: Mapping[tuple[str, str], HandlerInfo],
-        contracts: ContractRegistry,
-        router: Router,
-    ) -> None:
-        self._spec = app.spec
-        self._cell = cell
-        self._handlers = handlers
-        self._contracts = contracts
+    def __init__(self, spec: ProgramSpec, dispatcher: Dispatcher, router: Router) -> None:
+        self._spec = spec
+        self._dispatcher = dispatcher
         self._router = router
         self._document: dict[str, Any] | None = None
 
@@ -38,17 +39,10 @@ class ApiDocs:
         if not self._spec.manifest.serve.docs:
             return self._router.not_found(request)
         from .api_docs_page import docs_reply  # lazy: rarely requested
-        from .openapi import document, mounted_at
+        from .openapi import mounted_at
 
         if self._document is None:
-            public = {path: (at[0], self._handlers[at]) for path, at in self._router.paths.items()}
-            public |= {
-                f"/{name}" if cell == self._cell else f"/{cell}/{name}": (cell, info)
-                for (cell, name), info in self._handlers.items()
-                if info.route is not None
-            }
-            shapes_errors = any(info.error_handler for info in self._handlers.values())
-            self._document = document(self._spec, public, self._contracts, shapes_errors)
+            self._document = document_of(self._spec, self._dispatcher, self._router)
         if name == DOCUMENT:
             return Response(200, to_json(mounted_at(self._document, request.root)).encode())
         top = request.path == f"/{DOCS}"

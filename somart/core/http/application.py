@@ -27,7 +27,7 @@ from ..executor.job_switch import JOBS
 from ..executor.transaction_loop import memory_only
 from ..model import parameter_sources
 from ..model.error_location import callers, locate
-from ..model.program_spec import Exposure, HandlerInfo, HttpRoute
+from ..model.program_spec import FRONTEND_FOLDER, Exposure, HandlerInfo, HttpRoute
 from ..txn.call_metrics import is_rejection
 from ..txn.cell import handler_info
 from ..txn.failure_reports import report_failure
@@ -43,14 +43,16 @@ from .api_docs import ApiDocs
 from .auth.credentials import Credentials, credentials_of
 from .authenticator import NOBODY, Caller
 from .cell_headers import CellHeaders
-from .cors import CorsPolicy
+from .cors import CorsPolicy, PreflightLog
 from .disclosure import Disclosure
 from .dry_run import with_rollback
 from .error_handler import shape_error
 from .file_response import FileResponse, select_bytes
+from .frontend import Frontend
 from .idempotency import HEADER, REUSED_KEY, IdempotencyStore, RequestIdentity, identify_request
 from .limits import DEFAULT_LIMITS, ServeLimits
 from .message import Request, RequestRejected, Response
+from .navigation import continue_page, is_navigation
 from .oauth import is_token_endpoint
 from .rate_limiter import Charges, RateLimiter
 from .request_head_cache import FastPath
@@ -58,7 +60,16 @@ from .response_builder import error_reply, finish_redirect, rejection_reply, rep
 from .result_encoding import encoding_result
 from .route_parameters import RouteParameters
 from .route_table import Endpoint, RouteTable
-from .routing import DOCS, DOCUMENT, GuardedRoute, HandlerCall, Router, StaticFile, SystemPage
+from .routing import (
+    DOCS,
+    DOCUMENT,
+    GuardedRoute,
+    HandlerCall,
+    Route,
+    Router,
+    StaticFile,
+    SystemPage,
+)
 from .site_log import SiteLog
 from .static_files import StaticFolder
 from .stream_guard import StreamGuard
@@ -165,6 +176,8 @@ class SiteOptions:
     limits: ServeLimits = DEFAULT_LIMITS
     credentials: Credentials | None = None
     """If None, callers are identified only by sessions, which end with the process."""
+    frontend_root: Path | None = None
+    """The directory of `[serve] frontend`, for a program that is not a package on disk."""
 
 
 class ProgramSite(ABC):
@@ -201,6 +214,7 @@ class ProgramSite(ABC):
         self._is_stopped = False
         self.origins = CorsPolicy(options.cors)
         self._cors = bool(options.cors)
+        self._preflights = PreflightLog(self.origins, log.line)
         self._handlers = {
             (c.soma_name, name): app.lookup(c.soma_name, name)[0]
             for c in app.spec.live
@@ -231,11 +245,44 @@ class ProgramSite(ABC):
         if credentials.tokens is not None and credentials.tokens.issuer is not None:
             app.sessions.issue_token = credentials.tokens.issuer.issue
         self._static = StaticFolder(options.static_root)
-        self._docs = ApiDocs(app, self.cell, self._handlers, self._contracts, self._router)
+        self._frontend = self._open_frontend(options.frontend_root, dispatcher)
+        self._docs = ApiDocs(app.spec, dispatcher, self._router)
         self._logins: LoginPages | None = None
         if credentials.logins:
             logins = parts.load("login").LoginPages(app, credentials, self._admission, self.proxies)
             self._logins, self._router.login_paths = logins, logins.paths
+
+    def _open_frontend(self, root: Path | None, dispatcher: Dispatcher) -> Frontend | None:
+        spec = self.app.spec
+        if root is None and spec.manifest.serve.frontend and spec.folder is not None:
+            root = spec.folder / FRONTEND_FOLDER
+        if root is None:
+            return None
+        frontend = Frontend(root, dispatcher.handlers, self._routes)
+        if warning := frontend.warning():
+            self.log.line(f"warning: {warning}")
+        return frontend
+
+    def _route(self, request: Request) -> Route:
+        """Route a request. The front end gets what nothing else takes."""
+        if self._frontend is None:
+            return self._router.route(request)
+        try:
+            route = self._router.route(request)
+        except RequestRejected as rejected:
+            # 405: the page `/login` may share its path with `POST /login`.
+            if rejected.status in (404, 405) and (response := self._frontend.respond(request)):
+                return response
+            raise
+        if isinstance(route, StaticFile):  # some bundlers write to a `static/` of their own
+            is_missing = self._static.find(route.name) is None
+        elif isinstance(route, SystemPage):
+            is_missing = route.name == DOCS and not self.app.spec.manifest.serve.docs
+        else:
+            is_missing = isinstance(route, Response) and route.status == 404
+        if is_missing:
+            return self._frontend.respond(request) or route
+        return route
 
     async def _system_page(self, name: str, request: Request, local: bool, sender: str) -> Response:
         if self._logins is not None and name in self._logins.paths:
@@ -283,10 +330,12 @@ class ProgramSite(ABC):
         try:
             reentrant_calls.accept_call_chain(request.headers.get(_CALL_HEADER))
             self.origins.check(request)
+            if request.method == "OPTIONS":
+                self._preflights.explain(request, trio.current_time())
             if self._only_jobs and request.path.split("/")[:2] != ["", "__soma"]:
                 raise RequestRejected(503, _ONLY_JOBS, closes=False)
             known = request.route
-            route = known if isinstance(known, _CALLS) else self._router.route(request)
+            route = known if isinstance(known, _CALLS) else self._route(request)
             request.route = route
             if isinstance(route, HandlerCall | GuardedRoute):
                 self.origins.check(request, self._mutating_handler(route))
@@ -342,11 +391,21 @@ class ProgramSite(ABC):
 
     async def _shaped_error(self, request: Request, error: Exception, local: bool) -> Response:
         response, shown = self._error_response(error, request, local)
+        if isinstance(error, RequestRejected) and self._is_cross_site_link(request, error):
+            return continue_page(request, error.reason)
         is_for_program = self._opened.is_set() and not request.path.startswith("/__soma")
         if self._error_handler is not None and is_for_program:
             trace_context.CURRENT.set(request.trace)
             response = await self._shape_error(self._error_handler, request, error, response, shown)
         return response
+
+    def _is_cross_site_link(self, request: Request, rejected: RequestRejected) -> bool:
+        """Return whether a user's session was ignored because another site linked to `effects`."""
+        call = request.route
+        if not (isinstance(call, _CALLS) and is_navigation(request)):
+            return False
+        info = self._handlers[call.cell or self.cell, call.handler]
+        return info.effects and rejected.reason == self.gate.csrf_reason(info, request)
 
     async def _shape_error(
         self,

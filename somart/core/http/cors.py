@@ -9,9 +9,10 @@ and links send GETs without an `Origin`.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from urllib.parse import urlsplit
 
+from ..base.log_escaping import printable
 from .message import METHODS, Headers, Request, RequestRejected, Response
 
 _SAFE = frozenset({"GET", "HEAD", "OPTIONS"})
@@ -27,6 +28,9 @@ _FORWARDED = (
 )
 _SET_BY_POLICY = frozenset({"access-control-allow-origin", "access-control-allow-credentials"})
 _NEVER_EXPOSED = re.compile("set-cookie|access-control-", re.IGNORECASE)
+_LOG_SECONDS = 60
+_LOGGED_ORIGINS = 10
+"""Anyone can send preflights, so the log names at most this many origins in `_LOG_SECONDS`."""
 
 
 def is_forwarded(request: Request) -> bool:
@@ -43,9 +47,13 @@ class CorsPolicy:
     def __bool__(self) -> bool:
         return bool(self._allowed)
 
+    def lists(self, origin: str) -> bool:
+        """Return whether pages of another origin may read responses."""
+        return "*" in self._allowed or origin in self._allowed
+
     def allows(self, origin: str | None, host: str) -> bool:
         """Return whether `origin` is allowed, on the same host, or absent (not a browser)."""
-        if origin is None or "*" in self._allowed or origin in self._allowed:
+        if origin is None or self.lists(origin):
             return True
         try:
             return urlsplit(origin).hostname == urlsplit(f"//{host}").hostname
@@ -112,6 +120,30 @@ class CorsPolicy:
         if exposed:
             added += (("Access-Control-Expose-Headers", ", ".join(dict.fromkeys(exposed))),)
         return given + added
+
+
+class PreflightLog:
+    """Explains rejected preflights, which the access log shows as a harmless 204."""
+
+    def __init__(self, policy: CorsPolicy, log: Callable[[str], None]) -> None:
+        self._policy = policy
+        self._log = log
+        self._logged_at: dict[str, float] = {}
+
+    def explain(self, request: Request, now: float) -> None:
+        """Log the remedy if an OPTIONS request is a preflight from an unlisted origin."""
+        origin = request.headers.get(b"origin", b"").decode("latin-1")
+        is_preflight = origin and b"access-control-request-method" in request.headers
+        if not is_preflight or self._policy.lists(origin):
+            return
+        recent = {name: at for name, at in self._logged_at.items() if now - at < _LOG_SECONDS}
+        if origin in recent or len(recent) >= _LOGGED_ORIGINS:
+            return
+        self._logged_at = recent | {origin: now}
+        self._log(
+            f"warning: rejected a CORS preflight from {printable(origin[:200])}: if that page is"
+            " yours, add its origin to [serve] cors in soma.toml, or proxy its requests"
+        )
 
 
 def _host_of(request: Request) -> str:

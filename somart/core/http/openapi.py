@@ -1,6 +1,6 @@
 """The OpenAPI 3.1 document of a served program. No I/O.
 
-It describes the input that validation accepts and the responses that `response_builder` produces.
+It describes the input that validation accepts; `openapi_responses.py` describes the responses.
 Each public handler is one operation: a GET with a query if it writes nothing and its parameters fit
 in a URL, otherwise a POST with a JSON body. A handler with a route has that method and path
 instead. The server accepts forms everywhere, but the document lists them only for uploads, token
@@ -13,9 +13,7 @@ import json
 import re
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
-from http import HTTPStatus
 from itertools import product
-from typing import Any
 
 from ..base.units import TIME_UNITS, format_exactly
 from ..model.parameter_sources import BODY, FIELD, QUERY
@@ -27,9 +25,7 @@ from ..validation.codecs import Codecs
 from ..validation.declared_types import (
     BytesType,
     FileType,
-    FloatType,
     ListType,
-    MapType,
     OptionalType,
     RecordType,
     Type,
@@ -41,30 +37,25 @@ from ..validation.sum_types import SumType
 from ..validation.tagged_unions import TaggedUnion
 from ..values.byte_strings import TYPE as BINARY
 from ..values.json_codec import to_json
-from ..values.media_types import is_json
-from .auth.credential_sources import handler_schemes
+from .auth.credential_sources import handler_schemes, session_cookie_name
 from .body_parsing import FORM, MULTIPART
 from .message import JSON_TYPE
 from .oauth import is_token_endpoint
-from .result_encoding import wraps_strings
+from .openapi_responses import BYTES, ResponseDescriptions
+from .openapi_schemas import Json, with_schemas
 from .route_parameters import HeadParameter, RouteParameters
 
-Json = dict[str, Any]
-
 VERSION = "3.1.0"
-_ANY_MAP: Json = {"type": "object", "additionalProperties": True}
-_ANY_LIST: Json = {"type": "array", "items": {}}
-_SOMETHING: Json = {"anyOf": [_ANY_MAP, _ANY_LIST]}
-"""Generators take a bare "object" for an empty one, and skip an array without `items`."""
-_BYTES: Json = {"type": "string", "format": "binary"}
 _NESTED: Json = {"style": "deepObject", "explode": True}
-_ANY_STATUS = "default"
 _TOKEN, _PASSWORD = "token", "password"
 _OAUTH_FIELDS: Json = {
     "grant_type": {"type": "string", "enum": [_PASSWORD], "default": _PASSWORD},
     **{name: {"type": "string"} for name in ("scope", "client_id", "client_secret")},
 }
-_SCHEMA_PATH = "#/components/schemas/"
+_SCHEMES: Json = {
+    "key": {"type": "http", "scheme": "bearer", "description": "An API key from `soma auth new`"},
+    "header": {"type": "apiKey", "in": "header", "name": "X-API-Key", "description": "An API key"},
+}
 _ELSEWHERE = "All other paths are handled by `on request`."
 
 
@@ -72,20 +63,14 @@ def document(
     spec: ProgramSpec,
     handlers: Mapping[str, tuple[str, HandlerInfo]],
     contracts: ContractRegistry,
-    shapes_errors: bool = False,
 ) -> Json:
-    """Return the OpenAPI document. `handlers` has each public handler and its cell, by path.
-
-    With `shapes_errors`, the program's error handler decides on the bodies of errors.
-    """
+    """Return the OpenAPI document. `handlers` has each public handler and its cell, by path."""
     manifest, infos = spec.manifest, [info for _, info in handlers.values()]
     about = [manifest.description, _ELSEWHERE if f"/{CATCH_ALL}" in handlers else ""]
     logins = (one.route.path for one in infos if one.route and is_token_endpoint(one, contracts))
     schemes = _schemes(spec, next(logins, None))
-    paths, tags = _paths(handlers, contracts, schemes, spec.comments)
-    errors = dict.fromkeys(_SCHEMAS, _SOMETHING) if shapes_errors else _SCHEMAS
-    records = _used_schemas(paths, contracts.codecs, spec.comments)
-    names = {name: _unused(name, records) for name in errors}
+    responses = ResponseDescriptions(spec, contracts.codecs)
+    paths, tags = _paths(handlers, contracts, schemes, spec.comments, responses)
     info = {"title": manifest.name, "version": manifest.version}
     if text := " ".join(filter(None, about)):
         info["description"] = text
@@ -95,11 +80,7 @@ def document(
         **({"tags": tags} if tags else {}),
         "paths": paths,
         "components": {
-            "schemas": {**{names[name]: errors[name] for name in errors}, **records},
-            "responses": {
-                name: _error_response(text, names["Unfit" if name == "Unfit" else "Error"])
-                for name, text in _RESPONSES.items()
-            },
+            "responses": responses.shared(),
             **(
                 {"securitySchemes": schemes}
                 if schemes is not _SCHEMES or any(map(_requires_user, infos))
@@ -107,24 +88,17 @@ def document(
             ),
         },
     }
-    return dict(json.loads(to_json(contracts.codecs.to_wire(described))))  # it has Soma values
+    schemas = responses.schemas | _declared_schemas(contracts.codecs, spec.comments)
+    # Defaults are Soma values.
+    return with_schemas(*json.loads(to_json(contracts.codecs.to_wire([described, schemas]))))
 
 
-def _used_schemas(paths: Json, codecs: Codecs, comments: Mapping[str, str]) -> Json:
-    """Return the schemas that operations refer to. The other types describe private data."""
+def _declared_schemas(codecs: Codecs, comments: Mapping[str, str]) -> Json:
     schemas: Json = {}
     for name, kind in codecs.declared.items():
         schemas[name] = _commented(kind, comments)
         schemas |= kind.variant_definitions() if isinstance(kind, TaggedUnion) else {}
-    used, pending = set[str](), list[Any]([paths])
-    for part in pending:  # grows during iteration
-        if isinstance(part, dict | list):
-            pending += part.values() if isinstance(part, dict) else part
-        elif isinstance(part, str) and part.startswith(_SCHEMA_PATH):
-            name = part.removeprefix(_SCHEMA_PATH)
-            pending += [schemas.get(name)] if name not in used else []
-            used.add(name)
-    return {name: schema for name, schema in schemas.items() if name in used}
+    return schemas
 
 
 def mounted_at(found: Json, root: str) -> Json:
@@ -141,6 +115,7 @@ def _paths(
     contracts: ContractRegistry,
     schemes: Json,
     comments: Mapping[str, str],
+    responses: ResponseDescriptions,
 ) -> tuple[Json, list[Json]]:
     """Return the operations by path and method, and their tags."""
     paths: Json = {}
@@ -160,9 +135,11 @@ def _paths(
             method, operation = _named_operation(path, handler, contracts)
         else:
             continue
+        operation["responses"] = responses.of(operation["operationId"], handler, method == "get")
         operation |= _access(handler, schemes)
         if handler.rate_limits:
-            operation["responses"].setdefault("429", _rate_limited(handler))
+            own = operation["responses"].get("429", {"content": responses.rejection_content()})
+            operation["responses"]["429"] = own | _rate_limited(handler)
         texts = comments.get(f"{cell}.{handler.name}"), operation.get("description")
         operation |= _description("\n\n".join(filter(None, texts)))
         if tag := (route and route.tag) or (has_groups and cell):
@@ -183,7 +160,6 @@ def _rate_limited(info: HandlerInfo) -> Json:
     return {
         "description": f"Rate limit exceeded: {'; '.join(rates)}",
         "headers": {"Retry-After": retry},
-        "content": {JSON_TYPE: {"schema": _ANY_MAP}},
     }
 
 
@@ -202,14 +178,6 @@ def _commented(kind: RecordType | SumType, comments: Mapping[str, str]) -> Json:
     return schema | _description(comments.get(name)) | ({"properties": fields} if fields else {})
 
 
-def _unused(name: str, records: Json) -> str:
-    """Return the name of an error schema. The program's types keep theirs."""
-    taken = {one.replace("_", "").lower() for one in records}  # as generators normalize them
-    while name.lower() in taken:
-        name = f"Soma{name}"
-    return name
-
-
 def is_read_only(info: HandlerInfo, contract: HandlerContract) -> bool:
     """Return whether a handler uses GET: it writes nothing and its parameters fit in a URL."""
     return not info.changes and all(kind.plain for kind in contract.types)
@@ -225,7 +193,6 @@ def _named_operation(path: str, info: HandlerInfo, contracts: ContractRegistry) 
     elif info.params:
         whole = _is_sent_whole(contract, bool(info.access and info.access.signed))
         operation["requestBody"] = _body(contract, contract.params, whole)
-    operation["responses"] = _responses(info, contracts, reading)
     return "get" if reading else "post", operation
 
 
@@ -261,13 +228,12 @@ def _route_operation(
         if source == BODY and isinstance(first.base, String):
             body["content"] = {"text/plain": body["content"][JSON_TYPE]}
         elif source == BODY and isinstance(first.base, BytesType):
-            body["content"] = {BINARY: {"schema": _BYTES}}
+            body["content"] = {BINARY: {"schema": BYTES}}
         if route.max_body:
             _describe_streaming(body, route, declared)
         if is_login and FORM in body["content"]:
             fields = body["content"][FORM]["schema"]["properties"]
             fields |= {name: one for name, one in _OAUTH_FIELDS.items() if name not in fields}
-    operation["responses"] = _responses(info, contracts, route.method == "GET")
     return operation
 
 
@@ -280,11 +246,20 @@ def _schemes(spec: ProgramSpec, token_url: str | None) -> Json:
     manifest, tokens = spec.manifest, handler_schemes(spec.exposure)
     if manifest.bearer_tokens:
         tokens[_TOKEN] = {"type": "http", "scheme": "bearer", "bearerFormat": "JWT"}
+    session = _session_scheme(spec)
     if not tokens:
-        return _SCHEMES
+        return _SCHEMES | session if session else _SCHEMES
     flows: Json = {_PASSWORD: {"tokenUrl": token_url, "scopes": {}}}
     login = {_PASSWORD: {"type": "oauth2", "flows": flows}} if token_url else {}
-    return {**tokens, **login, **(_SCHEMES if manifest.auth.get("keys") else {})}
+    return {**tokens, **login, **(_SCHEMES if manifest.auth.get("keys") else {}), **session}
+
+
+def _session_scheme(spec: ProgramSpec) -> Json:
+    if not (spec.exposure.signs_in or spec.manifest.login_providers):
+        return {}
+    name = session_cookie_name(spec.name)
+    about = f"Set by a login. Over HTTPS, its name is `__Host-{name}`"
+    return {"session": {"type": "apiKey", "in": "cookie", "name": name, "description": about}}
 
 
 def _access(info: HandlerInfo, schemes: Json) -> Json:
@@ -386,7 +361,7 @@ def _body(contract: HandlerContract, names: Sequence[str], whole: bool, form: bo
         }
     content: Json = {JSON_TYPE: {"schema": schema}}
     if len(names) == 1 and contract.takes_bytes:
-        content[BINARY] = {"schema": _BYTES}
+        content[BINARY] = {"schema": BYTES}
     fields = {name: contract.types[at] for name, at in locations.items()}
     forms = _form(fields, needed, form)
     if whole and isinstance(record := fields[names[0]].base, RecordType):
@@ -400,7 +375,7 @@ def _body(contract: HandlerContract, names: Sequence[str], whole: bool, form: bo
 def _describe_streaming(body: Json, route: HttpRoute, declared: RouteParameters) -> None:
     body["description"] = f"At most {route.max_body} bytes."
     if declared.raw_file(()) is not None:  # any other type of body is taken as that file
-        body["content"] = {MULTIPART: body["content"][MULTIPART], BINARY: {"schema": _BYTES}}
+        body["content"] = {MULTIPART: body["content"][MULTIPART], BINARY: {"schema": BYTES}}
 
 
 def _form(fields: Mapping[str, Type], needed: list[str], declared: bool) -> Json:
@@ -411,7 +386,7 @@ def _form(fields: Mapping[str, Type], needed: list[str], declared: bool) -> Json
         kind = kind.inner if isinstance(kind, OptionalType) else kind  # a form has no null
         item = kind.base.item if isinstance(kind.base, ListType) else kind
         if isinstance(item.base, BytesType | FileType) or (declared and item.base.name == "Map"):
-            properties[name] = _BYTES if item is kind else {"type": "array", "items": _BYTES}
+            properties[name] = BYTES if item is kind else {"type": "array", "items": BYTES}
             media = MULTIPART
         elif kind.plain or declared or has_files:
             properties[name] = kind.schema()
@@ -421,191 +396,3 @@ def _form(fields: Mapping[str, Type], needed: list[str], declared: bool) -> Json
     schema = {"type": "object", "properties": properties, "required": needed}
     content = {"schema": schema} | ({"encoding": encoding} if encoding and media == FORM else {})
     return {media: content} if declared or media == MULTIPART else {}
-
-
-# --- responses ------------------------------------------------------------------------------------
-
-
-def _responses(info: HandlerInfo, contracts: ContractRegistry, reading: bool) -> Json:
-    kind = _shaped(info.shape or info.returns, contracts.codecs)
-    covers_responses = contracts.codecs.types.has.enforced_types and kind.base.name not in (
-        "Map",
-        "Any",
-    )
-    binary = isinstance(kind, BytesType)
-    success = "200" if info.route is None else str(info.route.status)
-    usual = (
-        _response(success, BINARY, _BYTES)
-        if binary
-        else _response(success, JSON_TYPE, _result(kind, wraps_strings(info, contracts.codecs)))
-    )
-    found: Json = {success: usual}
-    for made in info.responses:
-        status, _, media = made.partition(" ")
-        if (
-            covers_responses
-            and status[0] == "2"
-            and not media
-            and "content" in usual
-            and status != "204"
-        ):
-            found.setdefault(
-                status, _response(status, JSON_TYPE, {}) | {"content": dict(usual["content"])}
-            )
-            continue
-        if status == success == "200" and not media:  # `response(200, …)` may have any body
-            found["200"]["content"][JSON_TYPE] = {"schema": _SOMETHING}
-            continue
-        response = _response(status, media or JSON_TYPE, _schema_of(media))
-        if made == "302" and contracts.codecs.types.has.client_responses:
-            del response["content"]
-        if covers_responses and status[0] == "2" and is_json(media) and not binary:
-            response = _response(status, media, _result(kind, True))
-        known = found.setdefault(status, response)
-        known.get("content", {}).update(response.get("content", {}))
-        if media and status == success and "content" in known:
-            known["content"] = response["content"] | known["content"]  # generators parse the first
-    if info.changes:  # invariants, state machines or the Raft log may reject it
-        found.setdefault("409", {"$ref": "#/components/responses/Refused"})
-    if info.access is not None:
-        for status in ("401", "403"):
-            found.setdefault(status, {"$ref": f"#/components/responses/{_STRANGERS[status]}"})
-    for status, name in _ALWAYS.items():
-        if not (reading and name in _OF_BODIES):
-            found.setdefault(status, {"$ref": f"#/components/responses/{name}"})
-    return dict(sorted(found.items()))
-
-
-class _UnnamedRecord(RecordType):
-    def schema(self) -> Json:
-        return {**self.definition(), "additionalProperties": True}  # nothing restricts it
-
-
-def _shaped(shape: Any, codecs: Codecs) -> Type:
-    """Return the type that a `HandlerInfo.shape` describes."""
-    if isinstance(shape, str):
-        return codecs.of(shape)
-    if isinstance(shape, dict):
-        record = _UnnamedRecord("", strict=True)
-        record.fields = {name: _shaped(field, codecs) for name, field in shape.items()}
-        return record
-    name, item = shape[0], _shaped(shape[1], codecs)
-    return (
-        OptionalType(item) if name == "?" else (ListType if name == "List" else MapType)("", item)
-    )
-
-
-def _schema_of(media: str) -> Json:
-    """Return the schema of a response that the program builds. No `media` means JSON."""
-    if not media or is_json(media):
-        return {} if media else _SOMETHING
-    return {"type": "string"} if media.startswith("text/") else _BYTES
-
-
-def _response(status: str, media: str, schema: Json) -> Json:
-    if status == _ANY_STATUS:
-        return {"description": "The program computes the status", "content": {"*/*": {}}}
-    try:
-        phrase = HTTPStatus(int(status)).phrase
-    except ValueError:
-        phrase = "Response from the handler"
-    if status == "204":
-        return {"description": phrase}
-    return {"description": phrase, "content": {media: {"schema": schema} if schema else {}}}
-
-
-def _result(kind: Type, wraps: bool) -> Json:
-    """Return the schema of the body that `response_builder.body_of` produces for a type.
-
-    Maps and Lists are sent as they are, `()` as an empty object, and others under `result`.
-    """
-    inner = kind.inner if isinstance(kind, OptionalType) else kind
-    if isinstance(kind.base, ListType | MapType | RecordType | TaggedUnion):
-        schema = inner.schema()
-        return (
-            schema if inner is kind else {"anyOf": [schema, {"type": "object", "maxProperties": 0}]}
-        )
-    if type(inner) is Type:
-        return _SOMETHING
-    value = inner.schema()
-    if isinstance(inner, FloatType):  # NaN and infinity become null
-        value = {"type": ["number", "null"]}
-    whole: Json = {"type": "object", "properties": {"result": value}}
-    if inner is kind:
-        whole["required"] = ["result"]
-    if isinstance(kind.base, String) and not wraps:
-        as_it_is = "A String that contains JSON, sent unchanged"
-        others = [{**kind, "description": as_it_is} for kind in (_ANY_MAP, _ANY_LIST)]
-        return {"anyOf": [whole, *others]}  # some tools do not support a list of types here
-    return whole
-
-
-_ALWAYS = {
-    "400": "Unreadable",
-    "403": "Foreign",
-    "413": "TooLarge",
-    "415": "Packed",
-    "422": "Unfit",
-    "500": "Failed",
-    "503": "Later",
-}
-_STRANGERS = {"401": "Unknown", "403": "Forbidden"}
-_OF_BODIES = frozenset({"Foreign", "TooLarge", "Packed"})
-
-_SCHEMAS: Json = {
-    "Error": {
-        "type": "object",
-        "properties": {
-            "error": {"description": "What went wrong"},
-            "definite": {
-                "type": "boolean",
-                "description": "Whether the request certainly had no effect",
-            },
-        },
-        "required": ["error"],
-    },
-    "Unfit": {
-        "type": "object",
-        "properties": {
-            "error": {"type": "string"},
-            "fields": {
-                "type": "array",
-                "items": {
-                    "type": "object",
-                    "properties": {
-                        "field": {"type": "string"},
-                        "got": {"type": "string"},
-                        "wanted": {"type": "string"},
-                    },
-                    "required": ["field", "got", "wanted"],
-                },
-            },
-        },
-        "required": ["error"],
-    },
-}
-
-
-def _error_response(description: str, schema: str) -> Json:
-    schema_ref = {"$ref": f"{_SCHEMA_PATH}{schema}"}
-    return {"description": description, "content": {JSON_TYPE: {"schema": schema_ref}}}
-
-
-_SCHEMES: Json = {
-    "key": {"type": "http", "scheme": "bearer", "description": "An API key from `soma auth new`"},
-    "header": {"type": "apiKey", "in": "header", "name": "X-API-Key", "description": "An API key"},
-}
-"""The security schemes. Sessions need none, since browsers send the cookie automatically."""
-
-_RESPONSES = {
-    "Refused": "Rejected; the transaction was rolled back",
-    "Unknown": "Authentication required",
-    "Forbidden": "Missing role, or cross-origin request forbidden",
-    "Unreadable": "Malformed request",
-    "Foreign": "Cross-origin request forbidden",
-    "TooLarge": "The body is too large",
-    "Packed": "The body is compressed",
-    "Unfit": "Validation failed; the handler did not run",
-    "Failed": "Internal error; the transaction was rolled back",
-    "Later": "Temporarily unavailable: retry after `Retry-After` seconds",
-}

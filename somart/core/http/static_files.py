@@ -9,7 +9,7 @@ import os
 import re
 import stat
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .message import Request, Response
 from .response_builder import plain
@@ -40,6 +40,8 @@ _TYPES = {
     "ico": "image/x-icon",
     "woff": "font/woff",
     "woff2": "font/woff2",
+    "ttf": "font/ttf",
+    "otf": "font/otf",
     "mp4": "video/mp4",
     "webm": "video/webm",
     "mp3": "audio/mpeg",
@@ -47,6 +49,7 @@ _TYPES = {
     "wav": "audio/wav",
 }
 """Content types by extension. The operating system's table is not used, because it varies."""
+UNKNOWN_TYPE = "application/octet-stream"
 _PRIVATE = re.compile(r"\.(git|hg|svn|env|env\..*|soma_data|DS_Store|#.*|.*\.sw[a-p])", re.I)
 
 
@@ -57,7 +60,14 @@ def is_private(path: str) -> bool:
 
 def content_type(name: str) -> str:
     """Return the content type for a file name's extension."""
-    return _TYPES.get(name.rpartition(".")[2].lower(), "application/octet-stream")
+    return _TYPES.get(name.rpartition(".")[2].lower(), UNKNOWN_TYPE)
+
+
+class ServedFile(NamedTuple):
+    """A regular file that clients may read."""
+
+    path: str
+    status: os.stat_result
 
 
 class StaticFolder:
@@ -68,19 +78,24 @@ class StaticFolder:
 
     def respond(self, name: str, request: Request) -> Response:
         """Return the file's response, 403 if `name` escapes the folder, or 404 if it is missing."""
-        if self._root is None:
-            return plain(404, "not found")
-        path = confine(self._root, name)
-        if path is None:
+        if file := self.find(name):
+            return Response(application=_file(file.path, file.status))
+        if self._root is not None and confine(self._root, name) is None:
             return plain(403, "forbidden")
+        return plain(404, "not found")
+
+    def find(self, name: str) -> ServedFile | None:
+        """Return a file, or None if it is missing, private or outside the folder."""
+        if self._root is None or (path := confine(self._root, name)) is None:
+            return None
         try:
-            found = os.stat(path)
+            status = os.stat(path)
         except (OSError, ValueError):
-            return plain(404, "not found")
-        is_readable = stat.S_ISREG(found.st_mode) and os.access(path, os.R_OK)
+            return None
+        is_readable = stat.S_ISREG(status.st_mode) and os.access(path, os.R_OK)
         if not is_readable or is_private(path.removeprefix(self._root)):
-            return plain(404, "not found")
-        return Response(application=_file(path, found))
+            return None
+        return ServedFile(path, status)
 
 
 def _file(path: str, found: os.stat_result) -> Application:

@@ -51,6 +51,7 @@ class ServeOptions:
     verbose: bool = False
     log_requests: bool = True
     static_root: Path | None = None
+    frontend_root: Path | None = None
     dashboard_everywhere: bool = False
     dashboard_behind_proxy: bool = False
     metrics_port: int | None = None

@@ -409,6 +409,7 @@ class ServerNode:
         options = SiteOptions(
             credentials=await self._backend.credentials(),
             static_root=self._options.static_root,
+            frontend_root=self._options.frontend_root,
             cors=tuple(self._spec.manifest.cors),
             page_everywhere=self._options.dashboard_everywhere,
             page_behind_proxy=self._options.dashboard_behind_proxy,
