@@ -35,7 +35,7 @@ PROMISED = (
     "reference/command-line.md",
 )
 """Pages for which every section needs a table of claims."""
-SECTION = re.compile(r"^#{2,3} (.+)\n\n(?!#)", re.M)
+SECTION = re.compile(r"^#{2,3} (?!Traps$)(.+)\n\n(?!#)", re.M)
 TABLE = re.compile(
     r"^### \[(.+)\]\(\.\./([\w/-]+\.md)#(.+)\)\n\n\| Promise \| Test \|\n\|---\|---\|\n", re.M
 )
@@ -63,7 +63,7 @@ def anchor(heading: str) -> str:
 
 
 def test_each_manual_section_has_claims() -> None:
-    """A section with only subsections needs no table. On other pages, tables are optional."""
+    """Traps and sections with only subsections need no table. On other pages, none does."""
     tables = {(page, heading): link for heading, page, link in TABLE.findall(CLAIMS)}
     sections = {
         (page, heading): anchor(heading)
