@@ -452,7 +452,10 @@ def new(
     template: Annotated[
         str,
         typer.Option(
-            "-t", "--template", help="service, queue or cluster.", autocompletion=starter_names
+            "-t",
+            "--template",
+            help="service, product, queue or cluster.",
+            autocompletion=starter_names,
         ),
     ] = "service",
     source: Annotated[

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
 STARTERS = Path(__file__).resolve().parents[1] / "starters"
 IGNORED = ".soma_data/\ndist/\n__pycache__/\n.env\n"
+IGNORED_BY_FRONT_END = "node_modules/\nopenapi.json\nopenapi.d.ts\n"
 LANGUAGE_HINT = (
     "\n`soma language` prints the language on one page. See also README.md and AGENTS.md."
 )
@@ -50,7 +51,8 @@ def new_project(
     except OSError as error:
         print_error(f"cannot create '{folder}': {error.strerror}")
         return 1
-    print_stdout(f"Created '{name}': main.cell, soma.toml")
+    folders = sorted(f"{path.name}/" for path in folder.iterdir() if path.is_dir())
+    print_stdout(f"Created '{name}': {', '.join(['main.cell', 'soma.toml', *folders])}")
     print_stdout(f"\n  cd {name}\n  soma test\n  soma verify\n  soma serve")
     print_stdout(LANGUAGE_HINT)
     return 0
@@ -111,9 +113,17 @@ def _write(folder: Path, template: str) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     source = STARTERS / template
     _write_manifest(folder, (source / "soma.toml").read_text("utf-8"))
-    (folder / "main.cell").write_text((source / "main.cell").read_text("utf-8"), "utf-8")
-    (folder / ".gitignore").write_text(IGNORED, "utf-8")
+    for file in source.rglob("*"):
+        if file.is_file() and file.name not in ("soma.toml", "README.md"):
+            copy = folder / file.relative_to(source)
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            copy.write_bytes(file.read_bytes())
+    ignored = IGNORED + IGNORED_BY_FRONT_END if (source / "package.json").exists() else IGNORED
+    (folder / ".gitignore").write_text(ignored, "utf-8")
     _write_guides(folder)
+    if (source / "README.md").exists():
+        with (folder / "README.md").open("a", encoding="utf-8") as readme:
+            readme.write("\n" + (source / "README.md").read_text("utf-8"))
 
 
 def _write_guides(folder: Path) -> None:

@@ -235,9 +235,11 @@ class HandlerStdout:
 
     def write(self, text: str) -> int:
         try:
-            return self._stream.write(masked(text))
+            written = self._stream.write(masked(text))
+            self._stream.flush()  # a file or a pipe would get the line only when its buffer is full
         except (OSError, ValueError):
             return len(text)
+        return written
 
     def flush(self) -> None:
         try:
