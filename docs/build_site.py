@@ -14,6 +14,7 @@ from somac.docgen.static_site import SitePage, write_site
 EXAMPLES = Path(__file__).resolve().parents[1] / "examples"
 _LANGUAGES = {".cell": "soma", ".toml": "toml", ".py": "python", ".js": "js", ".html": "html"}
 _BUILD_OUTPUTS = ("dist", "site")
+_INTERNAL = "Contributors"
 _RELEASE = re.compile(r"\d+\.\d+\.\d+")
 _GROUP = re.compile(r"^\| \*\*(.+?)\*\* \|", re.MULTILINE)
 
@@ -28,7 +29,8 @@ def read_pages(paths: Iterable[Path]) -> list[SitePage]:
 
     The first README becomes the front page; a later one is named after its folder. The tables of
     the last README give the order and groups. Pages that it omits are grouped by folder.
-    The releases follow the changelog's index, newest first, and the examples come last.
+    The releases follow the changelog's index, newest first, and then come the examples, and the
+    pages for contributors.
     """
     pages: list[SitePage] = []
     contents = ""
@@ -44,7 +46,9 @@ def read_pages(paths: Iterable[Path]) -> list[SitePage]:
     positions = {page.name: _position(page, contents, listed) for page in pages}
     pages.sort(key=lambda page: (positions[page.name][0], [-part for part in _version(page)]))
     examples = [_example_page(readme) for readme in sorted(EXAMPLES.glob("*/README.md"))]
-    return [replace(page, group=positions[page.name][1]) for page in pages] + examples
+    pages = [replace(page, group=positions[page.name][1]) for page in pages] + examples
+    pages = [replace(page, is_internal=page.group.startswith(_INTERNAL)) for page in pages]
+    return sorted(pages, key=lambda page: page.is_internal)
 
 
 def _version(page: SitePage) -> list[int]:

@@ -42,7 +42,7 @@ def highlighted(code: str, language: str, _attributes: str) -> str:
     if language == "terminal":  # the manual's name for a session whose output needs a terminal
         language = "console"
     try:
-        lexer = SomaLexer() if language == "soma" else get_lexer_by_name(language)
+        lexer = SomaLexer() if language in ("soma", "cell") else get_lexer_by_name(language)
     except ClassNotFound:
         return ""
     return str(highlight(code, lexer, HtmlFormatter(nowrap=True)))

@@ -39,6 +39,7 @@ class SitePage:
     page's heading in the navigation. Disable `images` for untrusted text, which could load them
     from any URL. Each SVG in `drawings` replaces the paragraph `drawing N`, where N is its index.
     `sources` maps each path that the page shows to its heading there, or to "" for the whole page.
+    The pages that are `is_internal` have a search of their own, and are left out of the other.
     """
 
     name: str
@@ -49,26 +50,32 @@ class SitePage:
     group: str = ""
     drawings: tuple[str, ...] = ()
     sources: Mapping[Path, str] = field(default_factory=dict)
+    is_internal: bool = False
 
 
 def write_site(pages: Sequence[SitePage], out: Path) -> None:
     """Write an HTML file for each page, the search index and the stylesheet. Raises OSError."""
     out.mkdir(parents=True, exist_ok=True)
-    sections: list[tuple[str, str, str]] = []
+    indexes: dict[str, list[tuple[str, str, str]]] = {}
     urls = {
         path.resolve(): f"{page.name}.html#{_anchor(heading)}".removesuffix("#")
         for page in pages
         for path, heading in page.sources.items()
     }
     for page in pages:
-        body, found = _render(page, urls)
-        sections += found
+        body, sections = _render(page, urls)
+        indexes.setdefault(_search_script(page), []).extend(sections)
         (out / f"{page.name}.html").write_text(_html_document(page, pages, body), "utf-8")
         _copy_images(page, out)
-    data = json.dumps(sections, ensure_ascii=False).replace("<", "\\u003c")
     script = HERE.joinpath("site.js").read_text("utf-8")
-    (out / "search.js").write_text(f"const sections = {data};\n{script}", "utf-8")
+    for name, sections in indexes.items():
+        data = json.dumps(sections, ensure_ascii=False).replace("<", "\\u003c")
+        (out / name).write_text(f"const sections = {data};\n{script}", "utf-8")
     (out / "site.css").write_text(HERE.joinpath("site.css").read_text("utf-8"), "utf-8")
+
+
+def _search_script(page: SitePage) -> str:
+    return "internal-search.js" if page.is_internal else "search.js"
 
 
 def _copy_images(page: SitePage, out: Path) -> None:
@@ -182,7 +189,8 @@ def _html_document(page: SitePage, pages: Sequence[SitePage], body: str) -> str:
         f'<title>{escape(page.title)}</title><link rel="stylesheet" href="site.css"><body><nav>'
         '<input type="search" placeholder="Search" aria-label="Search">'
         f'<div id="found" role="status"></div><div id="pages">{links}</div></nav>'
-        f'<main>{body}</main>{_contents(body)}<script src="search.js"></script></body></html>\n'
+        f"<main>{body}</main>{_contents(body)}"
+        f'<script src="{_search_script(page)}"></script></body></html>\n'
     )
 
 

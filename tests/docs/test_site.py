@@ -67,6 +67,11 @@ def test_the_manual_is_a_site(tmp_path: Path) -> None:
             assert f'id="{anchor}"' in pages[file or name], f"{name} → {file}#{anchor}"
         for address in re.findall(r'(?:href|src)="([^":#]+)["#]', text):
             assert (tmp_path / address).is_file(), f"{name} → {address}"
+    searched = (tmp_path / "search.js").read_text("utf-8")
+    for name in ("claims", "architecture", "consensus", "generated-code"):
+        assert f'["{name}.html#' not in searched
+        assert f'["{name}.html#' in (tmp_path / "internal-search.js").read_text("utf-8")
+    assert '["limitations.html#' in searched
     navigation = pages["index.html"].partition("</nav>")[0]
     assert "`" not in navigation
     listed = re.findall(r'<a href="([\w.-]+)\.html"', navigation)

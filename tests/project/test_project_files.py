@@ -86,10 +86,10 @@ def test_generated_packages_need_what_the_runtime_needs() -> None:
 COVERED = re.compile(r"`(tests/[\w./*-]+)`")
 
 
-def test_the_map_of_the_specification_names_tests_that_exist() -> None:
-    text = (ROOT / "docs" / "contributing" / "spec-coverage.md").read_text("utf-8")
+def test_the_map_of_the_language_names_tests_that_exist() -> None:
+    text = (ROOT / "docs" / "contributing" / "language-tests.md").read_text("utf-8")
     missing = [name for name in set(COVERED.findall(text)) if not list(ROOT.glob(name))]
     assert not missing
-    rows = [line for line in text.splitlines() if re.match(r"\| \d", line)]
+    rows = [line for line in text.splitlines() if re.match(r"\| (?!Subject)", line)]
     assert len(rows) >= 60
-    assert all("`tests/" in row or "not yet" in row for row in rows)
+    assert all("`tests/" in row or "Not part of Soma" in row for row in rows)

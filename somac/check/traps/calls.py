@@ -178,7 +178,7 @@ def _shared_targets(machines: list[n.Machine]) -> set[str]:
 
 
 def _slot_operations(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
-    reports_all = context.program.has.full_reports  # the specification offers `entries`
+    reports_all = context.program.has.full_reports  # older programs may use `entries`
     for one in context.effects.own(body, Effect.READ_SLOT | Effect.WRITE_SLOT):
         if one.slot is None or one.slot[1].type.name != "Map":
             continue

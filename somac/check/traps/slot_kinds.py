@@ -32,7 +32,7 @@ def check_slot_kinds(context: CheckContext) -> Iterator[Diagnostic]:
             message = f"{written} uses keyed rows, which are separate from this List's items"
             yield trap("A451", message, node, fix, *(() if has_rows else _edits(context, node)))
         elif kind is LIST_SLOT or not context.program.has.list_values:
-            continue  # the specification gives every Map a log
+            continue  # without an edition, every Map has a log
         elif any((id(slot), name) in used for name in LIST_SLOT.misfits):
             message = f"{written} adds to a log, which `values`, `keys` and `get` do not read"
             yield trap("A451", message, node, fix)
