@@ -45,7 +45,7 @@ def test_every_behaviour_is_used_and_holds_in_the_latest_edition(sources):
 
 def test_the_manual_has_the_same_table():
     declared = re.findall(r'(\w+): Since(\d+)\s+"""(.*)\."""', TABLE.read_text("utf-8"))
-    manual = (ROOT / "docs/reference/editions.md").read_text("utf-8")
+    manual = (ROOT / "docs/design/older-editions.md").read_text("utf-8")
     assert re.findall(r"(?m)^\| `(\w+)` \| (\d{4}) \| (.*) \|$", manual) == declared
     for edition in EDITIONS:
         assert vars(behaviours_of(edition)) == {
