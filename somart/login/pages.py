@@ -17,7 +17,7 @@ from urllib.parse import quote
 import jwt
 
 from ..core.base import limits
-from ..core.context.call_context import OPERATOR, SYSTEM, call_scope, fields_of
+from ..core.context.call_context import OPERATOR, READ_ONLY_OPERATOR, SYSTEM, call_scope, fields_of
 from ..core.errors import type_error
 from ..core.executor.transaction_loop import awaits_only_memory, memory_only
 from ..core.http.admission import Admission
@@ -219,7 +219,7 @@ class LoginPages:
 
 def _caller_of_login(identity: TokenIdentity, declared: Type) -> Caller:
     """Return the provider's user. In a session, the role `operator` opens the dashboard."""
-    roles = [role for role in identity.roles if role != OPERATOR]
+    roles = [role for role in identity.roles if role not in (OPERATOR, READ_ONLY_OPERATOR)]
     if identity.is_operator:
         roles.append(OPERATOR)
     claims = dict(identity.claims or {})

@@ -838,6 +838,28 @@ EXPORT_FIELDS = 100
 ROWS_BROWSED = 50
 """The rows of a slot on one page of the dashboard."""
 
+SCAN_ROWS = 50_000
+SCAN_SECONDS = 2.0
+SCAN_PAGE_ROWS = 100
+"""What one search of the support page may read, and the rows after which it lets requests run."""
+
+SORTED_BY_DEFAULT = 2_000
+"""The support page lists Int keys in numeric order up to this many, since that takes a scan."""
+
+FIELD_CHARS = 65_536
+CHANGES_SHOWN = 100
+"""What a row's page has at most: the characters of a field, and the entries of its history."""
+
+EDITS_RECORDED = 1_000
+EDIT_CHARS = 262_144
+"""The rows and characters recorded for an operator's transaction, which must still fit a commit."""
+
+EDITED_ROWS_ON_ETCD = 100
+"""Its rows and records together, where a transaction has at most 128 operations."""
+
+EDIT_RETENTION_MS = 365 * 86_400_000
+"""How long the record of an operator's write is kept."""
+
 DATA_SHOWN = 4_000
 """Characters of a value shown with its entity."""
 

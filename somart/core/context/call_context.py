@@ -19,6 +19,8 @@ TIMER, LATER, PYTHON, BUS, OPERATOR = "timer", "later", "Python", "bus", "operat
 """Callers other than clients: an `every` or `after`, a job, the embedding Python program, another
 program on the bus, and an operator.
 """
+READ_ONLY_OPERATOR = "operator_readonly"
+"""The role that sees what the role `OPERATOR` does, and can change nothing."""
 BY_HAND = "by hand"
 """The handler name that is recorded for an operator's action."""
 

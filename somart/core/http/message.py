@@ -57,6 +57,7 @@ class TokenIdentity(NamedTuple):
     id: int = 0
     generation: int = 0
     is_operator: bool = False
+    is_read_only_operator: bool = False
 
 
 class Caller(NamedTuple):
