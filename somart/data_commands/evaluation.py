@@ -26,6 +26,8 @@ from ..core.base.log_escaping import printable
 from ..core.context.call_context import BY_HAND, SYSTEM, Identity, call_scope
 from ..core.errors import FINAL, SomaError
 from ..core.executor.awaited_jobs import missing_job_warnings
+from ..core.executor.support.edit_log import Author
+from ..core.executor.support.operator_writes import finish_operator_write
 from ..core.model.wire_form import WireForm
 from ..core.model.workflow_spec import is_generated
 from ..core.parts import RUNTIME
@@ -84,13 +86,14 @@ async def evaluate(app: App, command: Command, log: Callable[[str], None]) -> Do
         return Done(f"the code has more than {limits.EVAL_CODE_CHARS} characters", True)
     caller = request.by
     by = printable(caller if isinstance(caller, str) else caller.operator)[:100] or "operator"
-    action = f"eval{' --write' if request.write else ''} by {by}"
+    acting_as = ""
     if isinstance(caller, StatedCaller):
-        action += f" as {printable(caller.name or 'an anonymous caller')[:100]}"
+        acting_as = f" as {printable(caller.name or 'an anonymous caller')[:100]}"
+    action = f"eval{' --write' if request.write else ''} by {by}{acting_as}"
     log(f"audit: {action}: {printable(request.code)}")
     result: Done | Status
     try:
-        response = await _run(app, request, by)
+        response = await _run(app, request, Author(by, f"soma eval{acting_as}"))
         rows = response["rows"]
         noun = "row" if rows == 1 else "rows"
         outcome = f"wrote {rows} {noun}" if request.write else "succeeded"
@@ -124,7 +127,7 @@ def _stated_request(app: App, caller: str | StatedCaller) -> dict[str, Value] | 
     return stated_request(app.spec, app.codecs, caller.name, caller.roles, claims)
 
 
-async def _run(app: App, request: EvalRequest, by: str) -> dict[str, Any]:
+async def _run(app: App, request: EvalRequest, author: Author) -> dict[str, Any]:
     variables = {} if request.variables is None else decode(*request.variables)
     if not isinstance(variables, dict):
         raise SomaError("invalid request: the variables are not a Map")
@@ -141,10 +144,8 @@ async def _run(app: App, request: EvalRequest, by: str) -> dict[str, Any]:
             raise SomaError("the code changes data, so nothing was stored: pass --write")
         if rows > limits.EVAL_ROWS:
             raise SomaError(f"the code writes {rows} rows, and the limit is {limits.EVAL_ROWS}")
-        if rows and app.rules is not None:
-            if not request.skip_rules:
-                await app.rules.check_unenforced(transaction, "--skip-rules")
-            app.rules.forget_unenforced(transaction)
+        if rows:
+            await finish_operator_write(app, author, request.skip_rules, "--skip-rules")
         ended = isinstance(value, list) and value[:1] == [end]
         return {
             "rows": rows,
@@ -154,7 +155,8 @@ async def _run(app: App, request: EvalRequest, by: str) -> dict[str, Any]:
 
     app.enable_time_slicing(always=True)
     clock.start()
-    with call_scope(cell.soma_path, BY_HAND, by, SYSTEM if stated is None else Identity.of(stated)):
+    caller = SYSTEM if stated is None else Identity.of(stated)
+    with call_scope(cell.soma_path, BY_HAND, author.by, caller):
         response: dict[str, Any] = await app.run(cell, True, body)
     return response
 

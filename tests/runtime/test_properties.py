@@ -245,7 +245,7 @@ def test_versioned_slots_keep_previous_values(opened: Open, tmp_path: Path) -> N
     connection.close()
     assert [value for (value,) in rows] == [
         '{"key":"k","value":1,"replaced_at":1700000000000}',
-        '{"key":"k","value":2,"replaced_at":1700000000000}',
+        '{"key":"k","value":2,"replaced_at":1700000000000,"deleted":true}',
     ]
 
 

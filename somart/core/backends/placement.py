@@ -10,7 +10,7 @@ from ..base.timer_ticks import RUNS, TICKS, due_table, operator_actions_table
 from ..model.migration_spec import MIGRATIONS, STAGING
 from ..model.policy_spec import IDENTITY
 from ..model.program_spec import ScaleSpec
-from ..model.workflow_spec import RUNTIME
+from ..model.workflow_spec import RUNTIME, is_generated
 from ..txn.entity_state_machine import SINCE, timed_states
 from ..txn.file_store import file_tables_of
 from ..txn.id_floors import ID_FLOOR
@@ -34,6 +34,8 @@ ADDED_FIELDS = "#fields"
 """The fields that versions of a program with an edition have added (`validation/codecs.py`)."""
 COMMITS = "#commits"
 """The strong table with each node's last mixed commit (`strong/local_half.py`)."""
+EDITS, LOCAL_EDITS, EPHEMERAL_EDITS = ".#edits", ".#local_edits", ".#ephemeral_edits"
+"""The suffixes of a cell's tables that record operators' writes (design/support.md)."""
 
 IN_FIRST, SHARDED, REFERENCE = "first", "sharded", "reference"
 """The kinds of table on several databases: in the first one, spread by key, or whole in each."""
@@ -184,6 +186,8 @@ def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
             base = slot.table
             found[base] = Placement(cell.soma_path, scale.consistency, copies)
             found |= dict.fromkeys(_companion_tables(cell, slot.name), found[base])
+            if not is_generated(slot.name):
+                found[cell.soma_path + EDITS] = Placement(cell.soma_path, scale.consistency)
             log = found[base]._replace(stamped=True)
             found[f"{base}#log"] = log
             if any(prop.name == "versioned" for prop in slot.props):

@@ -70,6 +70,7 @@ from .progress_streams import ProgressStreams
 from .reentrant_calls import ReentrantCalls
 from .schema_tables import declare_added_fields, declare_schema_tables
 from .straight_line import preferring_straight_line
+from .support.edit_log import EditLog
 from .timer_tables import create_timer_tables
 from .transaction_loop import Body, Ended, RunControl, TransactionLoop
 
@@ -272,6 +273,7 @@ class App:
             self.loop.attach(self.files)
             tables = {slot.table for slot in slots if self.spec.types.has_file(slot.declared.row)}
             self.loop.attach(FileLayout(self, self.files, tables))
+        self.edit_log = EditLog(self, self.cells)
         self._bind_key_methods()
         self.engine.open()
         if self.migrations is not None:

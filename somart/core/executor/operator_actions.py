@@ -20,9 +20,10 @@ from ..storage.rows import Key, TableEntry
 from ..txn.host import Host
 from ..txn.transaction import CURRENT
 from .awaited_jobs import missing_job_warnings
+from .support.edit_log import Author
+from .support.operator_writes import EditedHost, finish_operator_write
 
 if TYPE_CHECKING:
-    from ..rules.registry import Rules
     from ..txn.cell import Cell
     from ..values import Value
 
@@ -137,11 +138,10 @@ def _newest(lines: list[str]) -> list[str]:
     return retained
 
 
-class OperatedHost(Host, Protocol):
+class OperatedHost(EditedHost, Protocol):
     """An app with its operator actions."""
 
     operator_actions: OperatorActions
-    rules: Rules | None
 
 
 async def manual_transition(
@@ -159,9 +159,7 @@ async def manual_transition(
 
     async def body() -> Value:
         moved = await bound.transition_async(entity, to)
-        if app.rules is not None:
-            await app.rules.check_unenforced(CURRENT.get(), "soma eval --write --skip-rules")
-            app.rules.forget_unenforced(CURRENT.get())
+        await finish_operator_write(app, Author(by, "manual transition"))
         return {**moved, "warnings": missing_job_warnings(app, CURRENT.get())}
 
     with call_scope(cell.soma_path, BY_HAND, by, SYSTEM):

@@ -76,6 +76,8 @@ def _copies(app: App, idempotency_store: IdempotencyStore) -> Iterator[tuple[Tab
     """Yield the runtime's tables that may quote deleted data."""
     yield from ((table, purged_record) for table in idempotency_store.tables)
     yield from ((table, purged_status) for table in app.status_tables.values())
+    for table in dict.fromkeys(app.edit_log.tables.values()):
+        yield table, app.edit_log.purged
     if app.progress:
         yield from ((table, purged_event) for table in app.progress.tables)
     for cell in app.cells.values():

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from .. import ops
 from ..base import limits
+from ..context.call_context import BY_HAND
 from ..errors import (
     FAILURES,
     REQUIRE_FAILED,
@@ -510,7 +511,7 @@ class Slot(ReleasedMethods):
     def remove(self, key: str, entry: TableEntry) -> None:
         """Delete the row under a stored key, as a part of `delete`. Raises SomaError."""
         self._reject_if_retained(entry, key)
-        self._save_version(CURRENT.get(), key, entry)
+        self._save_version(CURRENT.get(), key, entry, is_deletion=True)
         self._erase(self._table, key)
 
     def overwrite(self, key: str, value: Value) -> None:
@@ -631,11 +632,20 @@ class Slot(ReleasedMethods):
                 f"slot '{self.name}' retains its entries: {what} refused for {left} ms more"
             )
 
-    def _save_version(self, transaction: Transaction, key: str, old: TableEntry) -> None:
-        if self._history is not None:
-            number = self._record_key(self._history)
-            record = {"key": unescaped(key), "value": old.value, "replaced_at": self._clock()}
-            transaction.write(self._history, number, TableEntry(record))
+    def _save_version(
+        self, transaction: Transaction, key: str, old: TableEntry, is_deletion: bool = False
+    ) -> None:
+        if self._history is None:
+            return
+        record = {"key": unescaped(key), "value": old.value, "replaced_at": self._clock()}
+        if is_deletion:
+            record["deleted"] = True
+        if (cause := transaction.cause) is not None:
+            # For other calls, `cause.by` may be a client's address, which is not to be stored.
+            user = None if cause.origin is None else cause.origin.user
+            record["by"] = cause.by if cause.handler == BY_HAND else user
+            record["handler"] = cause.handler
+        transaction.write(self._history, self._record_key(self._history), TableEntry(record))
 
     def _limit_sizes(self, key: str, value: Value) -> None:
         if not self.rules.has_size_limits:

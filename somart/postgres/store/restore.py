@@ -19,7 +19,7 @@ from typing import Any
 from ...core.backends.history.conversion import rows_of_bucket
 from ...core.backends.history.history_rows import HISTORY
 from ...core.backends.history.write_buffer import BUCKETS
-from ...core.backends.placement import ANSWERS, COMMITS
+from ...core.backends.placement import ANSWERS, COMMITS, LOCAL_EDITS
 from ...core.backends.program_facts import FACTS
 from ...core.backends.sqlite.encryption import SEALED
 from ...core.base import limits
@@ -147,7 +147,7 @@ class _Loader:
             self._copy(ANSWERS, rows, _NEWEST)
         elif log:
             self._copy(name, (self._record(name, row) for row in rows), _NUMBERED)
-        elif name not in _NODE_TABLES:
+        elif name not in _NODE_TABLES and not name.endswith(LOCAL_EDITS):
             self._copy(name, rows)
 
     def _runs_among(self, cell: str, rows: Iterable[StoredRow]) -> Iterator[StoredRow]:
