@@ -102,7 +102,6 @@ def test_the_dashboard_is_accessible(page: Page, place: Place) -> None:
     page.locator("#key").evaluate("(field, key) => field.value = key", place.key)
     for details in page.locator("footer summary").all():
         details.click()
-    expect(page.locator("#rows table")).to_be_visible()
     for scheme in ("dark", "light"):
         page.emulate_media(color_scheme=scheme)
         for width in (1200, 390):

@@ -224,7 +224,7 @@ def browse(shop, query, role="operator"):
 def test_only_operators_browse_slots(shop):
     assert browse(shop, "slot=Shop.cards", None) == 401
     assert browse(shop, "slot=Shop.cards", "clerk") == 403
-    assert browse(shop, "slot=Shop.cards")["rows"] == [["ann", '"4242"']]
+    assert browse(shop, "slot=Shop.cards")["rows"] == [["ann", '"••••••"']]
     assert browse(shop, "slot=Shop.likes")["rows"] == [['[7, "a b"]', "true"]]
     first = browse(shop, "slot=Shop.visits")
     second = browse(shop, f"slot=Shop.visits&after={first['next']}")

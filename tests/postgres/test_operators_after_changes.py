@@ -166,7 +166,7 @@ def test_operators_see_and_erase_rows_as_the_program_declares_them(service, requ
         homes = service.browse("People.homes")
         assert json.loads(homes[KEPT]) == {"code": "4711"}
         assert "no such zip code" in homes[ERASED]
-        assert service.browse("People.hashes")[KEPT] == f'"#{KEPT}"'
+        assert service.browse("People.hashes")[KEPT] == '"••••••"'
 
         assert "pass --program" in service.snapshot("export", "a.db")[1]
         assert ERASED in service.snapshot("export", "a.db", "--program", service.program)[1]

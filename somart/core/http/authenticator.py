@@ -17,7 +17,7 @@ from functools import partial
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
-from ..context.call_context import OPERATOR
+from ..context.call_context import OPERATOR, READ_ONLY_OPERATOR
 from ..model.program_spec import HandlerInfo
 from ..storage.rows import TableEntry
 from ..txn.sessions import Session, SessionToken
@@ -98,8 +98,10 @@ class Authenticator:
         if dashboard:
             caller = self.identify(info, request, sender)
             if request.bearer is not None:
-                roles = (OPERATOR,) if request.bearer.is_operator else ()
-                caller = caller._replace(roles=roles)
+                roles = [OPERATOR] if request.bearer.is_operator else []
+                if request.bearer.is_read_only_operator:
+                    roles.append(READ_ONLY_OPERATOR)
+                caller = caller._replace(roles=tuple(roles))
         else:
             caller = self.typed_caller(info, request, sender)
         unaccepted = (request.identified or NOBODY).problem

@@ -8,14 +8,12 @@ from ...base import limits
 from ...base.log_escaping import SECRET_NAME
 from ...errors import SomaError
 from ...model.step_labels import with_labels
-from ...model.workflow_spec import is_generated
 from ...storage.entities import HistoryRecord
 from ...storage.interface import Reader
 from ...storage.rows import TableEntry
 from ...txn.entity_state_machine import Machine
 from ...txn.transaction import fetched
 from ...values import text
-from ...values.file_references import described
 from ...values.json_codec import to_json
 from ...values.slot_keys import escaped
 from ..workflow_jobs import workflow_named
@@ -79,9 +77,9 @@ def _targets(transitions: Any, state: str) -> list[str]:
 async def _data(app: App, cell: Cell, entity: str) -> Json:
     """Return the entity's value in each slot as a string, omitting encrypted and secret slots."""
     found: Json = {}
-    for decl in cell.soma_slots.values():
-        slot = getattr(cell, decl.attribute)
-        if slot.rules.encrypted or SECRET_NAME.search(decl.name) or is_generated(decl.name):
+    for view in app.edit_log.views.values():
+        slot, decl = view.slot, view.decl
+        if view.cell is not cell or slot.rules.encrypted or SECRET_NAME.search(decl.name):
             continue
         try:
             value = await app.run(cell, False, _stored_value, (slot, entity))
@@ -89,7 +87,7 @@ async def _data(app: App, cell: Cell, entity: str) -> Json:
             found[decl.name] = f"error: {error}"
             continue
         if value is not None:
-            value = described(value)
+            value = view.masked(value)
             shown = to_json(value) if isinstance(value, dict | list) else text(value)
             found[decl.name] = shown[: limits.DATA_SHOWN]
     return found

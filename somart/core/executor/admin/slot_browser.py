@@ -6,18 +6,16 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from ...base import limits
-from ...errors import SomaError, type_error
-from ...model.workflow_spec import is_generated
+from ...errors import type_error
 from ...storage.interface import KeyRange
 from ...txn.transaction import CURRENT
 from ...values import text
-from ...values.file_references import described
 from ...values.json_codec import to_json
 
 if TYPE_CHECKING:
     from ...storage.rows import TableEntry
-    from ...txn.slot import Slot
     from ..app import App
+    from ..support.slot_view import SlotView
 
 
 async def browse(app: App, query: Mapping[str, str]) -> dict[str, Any]:
@@ -25,22 +23,16 @@ async def browse(app: App, query: Mapping[str, str]) -> dict[str, Any]:
 
     A slot without keys shows its log. Raises SomaError.
     """
-    slots = {
-        ".".join([*path.split(".")[:-1], cell.soma_name, decl.name]): (cell, decl.attribute)
-        for path, cell in app.cells.items()
-        for decl in cell.soma_slots.values()
-        if not is_generated(decl.name)
-    }
+    slots = app.edit_log.views
     name = query.get("slot") or next(iter(slots), "")
     if name not in slots:
         raise type_error(f"no slot '{name}'" if name else "this program has no slots")
-    cell, attribute = slots[name]
-    bound = getattr(cell, attribute)
-    page = await app.run(cell, False, _page, (getattr(bound, "local", bound), query.get("after")))
+    page = await app.run(slots[name].cell, False, _page, (slots[name], query.get("after")))
     return {"slots": list(slots), "slot": name, **page}
 
 
-def _page(slot: Slot, after: str | None) -> dict[str, Any]:
+def _page(view: SlotView, after: str | None) -> dict[str, Any]:
+    slot = view.slot
     transaction, size = CURRENT.get(), limits.ROWS_BROWSED
     is_log = not transaction.keys(slot.table, KeyRange(limit=1))
     start: Any = after
@@ -49,15 +41,13 @@ def _page(slot: Slot, after: str | None) -> dict[str, Any]:
         start = (int(after[:18]) if after.isdecimal() else None) if is_numbered else after
     rows = transaction.scan(slot.log if is_log else slot.table, KeyRange(start, limit=size + 1))
     shown = [
-        [text(key if is_log else slot.visible_key(key)), _shown(slot, entry)]
+        [text(key if is_log else slot.visible_key(key)), _shown(view, entry)]
         for key, entry in rows[:size]
     ]
     return {"rows": shown, "next": str(rows[size - 1][0]) if len(rows) > size else None}
 
 
-def _shown(slot: Slot, entry: TableEntry) -> str:
-    try:
-        value = to_json(described(slot.read(entry.value)))
-    except SomaError as error:  # a migration cannot convert this row
-        value = f"error: {error.message}"
+def _shown(view: SlotView, entry: TableEntry) -> str:
+    row = view.row(entry)
+    value = f"error: {view.masked(row.error)}" if row.error else to_json(view.masked(row.value))
     return value if len(value) <= limits.DATA_SHOWN else f"{value[: limits.DATA_SHOWN]}…"

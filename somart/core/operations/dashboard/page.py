@@ -1,4 +1,4 @@
-"""The self-contained HTML page at `/__soma/`.
+"""The self-contained HTML pages at `/__soma/` and `/__soma/data`.
 
 The program's structure is rendered here; `assets/page.js` renders the live state.
 """
@@ -31,12 +31,7 @@ def _part(name: str) -> str:
 
 
 def dashboard_page(spec: ProgramSpec, served: str, state: str) -> Response:
-    """Return the dashboard page with `state` (JSON) embedded as its initial state.
-
-    The Content Security Policy allows only the hashed inline script and style, no external
-    resources, and connections to this server only.
-    """
-    style, script = _part("page.css"), _part("page.js")
+    """Return the dashboard page with `state` (JSON) embedded as its initial state."""
     version = spec.manifest.version
     values = {
         "title": escape(spec.name),
@@ -45,10 +40,19 @@ def dashboard_page(spec: ProgramSpec, served: str, state: str) -> Response:
         "cells": "".join(_cell(spec, cell, cell.soma_name == served) for cell in spec.live),
         "state": state.replace("<", "\\u003c"),
         "data": labelled(data_block(spec)),
-        "style": style,
-        "script": script,
     }
-    content = _FIELD.sub(lambda found: values[found[1]], _part("page.html"))
+    return _page("page.html", _part("page.css"), _part("page.js"), values)
+
+
+def support_page() -> Response:
+    """Return the support page. It says nothing about the program until an operator signs in."""
+    return _page("support.html", _part("page.css") + _part("support.css"), _part("support.js"), {})
+
+
+def _page(template: str, style: str, script: str, values: dict[str, str]) -> Response:
+    """Return a page that may use only its own script and style, and connect only to this server."""
+    values = {**values, "style": style, "script": script}
+    content = _FIELD.sub(lambda field: values[field[1]], _part(template))
     policy = (
         f"default-src 'none'; script-src {_digest(script)}; style-src {_digest(style)}; "
         "img-src data:; connect-src 'self'; base-uri 'none'; form-action 'none'; "

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 import trio
 
 from ...base.log_escaping import printable
-from ...context.call_context import OPERATOR, Identity
+from ...context.call_context import OPERATOR, READ_ONLY_OPERATOR, Identity
 from ...errors import SomaError, as_soma_error
 from ...executor.admin.entity_view import describe_entity
 from ...executor.admin.error_stats import encode_report, failing_work, report_of
@@ -25,7 +25,7 @@ from ...executor.admin.slot_browser import browse
 from ...executor.node_events import build_of
 from ...executor.operator_actions import AGAIN, DROPPED, QUEUE, TIMER, manual_transition
 from ...executor.workflow_jobs import workflow_named
-from ...http.authenticator import NOBODY, Authenticator, Caller
+from ...http.authenticator import Authenticator, Caller
 from ...http.body_parsing import decode_percent, parse_query
 from ...http.cors import CorsPolicy
 from ...http.disclosure import Disclosure
@@ -40,7 +40,7 @@ from ...protocols.wire.messages import DATA_COMMANDS, PURGE_STEPS, Done
 from ...validation.claims import stated_request
 from ...values.json_codec import to_json
 from ..access_log import ServerLog
-from .page import dashboard_page
+from .page import dashboard_page, support_page
 from .peer_reports import PeerReports
 from .proof_panels import on_stored_data, proofs_line
 from .signed_commands import SignedCommands, command_of
@@ -53,11 +53,15 @@ Json = dict[str, Any]
 
 PAGE, STATE, EVENTS, ENTITY, ACT = "", "state", "events", "entity/", "act"
 COMMAND, STATUS, SLOTS = "command", "status", "slots"
+SUPPORT_PAGE, ROWS = "data", "rows"
 
 _OPERATORS_ONLY = HandlerInfo(
     "dashboard", (), "", changes=False, access=AccessPolicy(roles=(OPERATOR,))
 )
 """Only POST requests change anything, so a session may use GET."""
+_READERS = HandlerInfo(
+    "dashboard", (), "", changes=False, access=AccessPolicy(roles=(OPERATOR, READ_ONLY_OPERATOR))
+)
 _SAME_HOST = CorsPolicy(())
 _SECONDS = 1.0
 """Interval between state updates on an event stream."""
@@ -109,7 +113,11 @@ class Dashboard:
 
     async def respond(self, name: str, request: Request, local: bool, sender: str) -> Response:
         """Handle a request to the route `name`. Raises RequestRejected."""
+        if name == SUPPORT_PAGE:
+            return support_page()
         await self._identify(request, sender)
+        if name == ROWS:
+            return await self._handle_support(request, sender)
         if name == ACT:
             return await self._handle_action(request, sender)
         if name == COMMAND:
@@ -161,9 +169,9 @@ class Dashboard:
             await self._authenticate(_OPERATORS_ONLY, request, sender)
 
     async def is_operator(self, request: Request, sender: str) -> bool:
-        """Return whether a request has the credentials of an operator."""
+        """Return whether a request has the credentials of an operator, who may be read-only."""
         await self._identify(request, sender)
-        return OPERATOR in self._caller(request, sender).roles
+        return self._admits(_READERS, request, sender)
 
     async def _may_watch(self, request: Request, local: bool, sender: str) -> bool:
         try:
@@ -174,7 +182,7 @@ class Dashboard:
         return True
 
     def _audit(self, action: str, request: Request, sender: str, subject: str) -> None:
-        """Log who reads stored data."""
+        """Log who reads or changes stored data."""
         user = self._gate.identify(_OPERATORS_ONLY, request, sender).user or "anonymous"
         by = f"{user} from {self._gate.address(request, sender)}"
         self._log.line(f"audit: {action} by {printable(by)}: {printable(subject)}")
@@ -186,16 +194,24 @@ class Dashboard:
                 403, "cross-origin requests to the dashboard are forbidden", closes=False
             )
         near = self._disclosure.shows_dashboard(request, local)
-        if near or self._everywhere or OPERATOR in self._caller(request, sender).roles:
+        access = _OPERATORS_ONLY if name == COMMAND else _READERS
+        if near or self._everywhere or self._admits(access, request, sender):
             return
         raise RequestRejected(403, self._disclosure.dashboard_denial, closes=False)
 
-    def _caller(self, request: Request, sender: str) -> Caller:
+    def _admits(self, access: HandlerInfo, request: Request, sender: str) -> bool:
         try:
-            return self._gate.admit(_OPERATORS_ONLY, request, sender, dashboard=True)
+            self._gate.admit(access, request, sender, dashboard=True)
         except RequestRejected as rejection:
             self._log.denial(request.path, rejection.detail)
-            return NOBODY
+            return False
+        return True
+
+    def _operator(self, access: HandlerInfo, request: Request, sender: str) -> Caller:
+        """Return the operator. Raises RequestRejected for anyone else, and for other origins."""
+        if _is_from_another_origin(request):
+            raise RequestRejected(403, "cross-origin operator actions are forbidden", closes=False)
+        return self._gate.admit(access, request, sender, dashboard=True)
 
     # --- event stream -----------------------------------------------------------------------------
 
@@ -262,9 +278,7 @@ class Dashboard:
 
     async def _browse(self, request: Request, sender: str) -> Response:
         """Return a page of a slot. Raises RequestRejected unless the caller is an operator."""
-        if _SAME_HOST.is_cross_origin(request):
-            raise RequestRejected(403, "cross-origin operator actions are forbidden", closes=False)
-        self._gate.admit(_OPERATORS_ONLY, request, sender, dashboard=True)
+        self._operator(_READERS, request, sender)
         query = dict(parse_query(request.query))
         try:
             page = await browse(self._app, query)
@@ -274,11 +288,24 @@ class Dashboard:
         self._audit("slot read", request, sender, f"{page['slot']}{after}")
         return _json_response(to_json(page))
 
+    async def _handle_support(self, request: Request, sender: str) -> Response:
+        """Handle a request of the support page. Raises RequestRejected."""
+        from . import support_api
+
+        def audit(action: str, subject: str) -> None:
+            self._audit(action, request, sender, subject)
+
+        caller = self._operator(_READERS, request, sender)
+        operator = support_api.Operator(caller.user or OPERATOR, OPERATOR in caller.roles, audit)
+        try:
+            status, content = await support_api.respond(self._app, operator, request.body)
+        except SomaError as error:
+            return error_reply(error, {"error": error.public_message})
+        return _json_response(to_json(content), status)
+
     async def _handle_action(self, request: Request, sender: str) -> Response:
         """Perform an operator action. Raises RequestRejected unless the caller is an operator."""
-        if _SAME_HOST.is_cross_origin(request):
-            raise RequestRejected(403, "cross-origin operator actions are forbidden", closes=False)
-        caller = self._gate.admit(_OPERATORS_ONLY, request, sender, dashboard=True)
+        caller = self._operator(_OPERATORS_ONLY, request, sender)
         try:
             action = json.loads(request.body)
             wanted = {name: str(value) for name, value in action.items()}
@@ -358,8 +385,22 @@ def _check(app: App, cell: Cell, kind: str, name: str) -> None:
         raise KeyError(name)
 
 
-def _json_response(content: str) -> Response:
-    return Response(200, content.encode("utf-8", "replace"), headers=_NO_STORE)
+def _is_from_another_origin(request: Request) -> bool:
+    """Return whether another page sent a request. One on another port has the cookies too."""
+    headers = request.headers
+    if (site := headers.get(b"sec-fetch-site")) is not None:
+        return site not in (b"same-origin", b"none")
+    origin, host = headers.get(b"origin"), headers.get(b"host", b"")
+    if origin is None or origin.partition(b"://")[2] == host:
+        return False
+    # A proxy may have dropped the port. Another page cannot send JSON without a preflight.
+    has_port = host.rpartition(b":")[2].isdigit()
+    is_json = headers.get(b"content-type") == b"application/json"
+    return has_port or not is_json or _SAME_HOST.is_cross_origin(request)
+
+
+def _json_response(content: str, status: int = 200) -> Response:
+    return Response(status, content.encode("utf-8", "replace"), headers=_NO_STORE)
 
 
 def _part(text: str, last: bool = False) -> Json:

@@ -419,22 +419,6 @@ async function show(id, moves = true, live = false) {
   if (moves) { history.replaceState(null, "", `#${encodeURIComponent(id)}`); $("one").scrollIntoView({ block: "nearest" }); }
 }
 
-// Show the page of the chosen slot that follows the stored key `after`.
-async function browse(after) {
-  const query = new URLSearchParams({ slot: $("slot").value, ...(after ? { after } : {}) }), key = $("key").value;
-  let page;
-  try {
-    page = await (await fetch(`slots?${query}`, { headers: key ? { Authorization: `Bearer ${key}` } : {} })).json();
-  } catch { page = { error: "The node is not responding." }; }
-  if (page.error) return put("rows", h("p", { role: "status" }, page.error));
-  put("slot", page.slots.map(name => h("option", null, name)));
-  $("slot").value = page.slot;
-  put("rows", page.rows.length ? h("table", null, h("thead", null, h("tr", null, h("th", null, "key"), h("th", null, "value"))),
-    h("tbody", null, page.rows.map(row => h("tr", null, row.map(cell => h("td", null, code(cell)))))))
-    : h("p", { class: "dim" }, "No rows."),
-  page.next === null ? null : h("p", null, h("button", { type: "button", on: () => browse(page.next) }, "Next page")));
-}
-
 const marked = () => { const now = getSelection(); return !!now && !now.isCollapsed; };
 
 function take() {
@@ -476,9 +460,7 @@ $("hold").onclick = () => {
   $("hold").textContent = held ? "Unfreeze" : "Freeze";
   tick();
 };
-$("login").onsubmit = event => { event.preventDefault(); if (asked) show(asked, false); if ($("data").open) browse(); };
-$("data").ontoggle = $("slot").onchange = () => { $("after").value = ""; if ($("data").open) browse(); };
-$("browse").onsubmit = event => { event.preventDefault(); browse($("after").value); };
+$("login").onsubmit = event => { event.preventDefault(); if (asked) show(asked, false); };
 $("search").onsubmit = event => { event.preventDefault(); if ($("find").value) show($("find").value.trim()); };
 draw();
 listen();

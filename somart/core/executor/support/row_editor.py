@@ -1,0 +1,153 @@
+"""Saves and deletes one row for an operator, unless it has changed since they read it."""
+
+from __future__ import annotations
+
+import hmac
+from collections import Counter
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, NamedTuple
+
+from ...context.call_context import BY_HAND, SYSTEM, call_scope
+from ...errors import REQUIRE_FAILED, TYPE, SomaError
+from ...txn.transaction import CURRENT, fetched, repeatable
+from ...txn.unique_fields import field_path
+from ...validation.violations import ConstraintViolation
+from ...values.json_codec import to_json
+from ...values.row_digest import row_digest
+from .edit_log import CHANGED, DELETED, Author
+from .foreign_keys import ForeignKeys
+from .masking import MASK
+from .operator_writes import finish_operator_write
+from .row_form import InvalidFields, RowForm
+from .slot_view import Row, SlotView
+
+if TYPE_CHECKING:
+    from ..app import App
+
+Effects = list[tuple[str, str, int]]
+"""Each slot that a write reaches, whether rows are changed or deleted there, and how many."""
+
+_VIA = "support page"
+_OUTDATED = "the row has changed since you opened it: reload it, and repeat your change"
+_OTHER_EFFECTS = "the rows that refer to this one have changed: review the deletion again"
+_CONCEALED = "the row does not have its declared type; soma eval shows the details"
+
+
+class Rejection(NamedTuple):
+    """Why nothing was written, with the messages for the `fields` at fault."""
+
+    status: int
+    error: str
+    fields: Mapping[str, str] = {}
+
+
+def write_obstacle(view: SlotView) -> str:
+    """Return why the page cannot write to a slot, or ""."""
+    if view.slot.table.merges_increments:
+        return (
+            "this slot is eventual or causal, so a concurrent change could go unnoticed:"
+            " use soma eval --write"
+        )
+    return ""
+
+
+def row_version(app: App, view: SlotView, row: Row) -> str:
+    """Return a string that changes with a row, and says nothing about its secrets."""
+    secret = app.edit_log.digest_key(view) if _has_secrets(view, row) else b""
+    return hmac.digest(secret, row_digest(row.error, row.value), "sha256").hex()
+
+
+def _has_secrets(view: SlotView, row: Row) -> bool:
+    return MASK in to_json(view.shown(row))
+
+
+class RowEditor:
+    """The writes of the operator `by` to the `version` of a row. They may raise SomaError."""
+
+    def __init__(self, app: App, view: SlotView, key: str, version: str, by: str) -> None:
+        self._app = app
+        self._view = view
+        self._key = view.parse_key(key)
+        self._version = version
+        self._author = Author(by, _VIA)
+
+    async def save(self, entered: Mapping[str, str | None]) -> Effects | Rejection:
+        """Replace some fields of the row."""
+        spec, view = self._app.spec, self._view
+
+        def write(row: Row) -> None:
+            value = RowForm(self._app.codecs, view, row).apply(entered)
+            if spec.has.checked_writes or spec.types.constraints_in(view.decl.declared.row):
+                value = view.slot.checked(self._key, value)
+            view.slot.set(self._key, value)
+
+        return await self._run(write)
+
+    async def delete(self, confirmed: Effects | None) -> Effects | Rejection:
+        """Delete the row if that has the `confirmed` effects. For None, only return them."""
+
+        def write(_row: Row) -> None:
+            self._view.slot.delete(self._key)
+            if confirmed not in (None, self._effects()):
+                raise SomaError(_OTHER_EFFECTS, REQUIRE_FAILED)
+
+        return await self._run(write, is_preview=confirmed is None)
+
+    async def _run(
+        self, write: Callable[[Row], None], is_preview: bool = False
+    ) -> Effects | Rejection:
+        if obstacle := write_obstacle(self._view):
+            return Rejection(409, obstacle)
+
+        async def body() -> Effects | Rejection:
+            outcome = await self._attempt(write)
+            # A rejection is returned, since an error would count as a failure of the program.
+            if is_preview or isinstance(outcome, Rejection):
+                CURRENT.get().restart()
+            return outcome
+
+        cell = self._view.cell
+        with call_scope(cell.soma_path, BY_HAND, self._author.by, SYSTEM):
+            outcome: Effects | Rejection = await self._app.run(cell, True, body)
+        return outcome
+
+    async def _attempt(self, write: Callable[[Row], None]) -> Effects | Rejection:
+        app, view, transaction = self._app, self._view, CURRENT.get()
+        row = await fetched(lambda: view.get(transaction, view.slot.row_key(self._key)))
+        if row is None or await fetched(row_version, app, view, row) != self._version:
+            return Rejection(409, _OUTDATED)
+        try:
+            await fetched(repeatable, write, row)
+            if app.rules is not None:  # a preview never reaches the check at commit
+                await app.rules.check(transaction)
+            await finish_operator_write(app, self._author)
+        except InvalidFields as invalid:
+            return Rejection(422, "some fields are invalid", invalid.problems)
+        except ConstraintViolation as error:
+            return Rejection(422, error.public_message)
+        except SomaError as error:
+            if error.kind == TYPE:  # its message may quote the row
+                return Rejection(422, _CONCEALED if _has_secrets(view, row) else error.message)
+            if error.kind != REQUIRE_FAILED:
+                raise
+            message = error.message.removeprefix("require failed: ")
+            return Rejection(409, message, self._fields_at_fault(error))
+        return self._effects()
+
+    def _effects(self) -> Effects:
+        counts = Counter(
+            (view.name, DELETED if entry is None else CHANGED)
+            for view, _, entry in self._app.edit_log.pending_writes()
+        )
+        return sorted((slot, action, rows) for (slot, action), rows in counts.items())
+
+    def _fields_at_fault(self, error: SomaError) -> dict[str, str]:
+        """Return the fields of the foreign key or the `unique` that an error is about."""
+        for reference in ForeignKeys(self._app, self._view).outgoing:
+            if f"{reference.title} violated" in error.message:
+                field = reference.path.partition(".")[0]
+                return {field: f"{reference.parent.name} has no such row"}
+        for fields in self._view.decl.unique:
+            if f"unique({', '.join(fields)})" in error.message:
+                return {field_path(field)[0]: error.client_message for field in fields}
+        return {}

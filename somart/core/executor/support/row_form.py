@@ -1,0 +1,136 @@
+"""The form of a row, generated from its type. Each control holds a string, or None for `()`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ...base import limits
+from ...model.stored_types import ANY, RECORD_MARK, TypeName
+from ...validation.codecs import Codecs
+from ...validation.constraints import unconstrained
+from ...validation.declared_types import json_in
+from ...validation.mismatch import TypeMismatch
+from ...values import Value, Variant, equals_strictly
+from ...values.json_codec import to_json
+from ...values.scalars import PRIMITIVES, SCALARS
+from .masking import MASK
+from .slot_view import VALUE, Row, SlotView, display_text
+
+_SCALAR_NAMES = {SCALARS[name].representation: name for name in PRIMITIVES}
+
+
+class InvalidFields(Exception):
+    """The input of some controls is invalid. `problems` has a message for each, by its name."""
+
+    def __init__(self, problems: dict[str, str]) -> None:
+        self.problems = problems
+
+
+class _Control:
+    """The control for one field, whose `value` is `shown` without its secrets."""
+
+    def __init__(self, codecs: Codecs, declared: TypeName, value: Value, shown: Value) -> None:
+        if declared.name == ANY.name and type(value) in _SCALAR_NAMES:  # it keeps its type
+            declared = TypeName(_SCALAR_NAMES[type(value)], optional=True)
+        self._types = codecs.types
+        self._declared = declared
+        self._codec = codecs.of(declared.text)
+        self._choices = self._list_choices()
+        self._is_json = not (self._choices or self._types.scalar(declared))
+        self._text = display_text(shown)
+        self.lock = self._lock(value, shown)
+        """Why the field cannot be edited, or ""."""
+        if self._is_json and value is not None and not self.lock:
+            self._text = to_json(codecs.to_wire(codecs.to_wire.renamed(value, str(declared))))
+            if not self._round_trips(value):
+                self.lock = "JSON cannot express this value: change it with soma eval"
+
+    def _list_choices(self) -> dict[str, Value]:
+        name = self._declared.name
+        if name == "Bool":
+            return {"true": True, "false": False}
+        variants = self._types.parts(name) if name in self._types.sums else ()
+        if any(variant.fields for variant in variants):
+            return {}
+        return {variant.name: Variant(name, variant.name) for variant in variants}
+
+    def _lock(self, value: Value, shown: Value) -> str:
+        is_whole = shown is value or equals_strictly(shown, value)
+        if not is_whole and MASK in (self._text or ""):
+            return "masked"
+        if not is_whole or self._types.has_file(self._declared) or self._declared.name == "Bytes":
+            return "files, Bytes and secrets cannot be edited here"
+        if len(self._text or "") > limits.FIELD_CHARS:
+            return "too long to edit here: change it with soma eval"
+        return ""
+
+    def _round_trips(self, value: Value) -> bool:
+        try:
+            return equals_strictly(unconstrained(self.parse, self._text), value)
+        except TypeMismatch:
+            return True  # the stored value is invalid, and an edit can only repair it
+
+    def parse(self, entered: str | None) -> Value:
+        """Return the value for what was entered. Raises TypeMismatch."""
+        if entered is None:
+            return self._codec.accept(None)
+        if entered in self._choices:
+            return self._choices[entered]
+        if self._is_json:
+            return self._codec.accept(json_in(entered, f"{self._declared} as JSON"))
+        return self._codec.read(entered if self._declared.name == "String" else entered.strip())
+
+    def describe(self) -> dict[str, Any]:
+        """Return what the page needs to draw the control."""
+        return {
+            "type": self._declared.text,
+            "kind": "JSON" if self._is_json else self._declared.name,
+            "choices": list(self._choices),
+            "optional": self._codec.optional,
+            "text": self._text and self._text[: limits.FIELD_CHARS],
+            "lock": self.lock,
+        }
+
+
+class RowForm:
+    """The controls of one row."""
+
+    def __init__(self, codecs: Codecs, view: SlotView, row: Row) -> None:
+        self._row = row
+        self._has_fields = view.has_fields(row.value)
+        types = {VALUE: view.decl.declared.row}
+        if self._has_fields:
+            declared = view.record.fields if view.record else ()
+            types = {field.name: field.declared for field in declared}
+        shown = view.shown(row)
+        self._controls = {
+            name: _Control(codecs, types.get(name, ANY), value, shown[name])
+            for name, value in view.fields(row).items()
+            if name != RECORD_MARK
+        }
+        for name, control in self._controls.items():
+            if row.error:
+                control.lock = "the row cannot be read: replace it with soma eval"
+            elif view.is_secret(name) and control.describe()["kind"] == "String":
+                control.lock = "masked"  # also while it is `()`, or a password would be stored
+
+    def describe(self) -> list[dict[str, Any]]:
+        """Return the controls, in the order of the fields."""
+        return [{"name": name, **control.describe()} for name, control in self._controls.items()]
+
+    def apply(self, entered: Mapping[str, str | None]) -> Value:
+        """Return the row with some fields replaced. Raises InvalidFields."""
+        values, problems = {}, {}
+        for name, string in entered.items():
+            control = self._controls.get(name)
+            if control is None or control.lock:
+                problems[name] = control.lock if control else "the row has no such field"
+                continue
+            try:
+                values[name] = control.parse(string)
+            except TypeMismatch as error:
+                problems[name] = str(error)
+        if problems:
+            raise InvalidFields(problems)
+        return {**self._row.value, **values} if self._has_fields else values[VALUE]

@@ -1,0 +1,240 @@
+"""Filters, searches, sorts and pages a slot, with a bounded scan for each request."""
+
+from __future__ import annotations
+
+import operator
+from decimal import Decimal, InvalidOperation
+from functools import partial
+from time import monotonic
+from typing import TYPE_CHECKING, Annotated, Literal, NamedTuple
+
+import msgspec
+
+from ...base import limits
+from ...errors import invalid_value
+from ...storage.fetching import gather
+from ...storage.hints import yield_to_requests
+from ...storage.interface import KeyRange, TableHandle
+from ...storage.rows import Item, Key
+from ...txn.transaction import CURRENT
+from ...values import Value
+from .masking import MASK
+from .slot_view import KEY, Fields, SlotView, display_text, value_at
+
+if TYPE_CHECKING:
+    from ..app import App
+
+_COMPARISONS = {
+    "is": operator.eq,
+    "is not": operator.ne,
+    "at least": operator.ge,
+    "at most": operator.le,
+}
+_NUMBERS = (int, float, Decimal)
+_SORTED_CHARS = 200
+
+_StoredKey = Annotated[int, msgspec.Meta(ge=0, le=2**62)] | str
+_Position = tuple[int, Decimal, str, _StoredKey]
+"""Orders rows: `()` before numbers before strings, then by value, then by stored key."""
+
+
+class Filter(msgspec.Struct, array_like=True):
+    """A condition on the part of a row at the path `field`."""
+
+    field: str
+    test: Literal["is", "is not", "contains", "at least", "at most", "is empty"]
+    operand: str = ""
+
+    def accepts(self, value: Value) -> bool:
+        """Return whether a value meets the condition. A masked one never does."""
+        shown = display_text(value)
+        if shown == MASK:
+            return False
+        if self.test == "is empty":
+            return value in (None, "", [], {})
+        if shown is None:
+            return self.test == "is not"
+        if self.test == "contains":
+            return self.operand.casefold() in shown.casefold()
+        compare = _COMPARISONS[self.test]
+        if type(value) not in _NUMBERS:
+            return bool(compare(shown, self.operand))
+        number, operand = _number(shown), _number(self.operand)
+        if number is None or operand is None:
+            return self.test == "is not"
+        return bool(compare(number, operand))
+
+
+class Search(msgspec.Struct, kw_only=True):
+    """Which rows to list. `search` has words that must all occur in a row."""
+
+    search: Annotated[str, msgspec.Meta(max_length=200)] = ""
+    filters: Annotated[list[Filter], msgspec.Meta(max_length=10)] = []
+    sort: str = ""
+    descending: bool = False
+    cursor: str = ""
+
+
+class _Cursor(msgspec.Struct):
+    """Where a scan resumes: `after` a key, with the `best` of the rows that it has `examined`.
+
+    A sorted page has only rows that follow `previous`, the last row of the page before.
+    """
+
+    sort: str
+    after: _StoredKey | None = None
+    examined: int = 0
+    best: Annotated[list[_StoredKey], msgspec.Meta(max_length=limits.ROWS_BROWSED + 1)] = []
+    previous: _Position | None = None
+
+
+class Match(NamedTuple):
+    """A row that a search has selected, without its secrets."""
+
+    position: _Position
+    key: Value
+    fields: Fields
+
+
+class Page(NamedTuple):
+    """Rows, and the cursor that continues a scan that `has_stopped`, or else the next page's."""
+
+    rows: list[Match]
+    is_log: bool
+    examined: int
+    has_stopped: bool
+    cursor: str | None
+
+
+async def search_rows(app: App, view: SlotView, search: Search) -> Page:
+    """Return a page of the rows that a search selects. Raises SomaError."""
+    table, cursor = await app.run(view.cell, False, _start, (view, search))
+    selection = _Selection(view, table, search, cursor)
+    if cursor.best:
+        selection.add(await app.run(view.cell, False, _read_rows, (table, cursor.best)))
+    deadline = monotonic() + limits.SCAN_SECONDS
+    most_examined = cursor.examined + limits.SCAN_ROWS
+    while cursor.examined < most_examined and monotonic() < deadline:
+        size = min(limits.SCAN_PAGE_ROWS, most_examined - cursor.examined)
+        wanted = KeyRange(cursor.after, limit=size)
+        rows = await app.run(view.cell, False, read_page, (table, wanted))
+        selection.add(rows)
+        cursor.examined += len(rows)
+        if len(rows) < size or (selection.is_full and not cursor.sort):
+            return selection.page(has_stopped=False)
+        cursor.after = rows[-1][0]
+        await yield_to_requests()
+    return selection.page(has_stopped=True)
+
+
+class _Selection:
+    """The first matches of a scan: one page, and one more row if there is a next page."""
+
+    def __init__(self, view: SlotView, table: TableHandle, search: Search, cursor: _Cursor) -> None:
+        self._view = view
+        self._is_log = table.log
+        self._search = search
+        self._words = search.search.casefold().split()
+        self._cursor = cursor
+        self._matches: list[Match] = []
+
+    @property
+    def is_full(self) -> bool:
+        return len(self._matches) > limits.ROWS_BROWSED
+
+    def add(self, rows: list[Item]) -> None:
+        view, sort, previous = self._view, self._cursor.sort, self._cursor.previous
+        follows = operator.lt if self._search.descending else operator.gt
+        for stored, entry in rows:
+            key = stored if self._is_log else view.key(stored)
+            fields = view.shown(view.row(entry))
+            if not self._accepts(key, fields):
+                continue
+            # Tuple keys are stored in their order, which is not that of their text.
+            is_stored_order = not sort or (sort == KEY and type(key) is list)
+            position = _position(None if is_stored_order else value_at(sort, key, fields), stored)
+            if previous is None or follows(position, previous):
+                self._matches.append(Match(position, key, fields))
+        if sort:
+            self._matches.sort(key=lambda match: match.position, reverse=self._search.descending)
+        del self._matches[limits.ROWS_BROWSED + 1 :]
+
+    def _accepts(self, key: Value, fields: Fields) -> bool:
+        for condition in self._search.filters:
+            if not condition.accepts(value_at(condition.field, key, fields)):
+                return False
+        if not self._words:
+            return True
+        content = " ".join(filter(None, map(display_text, [key, *fields.values()]))).casefold()
+        return all(word in content for word in self._words)
+
+    def page(self, has_stopped: bool) -> Page:
+        rows, cursor = self._matches[: limits.ROWS_BROWSED], self._cursor
+        following = None
+        if has_stopped:
+            best = [match.position[-1] for match in self._matches]
+            following = msgspec.structs.replace(cursor, best=best)
+        elif self.is_full and cursor.sort:
+            following = _Cursor(cursor.sort, previous=rows[-1].position)
+        elif self.is_full:
+            following = _Cursor("", after=rows[-1].position[-1])
+        encoded = None if following is None else msgspec.json.encode(following).decode()
+        return Page(rows, self._is_log, cursor.examined, has_stopped, encoded)
+
+
+def _start(view: SlotView, search: Search) -> tuple[TableHandle, _Cursor]:
+    """Return the table to scan, which is the log if a slot has only that, and where to begin."""
+    transaction, table = CURRENT.get(), view.slot.table
+    first = transaction.keys(table, KeyRange(limit=1))
+    if not first and (first := transaction.keys(view.slot.log, KeyRange(limit=1))):
+        table = view.slot.log
+    if search.cursor and first:
+        return table, _decode_cursor(search.cursor, type(first[0]))
+    if view.decl.int_keys and not search.sort:  # they are stored as text: 1, 10, 2
+        most = limits.SORTED_BY_DEFAULT
+        if len(transaction.keys(table, KeyRange(limit=most + 1))) <= most:
+            return table, _Cursor(KEY)
+    return table, _Cursor(search.sort)
+
+
+def _decode_cursor(encoded: str, key_type: type) -> _Cursor:
+    invalid = invalid_value("the cursor is invalid: start the search again")
+    try:
+        cursor = msgspec.json.decode(encoded, type=_Cursor)
+    except msgspec.MsgspecError:
+        raise invalid from None
+    keys = [*cursor.best, cursor.after]
+    if cursor.previous is not None:
+        keys.append(cursor.previous[-1])
+        if cursor.previous[1].is_nan():
+            raise invalid
+    if any(key is not None and type(key) is not key_type for key in keys):
+        raise invalid
+    return cursor
+
+
+def read_page(table: TableHandle, wanted: KeyRange) -> list[Item]:
+    """Return a range of a table in the current transaction."""
+    return CURRENT.get().scan(table, wanted)
+
+
+def _read_rows(table: TableHandle, keys: list[Key]) -> list[Item]:
+    entries = gather(partial(CURRENT.get().get, table, key) for key in keys)
+    return [(key, entry) for key, entry in zip(keys, entries, strict=True) if entry is not None]
+
+
+def _position(value: Value, stored: Key) -> _Position:
+    shown = display_text(value)
+    if shown is None:
+        return 0, Decimal(), "", stored
+    if type(value) in _NUMBERS and (number := _number(shown)) is not None:
+        return 1, number, "", stored
+    return 2, Decimal(), shown[:_SORTED_CHARS].casefold(), stored
+
+
+def _number(digits: str) -> Decimal | None:
+    try:
+        number = Decimal(digits)
+    except InvalidOperation:
+        return None
+    return None if number.is_nan() else number

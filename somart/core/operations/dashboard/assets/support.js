@@ -1,0 +1,313 @@
+"use strict";
+// The support page. The URL's fragment says what is shown: a `slot`, with a `key` or with a search.
+// Stored data is always inserted as text, never as HTML, and stays a string.
+
+const $ = id => document.getElementById(id);
+const BASE = location.pathname.replace(/data\/*$/, "");
+const TESTS = ["is", "is not", "contains", "at least", "at most", "is empty"];
+let apiKey = "";     // only in memory, because the program's own pages share this origin's storage
+let session = null;  // the operator and the slots
+let renders = 0;     // a response is dropped if the operator has moved on
+
+// --- elements ------------------------------------------------------------------------------------
+
+const isPresent = value => value !== null && value !== undefined && value !== false;
+const fill = (parent, ...children) => parent.replaceChildren(...children.flat(9).filter(isPresent));
+
+function h(name, attributes, ...children) {
+  const element = document.createElement(name);
+  for (const [key, value] of Object.entries(attributes ?? {})) {
+    if (typeof value === "function") element[key] = value;
+    else if (isPresent(value)) element.setAttribute(key, value);
+  }
+  fill(element, children);
+  return element;
+}
+
+function form(attributes, submit, ...children) {
+  let isSubmitting = false;
+  async function onsubmit(event) {
+    event.preventDefault();
+    if (isSubmitting) return;
+    isSubmitting = true;
+    try { await submit(); } finally { isSubmitting = false; }
+  }
+  return h("form", { ...attributes, onsubmit }, children);
+}
+
+const dim = (...children) => h("span", { class: "dim" }, children);
+const button = (text, onclick, style) => h("button", { type: "button", class: style, onclick }, text);
+const notice = (level, ...children) => h("p", { class: `notice ${level}`, role: level === "bad" ? "alert" : "status" }, children);
+const section = (title, ...children) => h("section", { "aria-label": title }, h("h2", null, title), children);
+const option = (value, text = value) => h("option", { value }, text);
+const valueText = text => text ?? h("span", { class: "null" }, "null");
+const fieldName = name => name.replace(/^_(?=(key|value|error)\b)/, "");
+const rowCount = count => `${count.toLocaleString("en-US")} ${count === 1 ? "row" : "rows"}`;
+const sentence = text => `${text[0].toUpperCase()}${text.slice(1)}.`;
+const filterText = ([field, test, operand]) => `${fieldName(field)} ${test} ${operand}`.trim();
+
+// --- navigation and requests ---------------------------------------------------------------------
+
+function href({ filters, ...target }) {
+  const parameters = Object.entries(target).filter(([name, value]) => value || (name === "key" && value === ""));
+  if (filters?.length) parameters.push(["filters", JSON.stringify(filters)]);
+  return `#${new URLSearchParams(parameters)}`;
+}
+
+function currentTarget() {
+  const parameters = Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
+  const { slot = session.slots[0], key, search, sort, descending, cursor, filters = "[]" } = parameters;
+  return { slot, key, search, sort, cursor, descending: !!descending, filters: JSON.parse(filters) };
+}
+
+const link = (target, ...children) => h("a", { href: href(target) }, children);
+
+function go(target) {
+  if (href(target) === location.hash) render();
+  else location.hash = href(target);
+}
+
+// Return the content of the response, or throw an Error with its `status` and any `fields`.
+async function send(action, content) {
+  const headers = { "Content-Type": "application/json" };
+  if (apiKey) headers.Authorization = `Bearer ${apiKey}`;
+  const body = JSON.stringify({ ...content, do: action });
+  const response = await fetch(`${BASE}rows`, { method: "POST", headers, body })
+    .catch(() => { throw new Error("the node is not responding"); });
+  if (response.ok) return response.json();
+  const { error = `status ${response.status}`, fields } = await response.json().catch(() => ({}));
+  throw Object.assign(new Error(error), { status: response.status, fields });
+}
+
+// --- the rows of a slot --------------------------------------------------------------------------
+
+function searchTools(query, page) {
+  const input = (label, placeholder, more) => h("input", { "aria-label": label, placeholder, autocomplete: "off", ...more });
+  const words = input("Search", "Search keys and values", { type: "search", value: query.search, maxlength: 200 });
+  const key = input("Key", "Exact key", { required: true });
+  const names = [...page.columns, "_key", ...page.key_parts];
+  const field = h("select", { "aria-label": "Filter field" }, names.map(name => option(name, fieldName(name))));
+  const test = h("select", { "aria-label": "Filter condition" }, TESTS.map(name => option(name)));
+  const operand = input("Filter value", "Value");
+  test.onchange = () => { operand.disabled = test.value === "is empty"; };
+  const apply = filters => go({ ...query, search: words.value, filters });
+  const addFilter = () => apply([...query.filters, [field.value, test.value, operand.disabled ? "" : operand.value]]);
+  const chip = filter => h("button", {
+    class: "small chip",
+    "aria-label": `Remove filter ${filterText(filter)}`,
+    onclick: () => apply(query.filters.filter(other => other !== filter)),
+  }, `${filterText(filter)} ×`);
+  return h("section", { class: "tools", "aria-label": "Find rows" },
+    form({ role: "search" }, () => apply(query.filters), words, h("button", { class: "primary" }, "Search")),
+    !page.is_log && form(null, () => go({ slot: query.slot, key: key.value }), key, h("button", null, "Open")),
+    form({ class: "filter" }, addFilter, field, test, operand, h("button", null, "Add filter")),
+    query.filters.length > 0 && h("div", { class: "row" }, query.filters.map(chip)));
+}
+
+function rowTable(query, page) {
+  function heading(name) {
+    const isSorted = query.sort === name;
+    return h("th", { scope: "col", "aria-sort": isSorted && (query.descending ? "descending" : "ascending") },
+      link({ ...query, sort: name, descending: isSorted && !query.descending }, fieldName(name)));
+  }
+  function line({ key, cells, links }) {
+    const open = h("a", { href: href({ slot: query.slot, key }), "aria-label": `Open row ${key}` }, key || '""');
+    const cell = (name, at) => h("td", null, Object.hasOwn(links, name) ? link(links[name], cells[at]) : valueText(cells[at]));
+    return h("tr", null, h("td", null, page.is_log ? key : open), page.columns.map(cell));
+  }
+  return h("div", { class: page.is_log ? "wide rows log" : "wide rows", tabindex: 0, role: "region", "aria-label": "Rows" },
+    h("table", null, h("thead", null, h("tr", null, ["_key", ...page.columns].map(heading))),
+      h("tbody", null, page.rows.map(line))));
+}
+
+async function listView({ cursor, ...query }) {
+  const page = await send("list", { ...query, cursor });
+  const advance = () => go({ ...query, cursor: page.cursor });
+  return [
+    h("h1", null, query.slot, " ", h("code", { class: "dim" }, page.type)),
+    searchTools(query, page),
+    page.is_encrypted && h("p", { class: "dim" }, "This slot is encrypted, so only its keys are shown and searched."),
+    page.has_stopped && notice("warn", `The scan stopped after ${rowCount(page.examined)}, and this list covers only those. `,
+      button("Continue scan", advance, "small")),
+    rowTable(query, page),
+    h("p", { class: "row" }, dim(page.rows.length ? `${rowCount(page.rows.length)} on this page` : "No rows."),
+      cursor && button("First page", () => go(query)),
+      page.cursor && !page.has_stopped && button("Next page", advance)),
+    bulkWrites(page.bulk_writes),
+  ];
+}
+
+// --- one row -------------------------------------------------------------------------------------
+
+function inputFor(field, isLocked) {
+  const text = field.text ?? "";
+  let input;
+  if (field.choices.length && !field.lock) {
+    input = h("select", { disabled: isLocked }, [...new Set([...field.choices, text])].map(choice => option(choice)));
+  } else if ((field.kind === "JSON" && !field.lock) || /[\r\n]/.test(text) || text.length > 80) {
+    const rows = Math.min(10, text.split("\n").length + Math.ceil(text.length / 70));
+    input = h("textarea", { class: field.kind, rows, readonly: isLocked, spellcheck: "false" });
+  } else {
+    const isDate = field.kind === "Date" && /^(\d{4}-\d\d-\d\d)?$/.test(text);
+    input = h("input", { type: isDate ? "date" : "text", readonly: isLocked, autocomplete: "off" });
+  }
+  input.value = text;
+  return input;
+}
+
+function control(field, at, isRowLocked) {
+  const isLocked = isRowLocked || !!field.lock, label = fieldName(field.name);
+  const input = inputFor(field, isLocked);
+  const problem = h("div", { class: "problem", id: `problem-${at}` });
+  const absent = h("input", { type: "checkbox", "aria-label": `${label} is null`, checked: field.text === null, disabled: isLocked });
+  input.id = `field-${at}`;
+  input.setAttribute("aria-describedby", problem.id);
+  input.oninput = () => { absent.checked = field.optional && field.kind !== "String" && !input.value; };
+  absent.onchange = () => { input.value = absent.checked ? "" : field.text ?? ""; };
+  const value = () => absent.checked ? null : input.value;
+  const initial = value();  // not `field.text`, whose line breaks the browser has normalized
+  return {
+    name: field.name,
+    value,
+    isChanged: () => value() !== initial,
+    report(message) {
+      fill(problem, message);
+      input.setAttribute("aria-invalid", !!message);
+    },
+    element: h("div", { class: "field" },
+      h("div", { class: "row" }, h("label", { for: input.id }, label), h("code", { class: "dim" }, field.type),
+        field.optional && h("label", { class: "absent" }, absent, " null")),
+      input, field.lock && h("small", { class: "dim" }, sentence(field.lock)), problem),
+  };
+}
+
+function confirmDeletion({ slot, key }, effects) {
+  const effect = ([name, action, count]) => h("li", null,
+    `${action === "deleted" ? "Deletes" : "Clears the reference in"} ${rowCount(count)} of ${name}`);
+  const dialog = h("dialog", { "aria-label": "Confirm deletion" }, h("h2", null, `Delete ${key} from ${slot}?`),
+    h("ul", null, effects.map(effect)),
+    h("div", { class: "row actions" }, button("Cancel", () => dialog.close()),
+      button("Delete permanently", () => dialog.close("delete"), "danger")));
+  $("view").append(dialog);
+  dialog.showModal();
+  return new Promise(resolve => {
+    dialog.onclose = () => { dialog.remove(); resolve(dialog.returnValue === "delete"); };
+  });
+}
+
+function editor({ slot, key }, row) {
+  const target = { slot, key, version: row.version }, alert = notice("bad");
+  const controls = row.fields.map((field, at) => control(field, at, !!row.lock));
+  function report(error) {
+    const problems = new Map(Object.entries(error.fields ?? {}));
+    document.querySelector(".notice.ok")?.remove();
+    fill(alert, error.status < 500 && "Nothing was changed. ", sentence(error.message), " ",
+      !problems.size && button("Reload row", () => render(), "small"));
+    for (const { name, report } of controls) report(problems.get(name));
+    document.querySelector('[aria-invalid="true"]')?.focus();
+  }
+  async function save() {
+    const changed = controls.filter(({ isChanged }) => isChanged()).map(({ name, value }) => [name, value()]);
+    if (changed.length) await send("save", { ...target, fields: Object.fromEntries(changed) });
+    await render(changed.length ? "Saved." : "No field was changed.");
+  }
+  async function remove() {
+    const { effects } = await send("delete", target);
+    if (!await confirmDeletion(target, effects)) return;
+    await send("delete", { ...target, confirmed: effects });
+    await render("Deleted.");
+  }
+  const actions = h("div", { class: "row actions" }, h("button", { class: "primary" }, "Save"),
+    button("Delete", () => remove().catch(report), "danger"));
+  return form({ class: "editor" }, () => save().catch(report),
+    controls.map(({ element }) => element), alert, row.lock ? dim(sentence(row.lock)) : actions);
+}
+
+function change({ at, by, via, action, fields, omitted, rows }) {
+  function difference([name, before, after]) {
+    const values = [
+      action !== "created" && h("del", { class: "bad" }, valueText(before)),
+      action === "changed" && " → ",
+      action !== "deleted" && h("ins", { class: "ok" }, valueText(after)),
+    ];
+    return h("div", { class: "difference" }, h("code", null, fieldName(name)), " ", !omitted && values);
+  }
+  const time = new Date(at), format = { dateStyle: "medium", timeStyle: "long" };
+  return h("li", null, h("b", null, by ?? (via ? "No user" : "Unknown user")),
+    rows ? ` wrote ${rowCount(rows)}` : ` ${action} the row`,
+    h("div", { class: "dim" }, h("time", { datetime: time.toISOString() }, time.toLocaleString("en-GB", format)), via && ` · ${via}`),
+    fields.map(difference), omitted && dim(`The values are not stored (${omitted}).`));
+}
+
+const bulkWrites = records => records.length > 0 && section("Bulk writes",
+  h("p", { class: "dim" }, "These writes to the slot were counted, but not recorded row by row."),
+  h("ol", { class: "line" }, records.map(change)));
+
+function related(title, targets) {
+  const item = ([path, target]) => h("li", null, path && dim(`${fieldName(path)} → `),
+    link(target, target.slot, " ", target.key ?? `where ${filterText(target.filters[0])}`));
+  return targets.length > 0 && section(title, h("ul", { class: "links" }, targets.map(item)));
+}
+
+async function rowView({ slot, key }, message) {
+  const row = await send("show", { slot, key });
+  const history = section("History", h("ol", { class: "line" }, row.history.map(change)),
+    dim(!row.history.length && "No changes are recorded. ", row.has_more_history && "Older changes are not shown. ",
+      !row.is_versioned && "This slot is not versioned, so only operators' changes appear here."));
+  return [
+    h("h1", null, link({ slot }, slot), dim(" / "), key),
+    message && notice("ok", message),
+    h("div", { class: "two" },
+      h("div", null, section("Fields", row.fields ? editor({ slot, key }, row) : dim("No row has this key."))),
+      h("div", null, related("Refers to", Object.entries(row.parents)),
+        row.fields && related("Referred to by", row.children.map(target => [null, target])),
+        history, bulkWrites(row.bulk_writes))),
+  ];
+}
+
+// --- page ----------------------------------------------------------------------------------------
+
+function loginView(error) {
+  const input = h("input", { id: "key", type: "password", autocomplete: "off", required: true });
+  const submit = () => { apiKey = input.value.trim(); return render(); };
+  return h("section", { class: "login" }, h("h1", null, "Operators only"),
+    h("p", null, "Log in to the application with the role ", h("code", null, "operator"), " or ",
+      h("code", null, "operator_readonly"), ", or enter an API key that has it."),
+    apiKey && notice("bad", error.status === 401 ? "This API key is not valid." : sentence(error.message)),
+    form(null, submit, h("label", { for: "key" }, "API key"), input, h("button", { class: "primary" }, "Sign in")));
+}
+
+async function currentView(message) {
+  session ??= await send("slots");
+  const target = currentTarget();
+  document.title = `${target.slot ?? "Data"} · ${session.program}`;
+  fill($("program"), session.program);
+  fill($("user"), session.user, !session.may_write && " (read-only)");
+  fill($("slots"), session.slots.map(slot =>
+    h("a", { href: href({ slot }), "aria-current": slot === target.slot && "page" }, slot)));
+  if (!target.slot) return h("h1", null, "This program has no slots");
+  return target.key === undefined ? listView(target) : rowView(target, message);
+}
+
+async function render(message) {
+  const turn = ++renders, view = $("view");
+  view.setAttribute("aria-busy", true);
+  // What was typed into the outgoing view would be lost.
+  for (const element of view.querySelectorAll("input, select, textarea, button")) element.disabled = true;
+  const content = await currentView(message).catch(error => {
+    if (error.status !== 401 && error.status !== 403) {
+      return notice("bad", sentence(error.message), " ", button("Try again", () => render(), "small"));
+    }
+    session = null;
+    return loginView(error);
+  });
+  if (turn !== renders) return;
+  fill(view, content);
+  view.setAttribute("aria-busy", false);
+  view.focus();
+  scrollTo(0, 0);
+}
+
+$("dashboard").href = BASE;
+onhashchange = () => render();
+render();

@@ -1,0 +1,181 @@
+"""The requests of the support page, which are all sent to `POST /__soma/rows`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
+
+import msgspec
+
+from ...base import limits
+from ...base.log_escaping import printable
+from ...errors import SomaError
+from ...executor.support.foreign_keys import ForeignKeys
+from ...executor.support.row_editor import (
+    Effects,
+    Rejection,
+    RowEditor,
+    row_version,
+    write_obstacle,
+)
+from ...executor.support.row_form import RowForm
+from ...executor.support.row_history import row_history
+from ...executor.support.row_search import Match, Search, search_rows
+from ...executor.support.slot_view import KEY, VALUE, Row, SlotView, display_text
+from ...http.message import RequestRejected
+from ...txn.transaction import CURRENT
+
+if TYPE_CHECKING:
+    from ...executor.app import App
+
+Json = dict[str, Any]
+
+_COLUMNS, _CELL_CHARS, _BULK_WRITES = 40, 200, 5
+"""How much a page shows: of a list's columns and of each cell, and of a slot's bulk writes."""
+_READ_ONLY = "your role is read-only: changes require the role operator"
+
+
+class _ListSlots(msgspec.Struct, tag_field="do", tag="slots"):
+    pass
+
+
+class _ListRows(Search, tag_field="do", tag="list"):
+    slot: str
+
+
+class _RowRequest(msgspec.Struct, tag_field="do"):
+    slot: str
+    key: str
+
+
+class _Show(_RowRequest, tag="show"):
+    pass
+
+
+class _Save(_RowRequest, tag="save"):
+    version: str
+    fields: Annotated[dict[str, str | None], msgspec.Meta(min_length=1)]
+
+
+class _Delete(_RowRequest, tag="delete"):
+    version: str
+    confirmed: Effects | None = None
+
+
+_DECODER = msgspec.json.Decoder(_ListSlots | _ListRows | _Show | _Save | _Delete)
+
+
+class Operator(NamedTuple):
+    """An authenticated operator. `audit` logs an action of theirs and its subject."""
+
+    name: str
+    may_write: bool
+    audit: Callable[[str, str], None]
+
+
+async def respond(app: App, operator: Operator, body: bytes) -> tuple[int, Json]:
+    """Return the status and content of the response. Raises RequestRejected or SomaError."""
+    try:
+        request = _DECODER.decode(body)
+    except (msgspec.MsgspecError, UnicodeError, RecursionError) as error:
+        reason = f"invalid request: {printable(str(error))}"
+        raise RequestRejected(400, reason, closes=False) from None
+    views = app.edit_log.views
+    if isinstance(request, _ListSlots):
+        who = {"user": operator.name, "may_write": operator.may_write}
+        return 200, {"program": app.spec.name, "slots": list(views), **who}
+    if (view := views.get(request.slot)) is None:
+        raise RequestRejected(404, f"no slot '{printable(request.slot)}'", closes=False)
+    if isinstance(request, _ListRows):
+        operator.audit("slot read", view.name)
+        return 200, await _list_rows(app, view, request)
+    if isinstance(request, _Show):
+        operator.audit("row read", f"{view.name} {request.key}")
+        return 200, await _show_row(app, view, request.key, operator)
+    if not operator.may_write:
+        raise RequestRejected(403, _READ_ONLY, closes=False)
+    outcome = await _write(app, view, request, operator)
+    if isinstance(outcome, Rejection):
+        return outcome.status, {"error": outcome.error, "fields": outcome.fields}
+    return 200, {"effects": list(map(list, outcome))}
+
+
+async def _list_rows(app: App, view: SlotView, search: Search) -> Json:
+    page = await search_rows(app, view, search)
+    references = ForeignKeys(app, view)
+    names = [name for row in page.rows for name in row.fields]
+    if view.record and not view.slot.rules.encrypted:
+        names = [*(field.name for field in view.record.fields), *names]
+    columns = list(dict.fromkeys(names or [VALUE]))[:_COLUMNS]
+    longest = limits.DATA_SHOWN if page.is_log else _CELL_CHARS  # a record has no page of its own
+
+    def describe(row: Match) -> Json:
+        cells = [_shortened(display_text(row.fields.get(name)), longest) for name in columns]
+        links = references.parents(row.key, row.fields)
+        return {"key": display_text(row.key), "cells": cells, "links": links}
+
+    return {
+        **page._asdict(),
+        "type": view.decl.type_text,
+        "is_encrypted": view.slot.rules.encrypted,
+        "key_parts": [f"{KEY}[{at}]" for at in range(len(view.decl.tuple_key))],
+        "columns": columns,
+        "rows": list(map(describe, page.rows)),
+        "bulk_writes": await _bulk_writes(app, view),
+    }
+
+
+def _shortened(shown: str | None, longest: int) -> str | None:
+    return f"{shown[:longest]}…" if shown and len(shown) > longest else shown
+
+
+async def _bulk_writes(app: App, view: SlotView) -> Any:
+    return await app.run(view.cell, False, app.edit_log.records, (view, None, _BULK_WRITES))
+
+
+async def _show_row(app: App, view: SlotView, shown_key: str, operator: Operator) -> Json:
+    lock = write_obstacle(view) if operator.may_write else _READ_ONLY
+
+    def read() -> tuple[str, Row | None, str | None]:
+        stored = view.slot.row_key(view.parse_key(shown_key))
+        row = view.get(CURRENT.get(), stored)
+        return stored, row, None if row is None or lock else row_version(app, view, row)
+
+    stored, row, version = await app.run(view.cell, False, read)
+    key, fields = view.key(stored), view.shown(row)
+    references = ForeignKeys(app, view)
+    return {
+        "version": version,
+        "lock": lock,
+        "is_versioned": view.slot.rules.versioned,
+        "fields": None if row is None else RowForm(app.codecs, view, row).describe(),
+        "parents": references.parents(key, fields),
+        "children": references.children(key, fields),
+        "bulk_writes": await _bulk_writes(app, view),
+        **await row_history(app, view, stored, row),
+    }
+
+
+async def _write(
+    app: App, view: SlotView, request: _Save | _Delete, operator: Operator
+) -> Effects | Rejection:
+    editor = RowEditor(app, view, request.key, request.version, operator.name)
+    if isinstance(request, _Save):
+        action, writing = "row edit", editor.save(request.fields)
+    elif request.confirmed is None:
+        return await editor.delete(None)
+    else:
+        action, writing = "row deletion", editor.delete(request.confirmed)
+    result = "may have committed"
+    try:
+        outcome = await writing
+        result = "was rejected" if isinstance(outcome, Rejection) else "succeeded"
+    except SomaError as error:
+        if error.definite is not False:
+            result = "failed"
+        raise
+    finally:
+        operator.audit(action, f"{view.name} {request.key} {result}")
+    if not isinstance(outcome, Rejection):  # without the key: not all viewers are operators
+        app.node_events.notify(f"{action} in {view.name} by {printable(operator.name)}")
+    return outcome

@@ -1,0 +1,131 @@
+"""The support page in Chromium."""
+
+import json
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from threading import Thread
+
+import pytest
+from axe_playwright_python.sync_playwright import Axe
+from browsers import NEEDED, opened_browser
+from helpdesk import Helpdesk
+from playwright.sync_api import expect
+
+pytestmark = [pytest.mark.slow, NEEDED]
+
+
+@pytest.fixture(scope="module")
+def desk(tmp_path_factory):
+    with Helpdesk(tmp_path_factory.mktemp("desk")).running() as desk:
+        desk.node.call("seed")
+        desk.url = f"http://{desk.node.address}"
+        yield desk
+
+
+@pytest.fixture(scope="module")
+def browser():
+    with opened_browser() as browser:
+        yield browser
+
+
+@pytest.fixture
+def page(browser):
+    page, errors = browser.new_page(), []
+    page.on("pageerror", lambda error: errors.append(error))
+    yield page
+    page.close()
+    assert errors == []
+
+
+def press(page, name):
+    page.get_by_role("button", name=name, exact=True).click()
+
+
+def sign_in(page, desk, user, fragment=""):
+    page.goto(f"{desk.url}/__soma/data{fragment}")
+    page.get_by_label("API key").fill(desk.keys[user])
+    press(page, "Sign in")
+
+
+def check_page(page):
+    """Check that the page is accessible, fits a phone, and has made no element of stored text."""
+    assert page.locator("#forged").count() == 0
+    page.set_viewport_size({"width": 390, "height": 800})
+    assert page.evaluate("document.documentElement.scrollWidth") <= 390
+    results = Axe().run(page)
+    assert results.violations_count == 0, results.generate_report()
+
+
+def test_an_operator_finds_and_corrects_a_row(page, desk):
+    desk.rename(57, "<b id=forged>Ann</b>")
+    before = desk.node.get("/users/57")
+    sign_in(page, desk, "olga")
+    page.get_by_role("searchbox").fill("ann")
+    press(page, "Search")
+    page.get_by_role("cell", name="<b id=forged>Ann</b>").wait_for()
+    check_page(page)
+    page.get_by_role("link", name="Open row 57").click()
+
+    email = page.get_by_label("email", exact=True)
+    email.fill("ann")
+    page.get_by_label("seats").fill("9007199254740993")
+    page.get_by_label("plan").select_option("Pro")
+    page.get_by_label("renews", exact=True).fill("2030-01-31")
+    page.get_by_label("address is null").check()
+    press(page, "Save")
+    page.get_by_text("Nothing was changed.").wait_for()
+    expect(email).to_have_attribute("aria-invalid", "true")
+    assert desk.node.get("/users/57") == before
+
+    email.fill("ann@example.com")
+    press(page, "Save")
+    page.get_by_text("Saved.").wait_for()
+    changed = {"email": "ann@example.com", "seats": 2**53 + 1, "plan": "Pro", "address": None}
+    assert desk.node.get("/users/57") == before | changed | {"renews": "2030-01-31"}
+    history = page.get_by_role("region", name="History").get_by_role("listitem")
+    expect(history).to_contain_text(["olga changed", "vic changed"])
+    expect(history).to_contain_text(["user57@example.com → ann@", "→ <b id=forged>Ann</b>"])
+    check_page(page)
+
+
+def test_an_operator_follows_foreign_keys_and_deletes_a_row(page, desk):
+    sign_in(page, desk, "olga", "#slot=Desk.orgs&key=2")
+    page.get_by_role("link", name="Desk.users where org is 2").click()
+    page.get_by_role("link", name="Open row 7", exact=True).click()
+    press(page, "Delete")
+    page.get_by_role("dialog").get_by_text("Deletes 2 rows of Desk.grants").wait_for()
+    press(page, "Delete permanently")
+    page.get_by_text("olga deleted the row").wait_for()
+    assert desk.keys_of("grants") == []
+
+
+def test_a_read_only_operator_gets_no_buttons(page, desk):
+    sign_in(page, desk, "rita", "#slot=Desk.orgs&key=1")
+    assert not page.get_by_label("name").is_editable()
+    assert page.get_by_role("button").count() == 0
+
+
+@pytest.fixture
+def other_port(tmp_path):
+    handler = partial(SimpleHTTPRequestHandler, directory=tmp_path)
+    with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
+        Thread(target=server.serve_forever, daemon=True).start()
+        yield server.server_port
+        server.shutdown()
+
+
+def test_another_origin_cannot_write_with_an_operators_session(page, desk, other_port):
+    assert page.request.post(f"{desk.url}/login").ok
+    target = {"slot": "Desk.orgs", "key": "1", "version": desk.show("orgs", "1")["version"]}
+    body = json.dumps({"do": "save", "fields": {"name": "Changed"}, **target})
+    options = {"method": "POST", "mode": "no-cors", "credentials": "include", "body": body}
+
+    def send_from(url):
+        page.goto(url)
+        page.evaluate("args => fetch(...args)", [f"{desk.url}/__soma/rows", options])
+
+    send_from(f"http://localhost:{other_port}/")
+    send_from(f"http://127.0.0.1:{other_port}/")  # the same site, so the cookie is sent
+    assert desk.history("orgs", "1") == []
+    send_from(f"{desk.url}/__soma/data")
+    assert desk.history("orgs", "1") == [("olga", "changed", [["name", "Acme", "Changed"]])]
