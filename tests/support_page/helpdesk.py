@@ -84,3 +84,6 @@ class Helpdesk:
     def rename(self, key, name):
         body = {"id": key, "name": name}
         assert self.node.request("POST", "/rename", body, self.headers("vic"))[0] == 200
+
+    def seed(self):
+        assert self.node.request("POST", "/seed", {}, self.headers("vic"))[0] == 200

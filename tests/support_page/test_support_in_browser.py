@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.slow, NEEDED]
 @pytest.fixture(scope="module")
 def desk(tmp_path_factory):
     with Helpdesk(tmp_path_factory.mktemp("desk")).running() as desk:
-        desk.node.call("seed")
+        desk.seed()
         desk.url = f"http://{desk.node.address}"
         yield desk
 

@@ -17,7 +17,7 @@ STRONG = SOURCE.replace("    rule ", "    scale { replicas: 3, consistency: stro
 @pytest.fixture(scope="module")
 def desk(tmp_path_factory):
     with Helpdesk(tmp_path_factory.mktemp("desk")).running() as desk:
-        desk.node.call("seed")
+        desk.seed()
         yield desk
 
 
@@ -137,7 +137,7 @@ def test_malformed_requests_are_client_errors(desk):
 
 
 def correct_and_delete_rows(desk):
-    desk.node.call("seed")
+    desk.seed()
     assert desk.keys_of("users", search="user7@") == ["7"]
     outdated = desk.show("users", "7")["version"]
     desk.rename(7, "Misspelt")
