@@ -213,7 +213,7 @@ def test_other_parameters_still_reject_unknown_fields(api):
 def test_clients_are_told_to_send_the_record(api):
     paths = api.get("/openapi.json").json["paths"]
     content = paths["/order/{id}"]["post"]["requestBody"]["content"]
-    assert content["application/json"]["schema"] == {"$ref": "#/components/schemas/Order"}
+    assert content["application/json"]["schema"] == {"$ref": "#/components/schemas/OrderInput"}
     assert "t" in content[URLENCODED["Content-Type"]]["schema"]["properties"]
     assert "multipart/form-data" in paths["/large"]["post"]["requestBody"]["content"]
     assert [each["name"] for each in paths["/search"]["get"]["parameters"]] == ["q", "page"]

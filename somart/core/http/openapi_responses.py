@@ -54,6 +54,7 @@ class ResponseDescriptions:
             handlers[declared.cell, declared.handler]
             for declared in authenticating_handlers(spec.exposure)
         ]
+        self._takes_tokens = bool(self._authenticators or spec.manifest.bearer_tokens)
         self.schemas = {own_name(name): _ERROR for name in ("Error", "Unfit", "DefaultError")}
         self._message = own_reference("Error")
         self._custom: Content = []
@@ -106,6 +107,8 @@ class ResponseDescriptions:
         """Return the responses of an operation by status. A `reading` one has no request body."""
         contents = self._own_contents(info)
         by_server = _server_statuses(info, reading)
+        if info.identifies_caller and self._takes_tokens:  # an optional token may be invalid
+            by_server["401"] = "Unknown"
         if info.rate_limits and "429" in contents:
             contents["429"] += self._server_error("Refused")
         # A computed status may also be one that is listed, and then `default` does not apply.
@@ -239,7 +242,7 @@ def _server_statuses(info: HandlerInfo, reading: bool) -> dict[str, str]:
         names |= {"403": "Foreign", "413": "TooLarge", "415": "Packed"}
     if info.changes:  # invariants, rules, state machines or the Raft log may reject it
         names |= {"409": "Refused", "504": "Undecided"}
-    if info.access is not None or info.identifies_caller:  # an optional token may be invalid
+    if info.access is not None:
         names["401"] = "Unknown"
     if info.access is not None or info.runs_as == "caller":
         names["403"] = "Forbidden"

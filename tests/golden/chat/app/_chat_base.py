@@ -68,6 +68,10 @@ class _ChatBase(Cell):
             "returns": "Map",
             "inferred": True,
             "responses": ("200 text/event-stream",),
+            "events": (
+                ("message", "MessageView"),
+                ("receipt", {"id": "String", "from": "String", "to": "String"}),
+            ),
             "changes": False,
         },
         "view": {

@@ -60,10 +60,25 @@ class _InventoryBase(Cell):
     }
     soma_handler_facts = {
         "receive": {"responses": ("409",)},
-        "reserve": {"responses": ("404", "409")},
-        "ship": {"responses": ("404", "409")},
-        "release": {"responses": ("404", "409")},
-        "order_of": {"returns": "Map", "inferred": True, "responses": ("404",), "changes": False},
+        "reserve": {
+            "responses": ("404", "409"),
+            "bodies": {"404": (("response", {"error": "String"}),)},
+        },
+        "ship": {
+            "responses": ("404", "409"),
+            "bodies": {"404": (("response", {"error": "String"}),)},
+        },
+        "release": {
+            "responses": ("404", "409"),
+            "bodies": {"404": (("response", {"error": "String"}),)},
+        },
+        "order_of": {
+            "returns": "Map",
+            "inferred": True,
+            "responses": ("404",),
+            "bodies": {"404": (("response", {"error": "String"}),)},
+            "changes": False,
+        },
         "stock_of": {"changes": False},
         "report": {"returns": "List", "inferred": True, "changes": False},
     }

@@ -59,6 +59,7 @@ class _JobQueueBase(Cell):
             "returns": "JobView",
             "inferred": True,
             "responses": ("204", "404", "409"),
+            "bodies": {"204": (("response", "String"),)},
             "memory_only": True,
         },
         "complete": {

@@ -22,10 +22,29 @@ class _KeyValueBase(Cell):
         },
     }
     soma_handler_facts = {
-        "request": {"responses": ("404", "405", "409")},
-        "entry_request": {"responses": ("404", "405", "409")},
-        "read": {"responses": ("404",)},
-        "write": {"returns": "Map", "inferred": True, "responses": ("409",)},
+        "request": {
+            "responses": ("404", "405", "409"),
+            "bodies": {
+                "404": (("response", {"error": "String"}),),
+                "405": (("response", {"error": "String"}),),
+                "409": (("response", {"error": "String", "entry": "Map"}),),
+            },
+        },
+        "entry_request": {
+            "responses": ("404", "405", "409"),
+            "bodies": {
+                "404": (("response", {"error": "String"}),),
+                "405": (("response", {"error": "String"}),),
+                "409": (("response", {"error": "String", "entry": "Map"}),),
+            },
+        },
+        "read": {"responses": ("404",), "bodies": {"404": (("response", {"error": "String"}),)}},
+        "write": {
+            "returns": "Map",
+            "inferred": True,
+            "responses": ("409",),
+            "bodies": {"409": (("response", {"error": "String", "entry": "Map"}),)},
+        },
         "erase": {"returns": "Map", "inferred": True},
     }
     if TYPE_CHECKING:

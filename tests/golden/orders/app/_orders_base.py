@@ -106,6 +106,7 @@ class _OrdersBase(Cell):
             "returns": "Map",
             "inferred": True,
             "responses": ("200 text/event-stream",),
+            "events": (("order_changed", "List"),),
             "changes": False,
         },
         "advance": {
