@@ -13,8 +13,6 @@ from ..frontend.program import Program
 from ..frontend.source import Source
 from ..manifest import DATA_KEYS, Manifest
 from ..resolve.access_control import credential_source
-from ..resolve.call_syntax import calls
-from ..resolve.callgraph import call_graph
 from ..resolve.claims import claims_record
 from ..resolve.effects import has_external_calls
 from ..resolve.error_messages import searched_messages
@@ -112,7 +110,6 @@ def _exposure(program: Program, manifest: Manifest) -> dict[str, object]:
         ),
         "searches_messages": program.has.client_responses and bool(searched_messages(program)),
         "reads_url": reads_request_url(program),
-        "signs_in": _signs_in(program),
         "offers": tuple(map(tuple, restricting_offers(program))),
         "socket_events": socket_events(program),
         "no_broadcast": program.has.closed_by_default or bool(socket_events(program)),
@@ -124,15 +121,6 @@ def _exposure(program: Program, manifest: Manifest) -> dict[str, object]:
         ),
     }
     return {name: value for name, value in fields.items() if value}
-
-
-def _signs_in(program: Program) -> bool:
-    graph = call_graph(program)
-    return any(
-        call.name == "sign_in" and graph.resolution.builtin(body, call)
-        for body in graph.bodies
-        for call in calls(graph.resolution.nodes(body))
-    )
 
 
 def _program_module(

@@ -20,7 +20,7 @@ from test_generated_clients import command
 
 pytestmark = pytest.mark.slow
 
-ANN, BOB, EVE = (f"{name}@example.com" for name in ("ann", "bob", "eve"))
+ANN, BOB, EVE, OLGA = (f"{name}@example.com" for name in ("ann", "bob", "eve", "olga"))
 MARKUP = "<img src=x onerror=alert(1)>"
 NOTES = {
     "Café supplier": "Invoices are due on the first of the month.",
@@ -121,7 +121,7 @@ def installed_and_served(project, storage):
     shutil.rmtree(project)
     share_bytecode(site)
     url, log = f"http://localhost:{port}", site / "node.log"
-    environment = os.environ | {"SITE_URL": url}
+    environment = os.environ | {"SITE_URL": url, "OPERATORS": OLGA}
     environment.pop("PYTHONUNBUFFERED", None)  # the node itself must flush the printed mail
     with log.open("w") as output:
         words = [sys.executable, "-m", "notebook", "-p", str(port), *storage]
@@ -156,6 +156,25 @@ def create_organisation(product):
     return ann
 
 
+def correct_a_note(product):
+    olga = product.visitor()
+    product.choose_password(olga, "Sign up", OLGA, "lapsang-tea")
+    olga.goto("/__soma/data#slot=Notes.notes")
+    olga.get_by_role("cell", name=MARKUP).wait_for()
+    look_at(olga, "support-list")
+    submit(olga, "Search", {"Search": "onerror"})
+    olga.get_by_text("1 row on this page").wait_for()
+    olga.get_by_role("link", name="Open row").click()
+    submit(olga, "Save", {"title": ""})
+    olga.get_by_text("Nothing was changed.").wait_for()
+    submit(olga, "Save", {"title": "Corrected", "author": ANN})
+    olga.get_by_text("a note keeps its organisation and author").wait_for()
+    submit(olga, "Save", {"author": BOB})
+    olga.get_by_text(f"{OLGA} changed the row").wait_for()
+    assert f"{MARKUP} → Corrected" in olga.get_by_role("region", name="History").inner_text()
+    look_at(olga, "support-row")
+
+
 @NEEDED
 @pytest.mark.parametrize("backend", ["embedded", "postgres"])
 def test_a_team_uses_the_product(project, backend, request):
@@ -185,3 +204,8 @@ def test_a_team_uses_the_product(project, backend, request):
         eve.get_by_text("There is no such organisation").wait_for()
         notes = ann.url.replace("/orgs/", "/api/orgs/") + "/notes"
         assert [user.request.get(notes).json()["total"] for user in (ann, eve)] == [4, 0]
+        assert ann.request.post("/__soma/rows", data={"do": "slots"}).status == 403
+
+        correct_a_note(product)
+        ann.reload()
+        ann.get_by_role("heading", name="Corrected").wait_for()

@@ -866,7 +866,7 @@ class ProgramSite(ABC):
             self.log.denial(request.path, error.detail)
             return rejection_reply(error.status, error.reason, error.closes, error.headers), {}
         if isinstance(error, ValidationError):
-            return validation_reply(error), {}
+            return validation_reply(error, self.app.spec.has.client_responses), {}
         if isinstance(error, reentrant_calls.CallDepthExceeded):
             return rejection_reply(508, "too many nested requests to this server"), {}
         failure = as_soma_error(error)

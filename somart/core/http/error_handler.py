@@ -48,7 +48,9 @@ async def shape_error(
             "kind": _kind(error, default.status),
             "message": detail if searches_messages else message,
             "detail": detail,
-            "fields": [problem.as_value() for problem in problems],
+            # Released programs read these entries as records of exactly three fields.
+            "fields": [problem.as_value(with_path=False) for problem in problems],
+            "paths": [list(problem.path) for problem in problems],
             "value": error.value if isinstance(error, SomaError) else None,
             "method": request.method,
             "path": request.path,

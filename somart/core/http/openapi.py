@@ -21,6 +21,7 @@ from ..model.path_template import REMAINDER, VARIABLE
 from ..model.program_spec import HandlerInfo, HttpRoute
 from ..model.stored_types import without_constraints
 from ..txn.program import ProgramSpec
+from ..txn.sessions import starts_sessions
 from ..validation.codecs import Codecs
 from ..validation.declared_types import (
     BytesType,
@@ -256,7 +257,7 @@ def _schemes(spec: ProgramSpec, token_url: str | None) -> Json:
 
 
 def _session_scheme(spec: ProgramSpec) -> Json:
-    if not (spec.exposure.signs_in or spec.manifest.login_providers):
+    if not starts_sessions(spec):
         return {}
     name = session_cookie_name(spec.name)
     about = f"Set by a login. Over HTTPS, its name is `__Host-{name}`"

@@ -55,7 +55,8 @@ class ResponseDescriptions:
             for declared in authenticating_handlers(spec.exposure)
         ]
         self._takes_tokens = bool(self._authenticators or spec.manifest.bearer_tokens)
-        self.schemas = {own_name(name): _ERROR for name in ("Error", "Unfit", "DefaultError")}
+        error = _error_schema(with_paths=spec.has.client_responses)
+        self.schemas = {own_name(name): error for name in ("Error", "Unfit", "DefaultError")}
         self._message = own_reference("Error")
         self._custom: Content = []
         """What the error handler sends in place of an error, under that error's status."""
@@ -328,34 +329,30 @@ def _result(kind: Type, wraps: bool) -> Json:
     return whole
 
 
-_FIELD_ERROR: Json = {
-    "type": "object",
-    "properties": {
-        "field": _TEXT,
-        "got": _TEXT,
-        "wanted": _TEXT,
-        "path": {
+def _error_schema(with_paths: bool) -> Json:
+    """Return one schema for all statuses: clients get their union, and cannot narrow it."""
+    parts = {"field": _TEXT, "got": _TEXT, "wanted": _TEXT}
+    if with_paths:
+        parts["path"] = {
             "type": "array",
             "items": {"anyOf": [_TEXT, {"type": "integer"}]},
             "description": "The names and indexes that lead to the value in the request",
+        }
+    entry = {"type": "object", "properties": parts, "required": list(parts)}
+    return {
+        "type": "object",
+        "properties": {
+            "error": {"type": "string", "description": "What went wrong"},
+            "fields": {"type": "array", "items": entry, "description": "Only with status 422"},
+            "definite": {
+                "type": "boolean",
+                "description": "Whether the request certainly had no effect",
+            },
+            "request_id": {"type": "string", "description": "Identifies the details in the log"},
         },
-    },
-    "required": ["field", "got", "wanted", "path"],
-}
-_ERROR: Json = {
-    "type": "object",
-    "properties": {
-        "error": {"type": "string", "description": "What went wrong"},
-        "fields": {"type": "array", "items": _FIELD_ERROR, "description": "Only with status 422"},
-        "definite": {
-            "type": "boolean",
-            "description": "Whether the request certainly had no effect",
-        },
-        "request_id": {"type": "string", "description": "Identifies the details in the log"},
-    },
-    "required": ["error"],
-}
-"""One schema for all statuses, because clients get their union and cannot narrow it by status."""
+        "required": ["error"],
+    }
+
 
 _RESPONSES = {
     "Refused": "Rejected; the transaction was rolled back",

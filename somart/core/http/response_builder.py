@@ -224,17 +224,17 @@ def rejection_reply(
     return Response(status, body, headers=headers, error=reason, close=close)
 
 
-def validation_reply(invalid: ValidationError) -> Response:
+def validation_reply(invalid: ValidationError, with_paths: bool) -> Response:
     """Return a 422 response that lists each invalid field. No handler has been called."""
-    return Response(422, _encode(validation_message(invalid)), error=str(invalid))
+    return Response(422, _encode(validation_message(invalid, with_paths)), error=str(invalid))
 
 
-def validation_message(invalid: ValidationError) -> str:
+def validation_message(invalid: ValidationError, with_paths: bool) -> str:
     """Return the JSON that describes invalid input, for both HTTP and WebSocket clients."""
-    found: dict[str, Value] = {"error": str(invalid)}
+    body: dict[str, Value] = {"error": str(invalid)}
     if invalid.problems:
-        found["fields"] = [problem.as_value() for problem in invalid.problems]
-    return to_json(found)
+        body["fields"] = [problem.as_value(with_paths) for problem in invalid.problems]
+    return to_json(body)
 
 
 def not_ready(reason: str) -> Response:

@@ -111,9 +111,10 @@ class FieldError(NamedTuple):
     wanted: str
     path: FieldPath
 
-    def as_value(self) -> dict[str, Value]:
+    def as_value(self, with_path: bool) -> dict[str, Value]:
         """Return the entry of `fields` for clients and the error handler."""
-        return {**self._asdict(), "path": list(self.path)}
+        entry: dict[str, Value] = {"field": self.field, "got": self.got, "wanted": self.wanted}
+        return entry | {"path": list(self.path)} if with_path else entry
 
 
 class ValidationError(InvalidInput):

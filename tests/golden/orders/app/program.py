@@ -87,7 +87,6 @@ PROGRAM = ProgramSpec(
         strict_types=True,
     ),
     exposure=Exposure(
-        signs_in=True,
         offers=(("Orders", "changes", ("order_changed",), False),),
         no_broadcast=True,
         dashboard_token=True,
