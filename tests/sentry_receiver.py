@@ -12,7 +12,7 @@ def start(dsn: str) -> bool:
     sentry_sdk.init(dsn)
     return True
 """
-"""The Python module of docs/guides/monitoring.md."""
+"""The Python module of docs/handbook/monitoring.md."""
 
 
 class SentryReceiver(ThreadingHTTPServer):

@@ -5,8 +5,8 @@ In Markdown, a block ```soma NAME```, ```python NAME``` or ```toml NAME``` is sa
 anything. A command that ends in ` &` is a server; it runs until the end of the page, or until `kill
 [-9] %1` stops it by job number. `cd` and `export` apply to later commands. A ```terminal``` block
 works the same way on an 80-column terminal, where some commands print less. The ports in
-`SHOWN_PORTS`, and the two after each, are replaced with free ones, also in files. Guides and
-reference pages start with the `soma.toml` of `MANIFEST`.
+`SHOWN_PORTS`, and the two after each, are replaced with free ones, also in files. The pages of the
+manual start with the `soma.toml` of `MANIFEST`. A block ```cell NAME``` quotes the product starter.
 """
 
 from __future__ import annotations
@@ -210,7 +210,7 @@ def steps(body: str) -> Iterator[tuple[str, str]]:
 
 
 SHELLS = ("console", "terminal")
-TUTORIAL = ROOT / "docs" / "tutorial" / "getting-started.md"
+TUTORIAL = ROOT / "docs" / "handbook" / "getting-started.md"
 INSTALLING = (ROOT / "README.md", TUTORIAL)  # test_installing.py runs them in a new environment
 CONSOLE_PAGES = [
     p for p in PAGES if p not in INSTALLING and any(f.kind in SHELLS for f in fences(p))
@@ -220,7 +220,7 @@ CONSOLE_PAGES = [
 @pytest.mark.slow
 @pytest.mark.parametrize("page", CONSOLE_PAGES, ids=lambda page: page.relative_to(ROOT).as_posix())
 def test_commands_print_the_documented_output(page: Path, tmp_path: Path) -> None:
-    if page.parent.name in ("guides", "reference"):
+    if page.parent.name in ("handbook", "recipes", "reference"):
         (tmp_path / "soma.toml").write_text(MANIFEST, "utf-8")
     type_pages([page], tmp_path)
 

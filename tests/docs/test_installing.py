@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from test_docs import ROOT, Fence, fences, type_pages
 
-PAGE = ROOT / "docs" / "tutorial" / "getting-started.md"
+PAGE = ROOT / "docs" / "handbook" / "getting-started.md"
 PIP_SECONDS = 400
 HIDDEN = ("VIRTUAL_ENV", "PYTHONPATH")
 CLONED = ("somac", "somart", "templates", "pyproject.toml", "README.md", "LICENSE")

@@ -16,7 +16,7 @@ LANGUAGE_PAGES = (
     "reference/cells.md",
     "reference/types.md",
     "reference/query-planner.md",
-    "tutorial/coming-from-other-languages.md",
+    "handbook/coming-from-other-languages.md",
 )
 REFERENCE = {f"reference/{page.name}" for page in DOCS.glob("reference/*.md")}
 PAGES = sorted({*LANGUAGE_PAGES, *REFERENCE} - {"reference/cheat-sheet.md"})  # it has its own tests

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shutil
 from itertools import pairwise
 from pathlib import Path
 
@@ -24,9 +25,16 @@ from somart.core.protocols.wire.cluster_config import ClusterConfig
 
 DOCS = ROOT / "docs"
 USER_PAGES = [
-    page for part in ("tutorial", "guides", "reference") for page in (DOCS / part).glob("*.md")
+    page for part in ("handbook", "recipes", "reference") for page in (DOCS / part).glob("*.md")
 ]
-GUIDES = sorted(page for page in DOCS.glob("guides/*.md") if page.name != "upgrading.md")
+HANDBOOK = sorted(DOCS.glob("handbook/*.md"))
+WITHOUT_OWN_PROGRAM = ("coming-from-other-languages.md", "comparison.md", "upgrading.md")
+GUIDES = [
+    page
+    for page in (*HANDBOOK, *sorted(DOCS.glob("recipes/*.md")))
+    if page.name not in WITHOUT_OWN_PROGRAM
+]
+STARTER = ROOT / "somac" / "starters" / "product"
 SECTION = re.compile(r"^#+ ([^\n]+)\n(.*?)(?=^#|\Z)", re.MULTILINE | re.DOTALL)
 TOPICS = {
     "authentication": "API keys",
@@ -79,7 +87,7 @@ def test_programs_are_written_in_the_current_edition(tmp_path: Path) -> None:
         for block in fences(page)
         if block.kind == "soma"
     }
-    (tmp_path / "lib").mkdir()
+    shutil.copytree(STARTER / "lib", tmp_path / "lib")
     (tmp_path / "migrations").mkdir()
     for block in (block for page in USER_PAGES for block in fences(page)):
         if block.title.startswith("lib/") or block.title.endswith(".py"):
@@ -96,20 +104,43 @@ def test_the_index_lists_every_page() -> None:
     assert set(DOCS.rglob("*.md")) - listed == {index}
 
 
-def test_the_guides_follow_the_reading_order() -> None:
+def test_the_handbook_follows_the_reading_order() -> None:
     index = (DOCS / "README.md").read_text("utf-8")
-    order = re.findall(r"^\| \d+\. \[.+?\]\(guides/(.+?)\)", index, re.MULTILINE)
-    assert sorted(order) == [guide.name for guide in GUIDES]
+    order = re.findall(r"^\| \d+\. \[.+?\]\(handbook/(.+?)\)", index, re.MULTILINE)
+    assert sorted(order) == [chapter.name for chapter in HANDBOOK]
     for name, following in pairwise(order):
-        assert (DOCS / "guides" / name).read_text("utf-8").endswith(f"]({following}).\n"), name
+        assert (DOCS / "handbook" / name).read_text("utf-8").endswith(f"]({following}).\n"), name
 
 
 @pytest.mark.parametrize("guide", GUIDES, ids=lambda guide: guide.name)
 def test_a_guide_starts_with_a_program_and_runs_it(guide: Path) -> None:
     blocks = fences(guide)
-    assert blocks[0].title
-    assert {"soma", "console"} <= {block.kind for block in blocks}
+    commands = "".join(block.body for block in blocks if block.kind == "console")
+    assert commands
+    if "--template product" not in commands:
+        assert blocks[0].title
+        assert "soma" in {block.kind for block in blocks}
     assert all(block.title for block in blocks if block.kind == "soma")
+
+
+def test_the_handbook_can_be_finished() -> None:
+    assert sum(len(page.read_text("utf-8").split()) for page in HANDBOOK) <= 25_000
+
+
+def test_quotations_are_the_code_of_the_starter() -> None:
+    quotations = [block for page in USER_PAGES for block in fences(page) if block.kind == "cell"]
+    assert quotations
+    for block in quotations:
+        source = (STARTER / block.title).read_text("utf-8")
+        assert " ".join(block.body.split()) in " ".join(source.split())
+
+
+def test_a_reference_page_has_at_most_five_traps() -> None:
+    counts = {
+        page.name: page.read_text("utf-8").partition("\n## Traps\n")[2].count("\n* ")
+        for page in DOCS.glob("reference/*.md")
+    }
+    assert 0 < max(counts.values()) <= 5, counts
 
 
 WITHOUT_OPENING_EXAMPLE = {
@@ -119,6 +150,7 @@ WITHOUT_OPENING_EXAMPLE = {
     "diagnostics.md": "each entry has its own wrong and right program",
     "editors.md": "its commands need an editor, and tests/editors runs them",
     "glossary.md": "it defines words",
+    "limitations.md": "it lists what is absent",
     "limits.md": "it is a table of figures, which are compared with the code below",
     "sql-views.md": "its query needs a PostgreSQL server",
 }

@@ -54,7 +54,7 @@ def bucket(tmp_path):
 
 @pytest.fixture
 def api(bucket, tmp_path, monkeypatch):
-    guide = fences(ROOT / "docs" / "guides" / "object-storage.md")[0]
+    guide = fences(ROOT / "docs" / "recipes" / "object-storage.md")[0]
     (program := tmp_path / guide.title).write_text(guide.body.replace("cell Videos {", LOGIN))
     (tmp_path / "soma.toml").write_text(MANIFEST)
     monkeypatch.setenv("S3_ENDPOINT", str(bucket.base_url))

@@ -2,7 +2,7 @@
 
     python tests/docs/tutorial_pictures.py [OUT]
 
-In `docs/tutorial/getting-started.md`, each screenshot links to the page that it shows. It is taken
+In `docs/handbook/getting-started.md`, each screenshot links to the page that it shows. It is taken
 at that point of the tutorial, once the words quoted in its alt text have appeared. `OUT` is the
 output directory, by default the one that holds the screenshots.
 """
@@ -23,7 +23,7 @@ from test_docs import ROOT, SHELLS, Shell, fences, pattern, steps  # noqa: E402
 
 from somart.core.base.dashboard_token import dashboard_token  # noqa: E402
 
-PAGE = ROOT / "docs" / "tutorial" / "getting-started.md"
+PAGE = ROOT / "docs" / "handbook" / "getting-started.md"
 PICTURE = re.compile(r"^\[!\[([^\]]*)\]\((pictures/[\w.-]+)\)\]\((http[^)]+)\)$", re.MULTILINE)
 SIZE = {"width": 1100, "height": 520}
 LARGEST = 60_000  # bytes
