@@ -250,7 +250,8 @@ def _server_statuses(info: HandlerInfo, reading: bool) -> dict[str, str]:
 
 
 def _any_of(schemas: list[Json]) -> Json:
-    distinct = list({repr(schema): schema for schema in schemas}.values())
+    """Return the choice of some schemas, in an order that does not depend on that of the code."""
+    distinct = sorted({repr(schema): schema for schema in schemas}.values(), key=repr)
     for widest in ({}, _SOMETHING):
         if widest in distinct:
             return widest
