@@ -90,7 +90,8 @@ def test_programs_are_written_in_the_current_edition(tmp_path: Path) -> None:
     shutil.copytree(STARTER / "lib", tmp_path / "lib")
     (tmp_path / "migrations").mkdir()
     for block in (block for page in USER_PAGES for block in fences(page)):
-        if block.title.startswith("lib/") or block.title.endswith(".py"):
+        is_library = block.kind == "soma" and block.title.startswith("lib/")
+        if is_library or block.title.endswith(".py"):
             (tmp_path / block.title).write_text(block.body, "utf-8")
     current = [entry for entry in entries().values() if not entry.is_deprecated]
     programs["builtins.txt"] = test_builtins.program(current)
