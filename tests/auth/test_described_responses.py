@@ -145,6 +145,6 @@ def test_a_validation_error_has_the_path_that_was_sent(target, body, field, path
 
 @pytest.mark.slow
 def test_an_error_handler_gets_the_paths_beside_the_released_fields():
-    ask = served("{ names: keys(error.fields[0]), paths: error.paths }").ask
+    ask = served("{ names: error.fields[0].keys, paths: error.paths }").ask
     names = ["field", "got", "wanted"]
     assert ask("POST", "/orders/1", "{}").json == {"names": names, "paths": [["lines"]]}

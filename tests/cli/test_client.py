@@ -101,7 +101,7 @@ def test_rejections_include_the_reason(package: tuple[ModuleType, Server]) -> No
         ) as invalid:
             shop.place({**ORDER, "share": "much"})
         assert invalid.value.fields == [
-            {"field": "order.share", "got": '"much"', "wanted": "Float", "path": ["order", "share"]}
+            {"field": "order.share", "got": '"much"', "wanted": "Float"}
         ]
         with pytest.raises(client.ServiceError, match="500: division by zero"):
             shop.fail_()

@@ -176,6 +176,7 @@ def correct_a_note(product):
 
 
 @NEEDED
+@pytest.mark.timeout(600)
 @pytest.mark.parametrize("backend", ["embedded", "postgres"])
 def test_a_team_uses_the_product(project, backend, request):
     storage = ["--data", "data"]
