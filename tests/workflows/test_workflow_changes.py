@@ -73,7 +73,7 @@ def draft(program, data, reason):
     with pytest.raises(SomaError, match=re.escape(reason)) as refusal:
         finish(program, data)
     assert "_wf_" not in str(refusal.value)
-    (line,) = set(re.findall("write `(migrate .*?)`", str(refusal.value)))
+    (line,) = set(re.findall("write `((?:migrate|step) .*?)`", str(refusal.value)))
     return line.replace("migrate N", "migrate 1")
 
 
