@@ -209,10 +209,10 @@ def test_a_stream_is_checked_again_with_the_rights_of_its_client(service):
         request, info = opening(service, "joe", "/watch/1"), service.app.ready("A", "watch").info
         await service.app.invoke("A", "enrol", ["joe", "red"])
         assert (await service.site.respond(request, False)).stream
-        assert await service.site.streams._dry_run(info, request, "", None)
+        assert await service.site.streams._dry_run(info, request, "", None, False)
         await service.app.invoke("A", "enrol", ["joe", "blue"])
         with pytest.raises(SomaError, match="none"):
-            await service.site.streams._dry_run(info, request, "", None)
+            await service.site.streams._dry_run(info, request, "", None, False)
 
     trio.run(main)
 
