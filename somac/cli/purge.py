@@ -39,6 +39,7 @@ def purge_cluster(endpoint: NodeEndpoint, vacuum: bool) -> int:
     except SomaError as error:
         print_error(f"the purge is incomplete; run it again: {error}")
         return 1
+    print_stdout("a `versioned` row keeps its previous values until you delete it and purge again")
     print_stdout("purged; earlier backups and log files are unchanged")
     return 0
 

@@ -6,6 +6,7 @@ from served_programs import Served
 from somac.check.passes import check
 from somac.load import load_text
 from somac.manifest import Manifest
+from somart.core import parts
 
 API = """
 cell type Claims { tenant: String }
@@ -23,6 +24,7 @@ cell Api {
     }
     on unlock(req: Request, name: String, commits: Bool = true) [POST "/unlock/{name}"] {
         reset_rate_limit("login", { name, ip: req.ip })
+        reset_rate_limit("login", { name })
         reset_rate_limit("Api.report", { tenant: name })
         require commits else 409 "undone"
     }
@@ -81,11 +83,34 @@ def test_the_users_of_a_tenant_share_a_limit_until_its_reset(api):
     assert reports("red-ann", "red-ann", "red-ann") == [200, 200, 429]
 
 
+def test_a_user_over_their_own_limit_spares_that_of_the_tenant():
+    api = Served(API.replace('claims.tenant")', 'claims.tenant"), rate_limit(1, "1h", user)'))
+    tokens = ("red-ann", "red-ann", "red-ann", "red-bob")
+    assert [post(api, "/report", token=token) for token in tokens] == [200, 429, 429, 200]
+
+
+def test_a_reset_spares_a_limit_with_fewer_keys():
+    api = Served(API.replace('reset_rate_limit("login", { name })', ""))
+    logins(api, 401, 401)
+    post(api, "/unlock/ann")
+    assert logins(api, 401, 401) == [401, 429]
+
+
+def test_a_call_verifies_a_password_once(monkeypatch):
+    verified = []
+    hashes = parts.load("password_hashes")
+    monkeypatch.setattr(hashes, "verify_password", lambda *pair: bool(verified.append(pair)))
+    checks = '["a", "a", "b"] |> map(text => check_password(text, ()))'
+    api = Served(f'cell A {{ on login() [POST "/"] {{ {checks} }} }}')
+    assert post(api, "/") == post(api, "/") == 200
+    assert [password for password, _ in verified] == ["a", "b", "a", "b"]
+
+
 @pytest.mark.parametrize(
     ("old", "new", "problem"),
     [
         ("req.claims.tenant", "req.claims.org.tenant", "unknown claim 'org.tenant'"),
-        ('limit("login"', 'limit("logon"', "(these: Api.login, Api.report)"),
+        ('"Api.report"', '"Api.reports"', "(these: Api.login, Api.report)"),
         ("{ name, ip: req.ip }", "{ ip: req.ip }", "are { name, ip } or { name }"),
         ("{ name, ip: req.ip }", "{ name, address: req.ip }", "are { name, ip } or { name }"),
         ('tenant")] { 1 }', 'tenant", failures)] { check_password("a", ()) }', "would not count"),

@@ -124,3 +124,17 @@ def test_imported_hashes_are_masked_at_any_depth(prefix):
     hashed = prefix + "a" * 43
     row = {"old": [hashed], "json": json.dumps({"login": hashed, "n": 1}), "price": "$5$"}
     assert mask(row) == {"old": [MASK], "json": f'{{"login": "{MASK}", "n": 1}}', "price": "$5$"}
+
+
+def test_credentials_are_masked_by_their_names():
+    names = ["reset_hash", "private_key", "totp_seed", "recovery_codes"]
+    row = dict.fromkeys([*names, "hashtag"], "text")
+    assert mask(row) == row | dict.fromkeys(names, MASK)
+
+
+def test_history_infers_no_new_value_where_rows_expire(tmp_path):
+    with opened(shop(INTS.replace("]", ", versioned, ttl(1d)]")), tmp_path) as app:
+        call(app, "put", 1, 1)
+        call(app, "put", 1, 2)
+        save(app, "1", _value="3")
+        assert history(app, "1") == [("olga", "2", "3"), (None, "1", None)]

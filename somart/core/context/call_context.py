@@ -114,12 +114,16 @@ class CallContext:
     Policies apply to its `caller`, which is anonymous unless the entry point supplies one.
     """
 
+    checked_passwords: dict[tuple[str, str], bool]
+    """Set by the first `check_password`, so that a rerun does not hash again."""
+
     __slots__ = (
         "audience",
         "began",
         "by",
         "caller",
         "cell",
+        "checked_passwords",
         "handler",
         "has_old_arguments",
         "has_secrets",

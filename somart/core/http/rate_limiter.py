@@ -219,6 +219,8 @@ class Charges:
 
     async def _charge(self, is_known: Callable[[str], bool]) -> None:
         due = [limit for limit in self._pending if all(map(is_known, limit.keys))]
+        # A user who is over their own limit must not use up that of their whole tenant.
+        due.sort(key=lambda limit: all(key.startswith(BY_CLAIM) for key in limit.keys))
         for limit in due:
             self._pending.remove(limit)
             key = self._limiter.key_of(limit, self._value_of, self._caller)

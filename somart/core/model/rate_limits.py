@@ -46,15 +46,14 @@ def key_name(key: str) -> str:
 def limits_to_reset(
     declared: Iterable[RateLimit], owner: str, names: Collection[str]
 ) -> list[RateLimit]:
-    """Return the limits of a handler or cell whose keys are all in `names`. Raises LookupError."""
+    """Return the limits of a handler or cell that have exactly these keys. Raises LookupError."""
     limits = list(dict.fromkeys(declared))
     owned = [limit for limit in limits if f".{limit.scope}".endswith(f".{owner}")]
     if len({limit.scope for limit in owned}) != 1:
         scopes = ", ".join(dict.fromkeys(limit.scope for limit in limits)) or "none"
         raise LookupError(f"'{owner}' is not one handler or cell with a limit (these: {scopes})")
-    chosen = [limit for limit in owned if {*map(key_name, limit.keys)} <= {*names}]
-    used = {key_name(key) for limit in chosen for key in limit.keys}
-    if not chosen or used != {*names}:
+    chosen = [limit for limit in owned if {*map(key_name, limit.keys)} == {*names}]
+    if not chosen:
         forms = (f"{{ {', '.join(map(key_name, limit.keys))} }}" for limit in owned)
         raise LookupError(f"the keys of '{owner}' are {' or '.join(dict.fromkeys(forms))}")
     return chosen

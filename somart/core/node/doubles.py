@@ -157,7 +157,8 @@ class Doubles:
 
     def _wrap(self, cell: Cell, info: HandlerInfo) -> None:
         """Replace a handler's method on this instance only."""
-        name, real = f"{cell.soma_name}.{info.name}", getattr(type(cell), info.method)
+        name = f"{cell.soma_name}.{info.name}"
+        real = getattr(cell, info.method).__func__  # that of the class lacks `bypass_policies`
         self._handlers[name] = info
 
         def result_of(args: Sequence[Value]) -> Any:

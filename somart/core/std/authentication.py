@@ -12,7 +12,8 @@ from collections.abc import Callable
 from typing import TypeVar
 
 from .. import parts
-from ..context.access_checks import CHECKED_PASSWORDS
+from ..context.access_checks import CHECKED_PASSWORDS, PasswordResults
+from ..context.call_context import CAUSE
 from ..errors import SomaError, type_error
 from ..executor.app import current_app
 from ..http.auth import passwords
@@ -112,17 +113,27 @@ async def check_password(password: Value, stored: Value, *_: Value) -> bool:
     _note(_PASSWORD)
     if stored is not None and type(stored) is not str:
         raise type_error("check_password(password, hash) takes the hash as a String, or ()")
-    results, pair = CHECKED_PASSWORDS.get(), (password, stored or "")
-    if results is not None and pair in results:
+    results, pair = _checked_passwords(), (password, stored or "")
+    if pair in results:
         return results[pair]
     try:
         verify: Callable[[str, str], bool] = parts.load("password_hashes").verify_password
         matches = await _in_thread(verify, *pair)
     except ValueError as error:
         raise SomaError(f"check_password(): {error}") from None
-    if results is not None:
-        results[pair] = matches
+    results[pair] = matches
     return matches
+
+
+def _checked_passwords() -> PasswordResults:
+    """Return the results so far: those of the request's authentication, or else of the call."""
+    if (results := CHECKED_PASSWORDS.get()) is not None:
+        return results
+    if (call := CAUSE.get()) is None:
+        return {}
+    if not hasattr(call, "checked_passwords"):
+        call.checked_passwords = {}
+    return call.checked_passwords
 
 
 async def _in_thread(work: Callable[..., T], *args: object) -> T:

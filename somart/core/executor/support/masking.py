@@ -19,13 +19,16 @@ _PASSWORD_HASH = re.compile(
     r"|scrypt[$:][0-9]|pbkdf2[_:]sha[0-9])[^\s\"]{16,}"
 )
 """Matches the result of `hash_password`, and the hashes that `check_password` accepts."""
-_HASH_NAME = re.compile(r"(?:pw_?)?hash(?:es|ed)?|pw", re.IGNORECASE)
+_CREDENTIAL_NAME = re.compile(
+    r"hash(?:es|ed)?$|^pw$|totp|(?:private|signing|access)_?key|(?:recovery|backup)_?code",
+    re.IGNORECASE,
+)
 
 
 @lru_cache(maxsize=1024)
 def is_secret_name(name: str) -> bool:
     """Return whether the Strings in a field or slot of this name are masked."""
-    return is_secret_field(name) or _HASH_NAME.fullmatch(name) is not None
+    return is_secret_field(name) or _CREDENTIAL_NAME.search(name) is not None
 
 
 def mask(value: Value, is_secret: bool = False, not_secret: Container[str] = ()) -> Value:

@@ -29,12 +29,17 @@ async def row_history(app: App, view: SlotView, key: str, row: Row | None) -> di
     for version in (await _versions(app, view, key))[: most + 1]:
         older = view.row(TableEntry(version["value"]))
         change = describe_change(view, older, None if version.get("deleted") else newer)
+        if (view.slot.rules.ttl or view.slot.rules.evict) and not version.get("deleted"):
+            # What this change stored may have expired, which leaves no record.
+            change = describe_change(view, older, None) | {"action": "replaced"}
         at, handler = version["replaced_at"], version.get("handler")
         change |= {"at": at, "by": version.get("by"), "via": handler}
         edit = next((edit for edit in edits if edit["at"] == at), None)
         if edit is not None and handler == BY_HAND:
             edits.remove(edit)
             change |= {"by": edit["by"], "via": edit["via"]}
+            if change["action"] == "replaced" and not view.slot.rules.encrypted:
+                change = edit
         changes.append(change)
         newer = older
     if view.slot.rules.encrypted:  # it may not have been when these were recorded

@@ -228,7 +228,7 @@ function change({ at, by, via, action, fields, omitted, rows }) {
     const values = [
       action !== "created" && h("del", { class: "bad" }, valueText(before)),
       action === "changed" && " → ",
-      action !== "deleted" && h("ins", { class: "ok" }, valueText(after)),
+      !["deleted", "replaced"].includes(action) && h("ins", { class: "ok" }, valueText(after)),
     ];
     return h("div", { class: "difference" }, h("code", null, fieldName(name)), " ", !omitted && values);
   }
