@@ -41,6 +41,12 @@ def deploy(
         return 1
     for warning in facts.warnings:
         print_stderr(f"warning: {warning}")
+    if frontend := unit.manifest.serve.frontend:
+        print_stderr(
+            f"note: a node serves '{frontend}' as it was at `soma build`, so run any bundler first."
+            " With several nodes, enable sticky sessions in the load balancer: during a deploy,"
+            " one version lacks the other's hashed files"
+        )
     if not postgres:
         context = CheckContext(unit.program, unit.manifest)
         report_diagnostics(list(check_unshared_cells(context)))

@@ -148,3 +148,10 @@ def test_an_error_handler_gets_the_paths_beside_the_released_fields():
     ask = served("{ names: error.fields[0].keys, paths: error.paths }").ask
     names = ["field", "got", "wanted"]
     assert ask("POST", "/orders/1", "{}").json == {"names": names, "paths": [["lines"]]}
+
+
+def test_a_decimal_is_a_number_only_in_requests():
+    source = 'cell type P { d: Decimal }  cell A { on f(p: P) -> P [POST "/"] { p } }'
+    schemas = Served(source).ask("GET", "/openapi.json").json["components"]["schemas"]
+    types = [schemas[name]["properties"]["d"]["type"] for name in ("P", "PInput")]
+    assert types == ["string", ["string", "number"]]

@@ -27,6 +27,7 @@ cell Pages {
         ('markup("<main>{content}</main>")', 500),
         ("response(200, content)", 500),
         ('response(200, read_csv("missing.csv"), "Content-Type", "text/csv")', 500),
+        ("response(200, bytes(to_string(content)))", 500),
         ("send_file(content)", 500),
         ('send_file(map("name", "a", "content_type", "text/html", "content", content))', 500),
         ('html(http_get("no-scheme"))', 500),

@@ -101,6 +101,7 @@ def test_only_a_build_needs_the_directory(soma, cell, tmp_path):
     assert soma("openapi", "app.cell", "-o", "api.json").code == 0
     assert "/api/cards" in json.loads((tmp_path / "api.json").read_text())["paths"]
     assert "cannot write '.'" in soma("openapi", "app.cell", "-o", ".").err
+    assert "sticky sessions" in soma("deploy", "docker", "app.cell").err
     built = soma("build", "app.cell", "-o", "dist")
     assert (built.code, "'web/index.html' does not exist" in built.err) == (1, True)
 
@@ -138,6 +139,7 @@ def test_only_hashed_names_are_immutable():
     hashed = ["assets/a-D-xq_LmZ.css", "app-B3xK9fQz.js", "js/7.3f2a9c1b.chunk.js"]
     others = ["assets/Inter-SemiBold.woff2", "assets/my-settings.js", "assets/og-1200x630.png"]
     others += ["report-20240101.pdf", "ui-MyButton.js", "a.3f2a9c1b.html"]
+    others += ["assets/invoice-A4-blank.pdf", "assets/messages-en-US-v2.json"]
     assert list(filter(has_hashed_name, hashed + others)) == hashed
 
 

@@ -27,6 +27,16 @@ NOTES = {
     "Release plan": "Freeze on Tuesday, and ship on Thursday.",
     "Onboarding": "Order a laptop, and book the first lunch.",
 }
+OUTAGE = """test "a link survives an outage of the mail provider" {
+    MAIL_URL = "https://mail.example"
+    MAIL_KEY = "test-key"
+    stub("POST {MAIL_URL}", failure("reset"), { status: 503 }, { status: 202 })
+    request_link("ann@example.com")
+    advance_clock(10min)
+    let token = split(calls("POST {MAIL_URL}")[2].body.text, "token=")[1]
+    assert set_password("ann@example.com", token, "earl-grey").email == "ann@example.com"
+}
+"""
 
 
 def soma(folder, *words):
@@ -43,6 +53,11 @@ def project(tmp_path):
 
 def test_every_property_is_proved(project):
     assert re.search(r"✓ \d+ proved; 0 warnings, 0 failures", soma(project, "verify", "--strict"))
+
+
+def test_its_tests_pass_and_mail_is_retried(project):
+    (project / "tests" / "outage.cell").write_text(OUTAGE)
+    assert "6 passed, 0 failed" in soma(project, "test")
 
 
 def test_tsc_compares_the_front_end_with_the_program(project):

@@ -30,4 +30,6 @@ def unless_error_page(result: Value) -> Value:
 def _prints(body: Value, error: Value) -> bool:
     """Return whether a body contains a whole error. Showing only its message is deliberate."""
     printed = text(error)
+    if type(body) is bytes:
+        return printed.encode("utf-8", "replace") in body
     return type(body) is str and (printed in body or escaped(printed) in body)

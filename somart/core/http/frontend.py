@@ -108,6 +108,8 @@ def has_hashed_name(name: str) -> bool:
     match = _BASE64_HASH.search(name)  # Vite: assets/index-BxK3_q9Z.js
     if match is None or _WORDS.fullmatch(match[1]):  # Inter-SemiBold.woff2
         return False
+    if "-" in match[1] and match[2] not in ("js", "css"):  # invoice-A4-blank.pdf
+        return False
     has_digit = any(character.isdigit() for character in match[1])
     return name.startswith("assets/") or (has_digit and match[2] in ("js", "css"))
 

@@ -41,7 +41,8 @@ def _separate_inputs(document: Json, schemas: Json) -> Json:
     """Point the requests of `document` at schemas without defaults, and return all schemas.
 
     Generators take a field with a `default` for one that is always present, which holds only in a
-    response. So a `Card` that is both sent and returned gets a second schema, `CardInput`.
+    response. So a `Card` that is both sent and returned gets a second schema, `CardInput`. So
+    does one with a Decimal, which only a request may give as a number.
     """
     operations = [item for methods in document["paths"].values() for item in methods.values()]
     requests = [
@@ -51,6 +52,7 @@ def _separate_inputs(document: Json, schemas: Json) -> Json:
     responses = [operation["responses"] for operation in operations]
     returned = _reachable([responses, document["components"]], schemas)
     inputs = {name: _without_defaults(schemas[name]) for name in _reachable(requests, schemas)}
+    schemas = _as_sent(schemas)
     changed = {name for name, schema in inputs.items() if schema != schemas[name]}
     names = {
         name: own_name(f"{name}Input")
@@ -59,9 +61,21 @@ def _separate_inputs(document: Json, schemas: Json) -> Json:
     }
     for operation, request in zip(operations, requests, strict=True):
         operation.update(_redirected(request, names))
+        operation["responses"] = _as_sent(operation["responses"])
     return schemas | {
         names.get(name, name): _redirected(inputs[name], names) for name in sorted(inputs)
     }
+
+
+def _as_sent(part: Any) -> Any:
+    """Return a part of a document in which each Decimal is a string."""
+    if isinstance(part, list):
+        return list(map(_as_sent, part))
+    if not isinstance(part, dict):
+        return part
+    if part.get("format") == "decimal" and part.get("type") == ["string", "number"]:
+        return part | {"type": "string"}
+    return {key: _as_sent(item) for key, item in part.items()}
 
 
 def _without_defaults(schema: Json) -> Json:

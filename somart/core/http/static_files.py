@@ -50,7 +50,7 @@ _TYPES = {
 }
 """Content types by extension. The operating system's table is not used, because it varies."""
 UNKNOWN_TYPE = "application/octet-stream"
-_PRIVATE = re.compile(r"\.(git|hg|svn|env|env\..*|soma_data|DS_Store|#.*|.*\.sw[a-p])", re.I)
+_PRIVATE = re.compile(r"\.(git|hg|svn|npmrc|env|env\..*|soma_data|DS_Store|#.*|.*\.sw[a-p])", re.I)
 
 
 def is_private(path: str) -> bool:

@@ -24,6 +24,7 @@ from ...executor.support.row_search import Match, Search, search_rows
 from ...executor.support.slot_view import KEY, VALUE, Row, SlotView, display_text
 from ...http.message import RequestRejected
 from ...txn.transaction import CURRENT
+from ...values import text
 
 if TYPE_CHECKING:
     from ...executor.app import App
@@ -149,11 +150,25 @@ async def _show_row(app: App, view: SlotView, shown_key: str, operator: Operator
         "lock": lock,
         "is_versioned": view.slot.rules.versioned,
         "fields": None if row is None else RowForm(app.codecs, view, row).describe(),
+        "states": await app.run(view.cell, False, _states, (view, text(key))),
         "parents": references.parents(key, fields),
         "children": references.children(key, fields),
         "bulk_writes": await _bulk_writes(app, view),
         **await row_history(app, view, stored, row),
     }
+
+
+def _states(view: SlotView, entity: str) -> list[Json]:
+    """Return the states that a row's cell has under its key."""
+    transaction, states = CURRENT.get(), []
+    for machine in view.cell.soma_bound:
+        followed = machine.decl.followed_slot
+        entry = transaction.get(machine.table, machine.stored_key(transaction, entity))
+        # Without `rows(slot)`, only a stored state shows that the key names an entity.
+        if followed == view.decl.name or (entry is not None and not followed):
+            state = machine.decl.state_of(entry)
+            states.append({"machine": machine.decl.name, "state": state, "id": entity})
+    return states
 
 
 async def _write(

@@ -249,6 +249,12 @@ function related(title, targets) {
   return targets.length > 0 && section(title, h("ul", { class: "links" }, targets.map(item)));
 }
 
+function states(entities) {
+  const item = ({ machine, state, id }) => h("li", null, dim(`${machine}: `),
+    h("a", { href: `${BASE}#${encodeURIComponent(id)}` }, state));
+  return entities.length > 0 && section("State", h("ul", { class: "links" }, entities.map(item)));
+}
+
 async function rowView({ slot, key }, message) {
   const row = await send("show", { slot, key });
   const history = section("History", h("ol", { class: "line" }, row.history.map(change)),
@@ -259,7 +265,7 @@ async function rowView({ slot, key }, message) {
     message && notice("ok", message),
     h("div", { class: "two" },
       h("div", null, section("Fields", row.fields ? editor({ slot, key }, row) : dim("No row has this key."))),
-      h("div", null, related("Refers to", Object.entries(row.parents)),
+      h("div", null, row.fields && states(row.states), related("Refers to", Object.entries(row.parents)),
         row.fields && related("Referred to by", row.children.map(target => [null, target])),
         history, bulkWrites(row.bulk_writes))),
   ];
