@@ -128,7 +128,7 @@ def test_imported_hashes_are_masked_at_any_depth(prefix):
 
 def test_credentials_are_masked_by_their_names():
     names = ["reset_hash", "private_key", "totp_seed", "recovery_codes"]
-    row = dict.fromkeys([*names, "hashtag"], "text")
+    row = dict.fromkeys([*names, "hashtag", "geohash", "commit_hash"], "text")
     assert mask(row) == row | dict.fromkeys(names, MASK)
 
 

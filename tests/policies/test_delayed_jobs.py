@@ -16,9 +16,10 @@ PROGRAM = """cell Club {
     policy "loans" for item in loans { members.has(caller.user) }
     on borrow() [POST "/loans", user] {
         loans.set(1, 7)
-        later remind(1) [in 1d, row loans[1]]
+        later remind(1) [in 1d, AUDIENCE]
     }
-    on remind(id: Int) [OPTIONS] { print("Please return {items[loans[id] ?? 0]}") }
+    on remind(id: Int) JOB
+    on _tell() { print("Please return {items[7]}") }
 }
 test "the borrower leaves" {
     members.set("ann", true)
@@ -30,12 +31,23 @@ test "the borrower leaves" {
 }"""
 
 
-@pytest.mark.parametrize("options", ["outside", "outside, bypass_policies"])
-def test_check_warns_exactly_if_the_job_misses_the_row(options, tmp_path, monkeypatch, capfd):
+@pytest.mark.parametrize("audience", ["row loans[1]", "caller"])
+@pytest.mark.parametrize(
+    ("job", "misses"),
+    [
+        ("[outside] { _tell() }", True),
+        ("[outside, bypass_policies] { _tell() }", False),
+        ("[outside, bypass_policies] { 1 }  on remind_done(id: Int, n: Int) { _tell() }", True),
+        ("{ later _tell() [caller] }", True),
+    ],
+)
+def test_check_warns_exactly_if_the_job_misses_the_row(
+    audience, job, misses, tmp_path, monkeypatch, capfd
+):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "soma.toml").write_text('[package]\nname = "club"\nedition = "2028"\n')
-    (tmp_path / "main.cell").write_text(PROGRAM.replace("OPTIONS", options))
+    (tmp_path / "main.cell").write_text(PROGRAM.replace("JOB", job).replace("AUDIENCE", audience))
     assert run_command(["check", "main.cell"]) == run_command(["test", "main.cell"]) == 0
     output = "".join(capfd.readouterr())
-    assert ("return the tent" in output) == ("bypass" in options)
-    assert ("finds no row of 'items'" in output) == ("bypass" not in options)
+    assert ("return the tent" in output) != misses
+    assert ("finds no row of 'items'" in output) == misses

@@ -65,7 +65,7 @@ def test_an_operator_finds_and_corrects_a_row(page, desk):
     page.get_by_role("cell", name="<b id=forged>Ann</b>").wait_for()
     check_page(page)
     page.get_by_role("link", name="Open row 57").click()
-    page.get_by_role("region", name="State").get_by_text("onboarding: active").wait_for()
+    page.get_by_role("region", name="State").get_by_text("onboarding: active (an entity").wait_for()
 
     email = page.get_by_label("email", exact=True)
     email.fill("ann")

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from somart.core.model.workflow_spec import is_generated
+
+from ...frontend import nodes as n
 from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.absence_checks import absence_checks
 from ...resolve.bodies import Body
 from ...resolve.defeated_checks import defeating_policy
-from ...resolve.jobs import job_calls
+from ...resolve.effects import Operation
+from ...resolve.jobs import job_calls, job_targets
 from ...resolve.policies import BYPASS, policies_of, restricting
 from ...resolve.rights import is_exempt, rights_of
 from ..context import CheckContext, warning
@@ -37,31 +41,42 @@ def check_hidden_rows(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _delayed_reads(context: CheckContext) -> Iterator[Diagnostic]:
-    """Report a delayed job that keeps its own row after its user has left, but reads others."""
+    """Report the rows that a delayed job misses once its user has left a team."""
     program, effects, rights = context.program, context.effects, rights_of(context.program)
+    enqueued = job_targets(program)
 
-    def restricted_callees(body: Body) -> list[Body]:
-        return [callee for callee in effects.graph.callees(body) if not is_exempt(callee)]
+    def successors(body: Body) -> list[Body]:
+        following = [*effects.graph.callees(body), *enqueued[id(body.root)]]
+        return [other for other in following if not is_exempt(other)]
 
     reported = set()
     for call in job_calls(program):
-        job = call.callee
         is_delayed = any(option.word in ("in", "at") for option in call.node.options)
-        if not (job and is_delayed and rights.is_restricted(job) and rights.kept_slots(job)):
+        if not (call.callee and is_delayed and rights.is_restricted(call.caller)):
             continue
-        reached = effects.graph.reachable([job], restricted_callees)
+        kept = rights.kept_slots(call.callee)
+        if kept and is_generated(call.callee.name):  # a run that loses its row is parked
+            continue
+        starts = [job for job in (call.callee, call.done, call.failed) if job]
+        reached = effects.graph.reachable((job for job in starts if not is_exempt(job)), successors)
         for read in effects.in_bodies(reached, Effect.READ_SLOT):
-            if read.slot is None or any(read.slot[1] is kept for kept in rights.kept_slots(job)):
-                continue
-            slot = read.slot[1]
-            # A policy that looks nothing up gives the same answer as when the job was enqueued.
-            conditions = (policy.body for policy in restricting(program, slot))
-            may_change = any(effects.summary(body) & Effect.READ_SLOT for body in conditions)
-            if may_change and id(read.node) not in reported:
+            if read.slot and id(read.node) not in reported and _may_miss(context, read, kept):
                 reported.add(id(read.node))
                 message = (
-                    f"job '{job.name}' finds no row of '{slot.name}'"
-                    " if its user has lost access by the time it runs"
+                    f"after its delay, this finds no row of '{read.slot[1].name}'"
+                    " if its user has lost access meanwhile"
                 )
                 fix = f"pass the value as an argument, or read it in a helper with `[{BYPASS}]`"
                 yield warning("W129", message, read.node, fix)
+
+
+def _may_miss(context: CheckContext, read: Operation, kept: tuple[n.Slot, ...]) -> bool:
+    # `has` is how a job tests on purpose whether its user still has access.
+    if read.slot is None or read.name == "has":
+        return False
+    slot = read.slot[1]
+    if read.args and any(slot is other for other in kept):
+        return False
+    # A policy that looks nothing up decides as it did when the job was enqueued.
+    conditions = (policy.body for policy in restricting(context.program, slot))
+    return any(context.effects.summary(body) & Effect.READ_SLOT for body in conditions)

@@ -101,7 +101,7 @@ def has_hashed_name(name: str) -> bool:
 
     A wrong yes leaves browsers with an outdated file, whereas a wrong no costs one request.
     """
-    if name.endswith(".html"):
+    if name.endswith((".html", ".pdf")):  # people name documents with dates and codes
         return False
     if _HEX_HASH.search(name):  # webpack: main.3f2a9c1b.js
         return True

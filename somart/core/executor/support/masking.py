@@ -20,7 +20,8 @@ _PASSWORD_HASH = re.compile(
 )
 """Matches the result of `hash_password`, and the hashes that `check_password` accepts."""
 _CREDENTIAL_NAME = re.compile(
-    r"hash(?:es|ed)?$|^pw$|totp|(?:private|signing|access)_?key|(?:recovery|backup)_?code",
+    r"(?:^|pw|key|reset|code|link)_?(?:hash(?:es)?$|hashed)|^pw$|totp"
+    r"|(?:private|signing|access|encryption)_?key|(?:recovery|backup|reset)_?code",
     re.IGNORECASE,
 )
 

@@ -166,8 +166,8 @@ def _states(view: SlotView, entity: str) -> list[Json]:
         entry = transaction.get(machine.table, machine.stored_key(transaction, entity))
         # Without `rows(slot)`, only a stored state shows that the key names an entity.
         if followed == view.decl.name or (entry is not None and not followed):
-            state = machine.decl.state_of(entry)
-            states.append({"machine": machine.decl.name, "state": state, "id": entity})
+            state = {"machine": machine.decl.name, "state": machine.decl.state_of(entry)}
+            states.append({**state, "id": entity, "is_of_row": bool(followed)})
     return states
 
 

@@ -250,8 +250,9 @@ function related(title, targets) {
 }
 
 function states(entities) {
-  const item = ({ machine, state, id }) => h("li", null, dim(`${machine}: `),
-    h("a", { href: `${BASE}#${encodeURIComponent(id)}` }, state));
+  const item = ({ machine, state, id, is_of_row }) => h("li", null, dim(`${machine}: `),
+    h("a", { href: `${BASE}#${encodeURIComponent(id)}` }, state),
+    !is_of_row && dim(" (an entity with the same id, which may belong to another slot)"));
   return entities.length > 0 && section("State", h("ul", { class: "links" }, entities.map(item)));
 }
 
