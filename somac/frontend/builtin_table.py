@@ -367,7 +367,7 @@ send_file(file: maybe File) -> Response
     -     --- ENVIRONMENT late
 file_info(file: maybe File | ()) -> Map?
     -     --C late returns=Any
-join_files(parts: List) -> Map
+join_files(parts: List<Map>) -> Map
     -     --- WORKER async late
 
 [forms]

@@ -138,6 +138,7 @@ def test_check_imports_only_what_checking_needs(
         "somart.core.model.query",
         "somart.core.model.query_joins",
         "somart.core.model.query_plan",
+        "somart.core.model.rate_limits",
         "somart.core.model.row_expression",
         "somart.core.model.stored_types",
         "somart.core.model.wire_form",
