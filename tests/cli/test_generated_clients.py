@@ -66,7 +66,7 @@ const count: number | undefined = stored.data?.lines[0]?.count;
 const missing = await client.GET("/title", { params: { query: { id: "none" } } });
 const tagged = await client.POST("/tag", { body: { labels: { a: 1 }, items: [2] } });
 const code: number | undefined = (await client.GET("/last")).data?.code;
-const message: string | undefined = stored.error?.fields?.[0]?.path.join() ?? missing.error?.error;
+const message: string | undefined = stored.error?.fields?.[0]?.wanted ?? missing.error?.error;
 // @ts-expect-error: the types are not `any`
 const wrong = () => client.POST("/put", { body: { ...order, id: 1 } });
 console.log(JSON.stringify([count, missing.error, tagged.data, code]));
