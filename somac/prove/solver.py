@@ -138,6 +138,8 @@ class Solver:
         except Exception as error:  # it raises its own type if the shared library does not load
             raise SolverError(f"{UNAVAILABLE}: {error}") from error
         if self._context is None:
+            if z3.get_version() >= (4, 15):  # older versions may lack this parameter
+                z3.set_param("ctrl_c", False)  # z3 would swallow the signal, and answer "unknown"
             self._context, commands = z3.Context(), f"{_OPTIONS}{_PRELUDE}(push)(push){commands}"
         try:
             return str(z3.Z3_eval_smtlib2_string(self._context.ref(), commands))
