@@ -30,7 +30,7 @@ def test_starter_passes_its_checks(template: str) -> None:
     assert new_project('my "shop"', template) == 0
     folder = Path('my "shop"')
     assert tomllib.loads((folder / "soma.toml").read_text())["package"]["name"] == 'my "shop"'
-    unit = read_runnable(str(folder / "main.cell"))
+    unit = read_runnable(str(folder / "main.cell"), tuple(sorted(folder.glob("tests/*.cell"))))
     assert unit is not None
     assert check(unit.program, unit.manifest) == ()
     told = io.StringIO()

@@ -38,7 +38,7 @@ cell type Note { text: String }"""
 STATE = "transition forget"
 STATE_READS = "get_status valid_transitions"
 IRREVOCABLE = "http_post http_request ws_send subscribe write_file write_csv"
-WRITES = f"{STATE} next_id publish progress hand_over {IRREVOCABLE}"
+WRITES = f"{STATE} next_id publish progress hand_over reset_rate_limit {IRREVOCABLE}"
 CHANGES = f"{WRITES} sign_in sign_out http_get link ws_connect"
 VARYING = "now now_ms utc_now today random uuid job_status"
 EXTERNAL = f"""{CHANGES} env call_key issue_token hash_password sleep delegate read_file read_csv
@@ -48,8 +48,9 @@ PASSWORDS = {"hash_password", "check_password"}
 EXPECTED = {
     "deterministic": f"{EXTERNAL} {VARYING}",
     "GET route": WRITES,
-    "outside": f"{STATE} next_id publish sign_in sign_out hand_over",
-    "single shard": f"{STATE} {STATE_READS} progress sse_progress sign_out hand_over",
+    "outside": f"{STATE} next_id publish sign_in sign_out hand_over reset_rate_limit",
+    "single shard": f"""{STATE} {STATE_READS} progress sse_progress sign_out hand_over
+        reset_rate_limit""",
     "guard": STATE,
     "retry": IRREVOCABLE,
     "enforced rule": f"{EXTERNAL} {VARYING} {HARMLESS}",
