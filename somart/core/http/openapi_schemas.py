@@ -52,7 +52,7 @@ def _separate_inputs(document: Json, schemas: Json) -> Json:
     responses = [operation["responses"] for operation in operations]
     returned = _reachable([responses, document["components"]], schemas)
     inputs = {name: _without_defaults(schemas[name]) for name in _reachable(requests, schemas)}
-    schemas = _as_sent(schemas)
+    schemas = dict(_as_sent(schemas))
     changed = {name for name, schema in inputs.items() if schema != schemas[name]}
     names = {
         name: own_name(f"{name}Input")
