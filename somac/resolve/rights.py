@@ -40,7 +40,7 @@ class ProgramRights:
             (start,) = self._bodies_of(flow, [flow.spec.name])
             self._jobs[id(start.root)] += self._bodies_of(flow, flow.spec.continuations)
         requested = [x for x in client_handlers(program) if not bypasses(x)] if policies else []
-        restricted = graph.reachable(requested, self._restricted_successors)
+        restricted = graph.reachable(requested, self.restricted_successors)
         self._restricted = {id(body.root) for body in restricted}
         jobs = (job for body in restricted for job in self._jobs[id(body.root)])
         entries = {id(body.root): body for body in (*requested, *jobs) if self.is_restricted(body)}
@@ -49,7 +49,7 @@ class ProgramRights:
         exempt += filter(_is_start_hook, graph.bodies)  # even if a client can call it too
         self._system = {id(body.root) for body in graph.reachable(exempt, self._successors)}
         with_user = (body for body in requested if not _is_webhook(body))
-        identified = graph.reachable(with_user, self._restricted_successors)
+        identified = graph.reachable(with_user, self.restricted_successors)
         self._anonymous = self._restricted - {id(body.root) for body in identified}
         scripts = (body for body in requested if body.handler and not is_published(body.handler))
         self._scripted = {id(body.root) for body in graph.reachable(scripts, self._successors)}
@@ -93,7 +93,8 @@ class ProgramRights:
     def _successors(self, body: Body) -> list[Body]:
         return self._graph.callees(body) + self._jobs[id(body.root)]
 
-    def _restricted_successors(self, body: Body) -> Iterator[Body]:
+    def restricted_successors(self, body: Body) -> Iterator[Body]:
+        """Yield the callees and jobs that run with the rights of a body's caller."""
         return (callee for callee in self._successors(body) if not is_exempt(callee))
 
 

@@ -10,10 +10,9 @@ from ...frontend import nodes as n
 from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.absence_checks import absence_checks
-from ...resolve.bodies import Body
 from ...resolve.defeated_checks import defeating_policy
 from ...resolve.effects import Operation
-from ...resolve.jobs import job_calls, job_targets
+from ...resolve.jobs import job_calls
 from ...resolve.policies import BYPASS, policies_of, restricting
 from ...resolve.rights import is_exempt, rights_of
 from ..context import CheckContext, warning
@@ -43,12 +42,6 @@ def check_hidden_rows(context: CheckContext) -> Iterator[Diagnostic]:
 def _delayed_reads(context: CheckContext) -> Iterator[Diagnostic]:
     """Report the rows that a delayed job misses once its user has left a team."""
     program, effects, rights = context.program, context.effects, rights_of(context.program)
-    enqueued = job_targets(program)
-
-    def successors(body: Body) -> list[Body]:
-        following = [*effects.graph.callees(body), *enqueued[id(body.root)]]
-        return [other for other in following if not is_exempt(other)]
-
     reported = set()
     for call in job_calls(program):
         is_delayed = any(option.word in ("in", "at") for option in call.node.options)
@@ -57,8 +50,8 @@ def _delayed_reads(context: CheckContext) -> Iterator[Diagnostic]:
         kept = rights.kept_slots(call.callee)
         if kept and is_generated(call.callee.name):  # a run that loses its row is parked
             continue
-        starts = [job for job in (call.callee, call.done, call.failed) if job]
-        reached = effects.graph.reachable((job for job in starts if not is_exempt(job)), successors)
+        jobs = [job for job in (call.callee, call.done, call.failed) if job and not is_exempt(job)]
+        reached = effects.graph.reachable(jobs, rights.restricted_successors)
         for read in effects.in_bodies(reached, Effect.READ_SLOT):
             if read.slot and id(read.node) not in reported and _may_miss(context, read, kept):
                 reported.add(id(read.node))
