@@ -60,9 +60,14 @@ class Sample:
         self.rows = [{name: one.draw() for name, one in self.fields.items()} for _ in range(8)]
         self.served = _served(self.text)
         self.document = self.served.ask("GET", "/openapi.json").json
-        schema = {**self.document, "$ref": "#/components/schemas/Row"}
-        self.is_row = Draft202012Validator(
-            schema, format_checker=Draft202012Validator.FORMAT_CHECKER
+        self.is_row = self._validator({"$ref": "#/components/schemas/Row"})
+        # A request may give a Decimal as a number, whereas a response always has a string.
+        request = self.document["paths"]["/rows/{id}"]["put"]["requestBody"]
+        self.is_input = self._validator(request["content"]["application/json"]["schema"])
+
+    def _validator(self, schema):
+        return Draft202012Validator(
+            {**self.document, **schema}, format_checker=Draft202012Validator.FORMAT_CHECKER
         ).is_valid
 
     def send(self, method, target, body):
@@ -95,6 +100,7 @@ def test_values_survive_http_slots_json_and_csv(sample):
     validate(sample.document)
     for row in sample.rows:
         assert sample.is_row(row)
+        assert sample.is_input(row)
         assert exact(sample.send("PUT", "/rows/a", row).json) == exact(row)
         assert exact(sample.served.ask("GET", "/rows/a").json) == exact(row)
         assert exact(sample.send("POST", "/json", row).json) == exact(row)
@@ -153,11 +159,11 @@ def spellings(body):
 
 def test_what_the_schema_rejects_gets_422(sample):
     bodies = [sample.types.mutated(row) for row in sample.rows * 15]
-    rejected = [body for body in bodies if not sample.is_row(body)]
+    rejected = [body for body in bodies if not sample.is_input(body)]
     assert len(rejected) > 40
     for body in bodies:
         status = sample.send("PUT", "/rows/b", body).status
-        assert status == 422 or (status == 200 and any(map(sample.is_row, spellings(body)))), body
+        assert status == 422 or (status == 200 and any(map(sample.is_input, spellings(body)))), body
 
 
 def test_no_other_value_enters_a_slot_or_leaves_a_route(sample):
