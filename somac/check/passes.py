@@ -33,6 +33,7 @@ from .handlers.foreign_operators import check_confusable_syntax
 from .handlers.native_handlers import check_native
 from .handlers.python_handlers import check_python
 from .handlers.unused_expressions import check_stray
+from .http.control_names import check_control_names
 from .http.edit_forms import check_edit_forms
 from .http.html_escaping import check_markup
 from .http.login_limits import check_login_limits
@@ -123,6 +124,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_python,
     check_routes,
     check_edit_forms,
+    check_control_names,
     check_token_issuer,
     check_login_limits,
     check_identity_handlers,

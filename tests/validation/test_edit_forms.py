@@ -272,3 +272,42 @@ def test_check_follows_the_value_to_its_write(body, is_reported):
 )
 def test_check_rejects_a_misuse(body, field, message):
     assert any(message in each.message for each in diagnostics(route(body, field)))
+
+
+BOX = "<input name='rights[edit]' type='checkbox'>"
+HIDDEN = "<input name='rights[edit]' type='hidden' value='false'>"
+
+
+@pytest.mark.parametrize(
+    ("field", "page", "is_reported"),
+    [
+        ("pages: List<Inner>", "<input name='pages[{id}][scan]'>", True),
+        ("pages: List<Page>", "<textarea rows=2 name=pages[0][caption]></textarea>", True),
+        ('pages: List<Page> [wire("p")]', "<input name='p[0][caption]'>", True),
+        ("book: Book", "<input name='book[pages][0][caption]'>", True),
+        ("pages: List<Page>", "<input name='pages[][caption]'>", False),
+        ("pages: List<Page>", "<input name='{form.fields.pages[0]?.caption?.name}'>", False),
+        ("pages: List<Page>", "<input name='old_pages[0][caption]'>", False),
+        ("pages: List<Line>", "<input name='pages[0][caption]'>", False),
+        ("pages: Page", "<input name='pages[caption]'>", False),
+        ("rights: Map<String, Bool>", BOX, True),
+        ("rights: Map<String, Bool>", HIDDEN + BOX, False),
+    ],
+)
+def test_check_warns_of_handwritten_controls_in_a_bound_form(field, page, is_reported):
+    def codes(body):
+        types = """cell type Line { caption: String } cell type Book { pages: List<Page> }
+            cell type Page { caption: String, scan: File }\n"""
+        reported = diagnostics(types + route(f'{body}\n markup("{page}")', field))
+        return [each.code for each in reported if each.code[0] in "EW"]
+
+    assert codes("print(bind_form(form, rows[id]).errors)") == (["W431"] if is_reported else [])
+    assert codes("") == []
+
+
+@pytest.mark.parametrize(("sent", "value"), [(["false"], False), (["false", "on"], True)])
+def test_a_hidden_input_lets_a_box_of_a_map_be_unticked(sent, value):
+    body = 'bind_form(form, { rights: map("edit", true) }).value'
+    api = Service(route(body, "rights: Map<String, Bool>"))
+    response = api.upload("/1", ("city", "Bern"), *(("rights[edit]", word) for word in sent))
+    assert response.json["rights"] == {"edit": value}

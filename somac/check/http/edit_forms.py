@@ -19,11 +19,11 @@ from ...frontend.form_records import BIND_FORM, form_record
 from ...frontend.program import Program
 from ...frontend.slot_operations import canonical_name
 from ...frontend.text_edits import Edit
-from ...frontend.wire_notes import NOT_SECRET, WIRE, note_of
+from ...frontend.wire_notes import NOT_SECRET
 from ...resolve.bodies import Body
 from ...resolve.call_syntax import literal_string
-from ...resolve.wire_options import is_file, is_scalar
 from ..context import CheckContext, warning
+from .form_fields import unshown_fields
 
 Path = tuple[str, ...]
 Parts = Mapping[Path, Path]
@@ -40,7 +40,7 @@ def check_edit_forms(context: CheckContext) -> Iterator[Diagnostic]:
             continue
         for param in body.handler.params:
             record = form_record(context.program, param.type)
-            if record and (fields := list(_unshown_fields(context.program, record.name))):
+            if record and (fields := list(_erasable_fields(context.program, record.name))):
                 form: Parts = {("value", *path): path for path in fields}
                 flow = _Flow(context, body, {param.name: form}, set(), _CALL_DEPTH)
                 flow.follow(body.root)
@@ -48,24 +48,11 @@ def check_edit_forms(context: CheckContext) -> Iterator[Diagnostic]:
                     yield _warning(context, body, param.name, write, lost)
 
 
-def _unshown_fields(program: Program, name: str, is_in_secret: bool = False) -> Iterator[Path]:
+def _erasable_fields(program: Program, record_name: str) -> Iterator[Path]:
     """Yield the fields of a record that come back empty from its page, and are then valid."""
-    record = program.records[name]
-    for field in record.fields:
-        declared = field.type
-        is_list = declared.name == "List" and bool(declared.args)
-        item = declared.args[0] if is_list else declared
-        is_secret = is_in_secret or is_secret_field(f"{field.name} {note_of(declared, WIRE)}")
-        is_secret = is_secret and note_of(declared, NOT_SECRET) is None
-        may_be_empty = declared.optional or is_list or field.default is not None
-        if item.name in program.records and not is_file(program, item):
-            inner = _unshown_fields(program, item.name, is_secret)
-            yield from ((field.name, *path) for path in inner)
-        elif is_secret and item.name in ("String", "Any"):
-            if may_be_empty or all(x.name == "max_length" for x in declared.constraints):
-                yield (field.name,)
-        elif may_be_empty and not (is_scalar(program, item) or record.partial):
-            yield (field.name,)
+    for field in unshown_fields(program, record_name):
+        if field.may_be_empty:
+            yield tuple(name for name, _ in field.path)
 
 
 class _Flow:
