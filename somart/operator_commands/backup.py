@@ -21,6 +21,7 @@ from ..core.backends.backup_file import (
 from ..core.base.atomic_files import private_opener, sync_folder
 from ..core.base.system import sync_file
 from ..core.errors import SomaError
+from ..core.node.database_url import VARIABLE
 from .bus_client import NodeEndpoint, operator_name, with_bus
 from .terminal import print_error, print_stderr, print_stdout, progress
 
@@ -208,6 +209,11 @@ def restore_data(file: str, data: str) -> int:
     print_stdout(
         f"start the first node with --data {data}, then --join the others with empty directories"
     )
+    if os.environ.get(VARIABLE):
+        print_stderr(
+            f"warning: unset {VARIABLE} first, or that node reads and writes the live database "
+            "instead of this copy"
+        )
     return 0
 
 

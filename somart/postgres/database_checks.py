@@ -19,6 +19,7 @@ from ..core.backends.sqlite.closed_directory import closed_directory
 from ..core.backends.sqlite.database import DATABASE
 from ..core.errors import SomaError
 from ..core.model.slot_properties import rules_of
+from ..core.node.database_url import VARIABLE
 
 if TYPE_CHECKING:
     from ..core.txn.cell import Cell
@@ -81,14 +82,23 @@ def per_process_warnings(spec: ProgramSpec, shared: Container[str]) -> Iterator[
 
 
 def rows_left_on_disk(spec: ProgramSpec, folder: Path) -> Iterator[str]:
-    """Name the rows that a node stored while they were `local`, and that it no longer reads."""
+    """Warn of the rows in a data directory that a node on PostgreSQL does not read.
+
+    They are those of an embedded node or a restored backup, or of slots that used to be `local`.
+    """
     if not (folder / DATABASE).exists():
         return
     shared = database_tables_of(spec)
     tables = [name for cell in _cells(spec) for name in row_tables_of(cell) if name in shared]
     with suppress(SomaError), closed_directory(folder) as directory:  # a worker may have it open
-        is_embedded = directory.count(SCHEMA)  # its rows move by backup and restore
-        counts = {name: 0 if is_embedded else directory.count(name) for name in tables}
+        if directory.count(SCHEMA):
+            yield (
+                f"warning: this node reads and writes PostgreSQL, and not the shared slots in "
+                f"'{folder}'. To serve that directory, such as a restored backup, unset {VARIABLE} "
+                "and omit --database"
+            )
+            return
+        counts = {name: directory.count(name) for name in tables}
         if listed := ", ".join(f"{name}: {count}" for name, count in counts.items() if count):
             yield (
                 f"warning: this node's own rows ({listed}) are not in the database, which now "

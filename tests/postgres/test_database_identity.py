@@ -307,3 +307,18 @@ def test_an_empty_variable_causes_a_warning(monkeypatch, tmp_path, caplog):
     assert "SOMA_DATABASE_URL is set but empty" in caplog.text
     with NodeProcess(tmp_path, "a", "") as server:
         server.wait_for_log("warning: SOMA_DATABASE_URL is set but empty")
+
+
+def test_a_restored_directory_is_not_silently_replaced_by_the_database(
+    tmp_path, database_url, monkeypatch, capsys
+):
+    warning = "this node reads and writes PostgreSQL"
+    backup, copy = str(tmp_path / "backup.json"), str(tmp_path / "copy")
+    monkeypatch.setenv("SOMA_DATABASE_URL", database_url)
+    with NodeProcess(tmp_path, "live", database_url) as live:
+        assert warning not in live.ready().log
+        assert run_command(["backup", "-o", backup]) == 0
+    assert run_command(["restore", backup, "--data", copy]) == 0
+    assert "warning: unset SOMA_DATABASE_URL" in capsys.readouterr().err
+    with NodeProcess(tmp_path, "trial", database_url, "--data", copy) as trial:
+        assert warning in trial.ready().log

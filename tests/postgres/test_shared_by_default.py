@@ -163,3 +163,4 @@ def test_rows_that_are_no_longer_local_are_reported(database_url, tmp_path):
     shared = project(tmp_path, source.replace(", local", ""))
     with NodeProcess(tmp_path, "a", database_url, program=shared) as node:
         assert "own rows (Notes.notes: 1) are not in the database" in node.ready().log
+        assert "restored backup" not in node.log
