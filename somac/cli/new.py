@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from ..data.sql.selection import Selection
 
 STARTERS = Path(__file__).resolve().parents[1] / "starters"
-IGNORED = ".soma_data/\ndist/\n__pycache__/\nnode_modules/\n.env\n"
+IGNORED = ".soma_data/\ndist/\n__pycache__/\nnode_modules/\n.env\n*.key\n"
 IGNORED_BY_FRONT_END = "openapi.json\nopenapi.d.ts\n"
 LANGUAGE_HINT = (
     "\n`soma language` prints the language on one page. See also README.md and AGENTS.md."

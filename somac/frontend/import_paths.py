@@ -43,6 +43,9 @@ def resolve(use: n.Use, root: Root) -> tuple[Path, Root]:
         raise ImportFailed("E033", message, "remove the line: builtins need no import")
     if use.parts == (MIGRATIONS,) and (folder / MIGRATIONS).is_dir():
         return folder / MIGRATIONS, root  # its only file may have been deleted, to write it again
+    if use.parts == (MIGRATIONS,):  # git keeps no empty folder
+        fix = f"restore the folder, or run `mkdir {MIGRATIONS}` if there are no migrations yet"
+        raise ImportFailed("E034", f"there is no folder '{MIGRATIONS}' beside this file", fix)
     if use.parts in ((name,), ("pkg", name)):
         fix = (
             f"create {name}.cell, install the library with pip, or add"

@@ -350,3 +350,11 @@ def test_another_variant_as_the_default_still_breaks(project):
     shop.edit({"= Tier.Plus": "= Tier.Basic"}, shop.files[0])
     code, output = shop.soma("migrate", "--check", shop.root / "old" / "main.cell", shop.main)
     assert (code, "has lost or changed the default" in output) == (1, True)
+
+
+def test_a_missing_folder_of_migrations_has_a_way_out(project):
+    shop = project("use migrations\n" + SIMPLE)
+    code, output = shop.soma("check", shop.main)
+    assert (code, "`mkdir migrations`" in output) == (1, True)
+    (shop.main.parent / "migrations").mkdir()
+    assert shop.soma("check", shop.main)[0] == 0
