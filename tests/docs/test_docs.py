@@ -45,7 +45,7 @@ COMMAND_SECONDS = 60
 SHOWN_PORTS = (8080, 8090, 8100, 8110, 8120)
 SERVER_PORT = re.compile(r"(?:-p |--port |--bind localhost:)(\d+)")
 PLAIN_SOMA = re.compile(r"soma [\w ./:=-]+")
-KILL = re.compile(r"kill (-9 )?%(\d+)")
+KILL = re.compile(r"kill (-9 )?%(\d+)(?:; wait)?")
 EXPORT = re.compile(r"export (\w+)=(\S+)")
 SHOWN_PORT = re.compile(r"\b(?:808|809|81[012])[012]\b")
 
@@ -225,6 +225,16 @@ def test_commands_print_the_documented_output(page: Path, tmp_path: Path) -> Non
     type_pages([page], tmp_path)
 
 
+def test_readers_start_a_chapter_as_these_tests_do(tmp_path: Path) -> None:
+    [setup] = (block.body for block in fences(TUTORIAL) if block.title == "chapter")
+    script = f"sleep 90 &\n{setup}\njobs -r; printenv SOMA_DATABASE_URL; cat *"
+    environment = os.environ | {"TMPDIR": str(tmp_path), "SOMA_DATABASE_URL": "postgresql:///shop"}
+    printed = subprocess.check_output(
+        ["bash", "-c", script], cwd=tmp_path, env=environment, text=True, timeout=COMMAND_SECONDS
+    )
+    assert printed == MANIFEST
+
+
 @pytest.mark.slow
 @pytest.mark.usefixtures("without_unix")
 def test_the_tutorial_needs_nothing_that_windows_lacks(tmp_path: Path) -> None:
@@ -241,8 +251,9 @@ def type_pages(pages: list[Path], folder: Path, environment=None) -> None:
     try:
         for page, block in ((one, fence) for one in pages for fence in fences(one)):
             if block.kind in ("soma", "python", "toml") and block.title:
-                (folder / block.title).parent.mkdir(exist_ok=True)
-                (folder / block.title).write_text(shell.ported(block.body), "utf-8")
+                file = folder / shell.place / block.title
+                file.parent.mkdir(exist_ok=True)
+                file.write_text(shell.ported(block.body), "utf-8")
             if block.kind in SHELLS:
                 for command, expected in steps(block.body):
                     printed = shell.run(command, block.kind == "terminal")

@@ -124,6 +124,21 @@ def test_a_guide_starts_with_a_program_and_runs_it(guide: Path) -> None:
     assert all(block.title for block in blocks if block.kind == "soma")
 
 
+@pytest.mark.parametrize("guide", GUIDES, ids=lambda guide: guide.name)
+def test_a_guide_names_its_files_where_readers_see_it(guide: Path) -> None:
+    """GitHub does not show the title of a code block."""
+    shown = re.sub(r"(?m)^```.*", "", guide.read_text("utf-8"))
+    files = [block.title for block in fences(guide) if block.kind in ("soma", "python", "toml")]
+    assert not [name for name in files if name not in shown]
+
+
+def test_pasted_commands_of_the_handbook_wait_for_their_server() -> None:
+    text = "".join(page.read_text("utf-8") for page in HANDBOOK)
+    following = re.findall(r"(?m)^\$ .* &\n(?=\$ (.*))", text)
+    assert following
+    assert not [line for line in following if not re.search("^until |connrefused| &$", line)]
+
+
 def test_the_handbook_can_be_finished() -> None:
     assert sum(len(page.read_text("utf-8").split()) for page in HANDBOOK) <= 25_000
 
