@@ -328,7 +328,7 @@ def drops_before_others_have_it(patch: Patch) -> None:
     patch.setattr(BatchOutbox, "flush", lambda self: None)
 
 
-@mutant("sharded")
+@mutant("listings", **CAMPAIGNS["listings"].changes)
 def reads_trust_anybody(patch: Patch) -> None:
     """Any node responds for any segment, which yields missing keys and short lists."""
     patch.setattr(ReadCoordinator, "serves", lambda self, table, segment: True)

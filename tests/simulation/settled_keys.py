@@ -14,6 +14,12 @@ from somart.core.protocols.ring_hash import segment_of
 from somart.sim.cluster_node import SimulatedMember
 
 
+def _serves(member: SimulatedMember, table: str, segment: int) -> bool:
+    """Also consult the ring, or a node that wrongly serves all keys would leave none settled."""
+    reads = member.core.reads
+    return reads.context.owns(table, segment) and reads.serves(table, segment)
+
+
 class SettledKeys:
     """The keys whose newest version is on every running node that serves them, at one moment."""
 
@@ -28,7 +34,7 @@ class SettledKeys:
     def _state(self, key: str) -> tuple[Version, bool] | None:
         """Return a key's newest version and whether it exists, or None if it is not settled."""
         table, segment = self._table, segment_of(key)
-        serving = [member for member in self._members if member.core.reads.serves(table, segment)]
+        serving = [member for member in self._members if _serves(member, table, segment)]
         versions = {member.id: member.replica.version(table, key) for member in self._members}
         newest = versions[serving[0].id] if serving else None
         if newest is None or any(versions[member.id] != newest for member in serving):

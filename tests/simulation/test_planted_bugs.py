@@ -23,6 +23,7 @@ SAMPLE = (
     "last_arrival_wins",
     "lists_copies_that_await_handoff",
     "missed_ticks_are_lost",
+    "reads_trust_anybody",
     "skips_gaps",
     "the_dead_stay_dead",
 )
