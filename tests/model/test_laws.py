@@ -53,6 +53,10 @@ def test_a_rare_law_holds_across_all_interruptions(law):
     assert_holds(first_trial([law, "moved_cell", *INTERRUPTIONS], "drawn_ids", "jobs"))
 
 
+def test_a_waiting_run_may_hold_a_type_that_has_a_namesake():
+    assert_holds(LawTrial(1798861659, ["namesakes"]))
+
+
 @pytest.mark.parametrize("mistake", MISTAKES)
 def test_a_mistake_is_reported_wherever_the_code_is(mistake):
     LawTrial(1, REWRITES).compare_with_mistake(mistake)

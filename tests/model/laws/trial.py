@@ -134,6 +134,8 @@ class LawTrial:
         excused = {code for law in laws for code in law.may_report}
         for subject, expected in plain.items():
             actual = transformed[subject]
+            if subject == "stored data" and "namesakes" in self.laws:
+                expected, actual = _without_digests(expected), _without_digests(actual)
             if subject == "diagnostics":
                 for kind in sorted(expected | actual):
                     before, after = expected.get(kind, []), actual.get(kind, [])
@@ -169,6 +171,14 @@ class LawTrial:
 def _unprefixed(text):
     """Remove the name of its file from each type that has a namesake."""
     return re.sub("(?:App|First|Second)(?=Draft|Item|Level)", "", text)
+
+
+def _without_digests(rows):
+    """Remove the digest from each run's position, since it includes the names of types."""
+    rows = deepcopy(rows)
+    for run in (row["value"] for row in rows if row["table"].endswith("__runs")):
+        run["_position"] = re.sub(" [0-9a-f]{8}", "", run["_position"])
+    return rows
 
 
 def _errors(diagnostics):
