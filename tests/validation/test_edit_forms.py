@@ -290,7 +290,10 @@ HIDDEN = "<input name='rights[edit]' type='hidden' value='false'>"
         ("pages: List<Page>", "<input name='old_pages[0][caption]'>", False),
         ("pages: List<Line>", "<input name='pages[0][caption]'>", False),
         ("pages: Page", "<input name='pages[caption]'>", False),
+        ("pages: List<Page>", "pages[{id}][caption]", True),
         ("rights: Map<String, Bool>", BOX, True),
+        ("rights: Map<String, Bool>", BOX.replace("rights", "{form.fields.rights.name}"), True),
+        ("rights: Map<String, Bool>", "<select name='rights[edit]'></select>", False),
         ("rights: Map<String, Bool>", HIDDEN + BOX, False),
     ],
 )

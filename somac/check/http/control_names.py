@@ -16,7 +16,7 @@ from ...frontend.wire_notes import WIRE, note_of
 from ..context import CheckContext, warning
 from .form_fields import UnshownField, unshown_fields
 
-_CONTROL = re.compile(r"<(?:input|select|textarea)\b[^>]*")
+_INPUT = re.compile(r"<input\b[^>]*")
 
 
 def check_control_names(context: CheckContext) -> Iterator[Diagnostic]:
@@ -33,19 +33,21 @@ def check_control_names(context: CheckContext) -> Iterator[Diagnostic]:
     maps = {
         note_of(declared, WIRE) or name
         for name, declared in (field.path[-1] for field in fields)
-        if declared.name == "Map"
+        if declared.name == "Map" and declared.args and declared.args[-1].name == "Bool"
     }
+    handlers = (body for body in context.bodies if body.handler is not None)
+    nodes = (node for body in handlers for node in context.nodes(body.root))
+    strings = [node for node in nodes if isinstance(node, n.Str)]
     for name in sorted(lists):
-        if controls := _controls_inside(context, name):
+        if string := _first_name_inside(name, strings):
             message = f"on an outdated page, a row of `{name}` can get another's files or secrets"
-            fix = "take each name in a row from the `name` of its field in `form.fields`"
-            yield warning("W431", message, controls[0][0], fix)
+            fix = f"use the `name` of the row's field in `form.fields`, or `{name}[]` for a new row"
+            yield warning("W431", message, string, fix)
     for name in sorted(maps):
-        controls = _controls_inside(context, name)
-        if controls and all("checkbox" in tag for _, tag in controls):
+        if (string := _first_name_inside(name, strings)) and _has_only_plain_boxes(strings):
             message = f"unticking every box of `{name}` keeps the stored values"
             fix = "put a hidden input with the same name and the value `false` before each box"
-            yield warning("W431", message, controls[0][0], fix)
+            yield warning("W431", message, string, fix)
 
 
 def _bound_fields(context: CheckContext) -> Iterator[UnshownField]:
@@ -59,16 +61,16 @@ def _bound_fields(context: CheckContext) -> Iterator[UnshownField]:
                 yield from unshown_fields(context.program, record.name)
 
 
-def _controls_inside(context: CheckContext, field: str) -> list[tuple[n.Str, str]]:
-    """Return the tags named `field[key]…`, each with its string. `field[]` is a new row."""
+def _first_name_inside(field: str, strings: list[n.Str]) -> n.Str | None:
+    """Return a string with the name `field[key]…`: in a tag, or alone, as a helper receives it."""
     wire = re.escape(field)
-    name = re.compile(rf"""\sname=["']?(?:{wire}|[^"']*\[{wire}\])\[[^\]]""")
-    return [
-        (node, tag)
-        for body in context.bodies
-        if body.handler is not None
-        for node in context.nodes(body.root)
-        if isinstance(node, n.Str)
-        for tag in _CONTROL.findall(node.value)
-        if name.search(tag)
-    ]
+    outer = rf"""{wire}|[^"'\s]*\[{wire}\]|\{{(?:\w+\.)*{wire}\.name\}}"""
+    name = re.compile(rf"""(?:^|\sname=["']?)(?:{outer})\[[^\]]""")
+    return next((string for string in strings if name.search(string.value)), None)
+
+
+def _has_only_plain_boxes(strings: list[n.Str]) -> bool:
+    """Return whether the pages have checkboxes, but no hidden input that sends `false`."""
+    tags = [tag for string in strings for tag in _INPUT.findall(string.value)]
+    sends_false = any("hidden" in tag and "false" in tag for tag in tags)
+    return not sends_false and any("checkbox" in tag for tag in tags)
