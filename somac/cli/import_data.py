@@ -17,6 +17,7 @@ from somart.core.base.log_escaping import printable
 from somart.core.errors import SomaError
 from somart.core.executor.app import App, configured
 from somart.core.node.data_commands import run_data_command
+from somart.core.node.database_url import VARIABLE
 from somart.core.node.options import DEFAULT_DATA, database_of
 from somart.core.protocols.wire.messages import IMPORT, Command, Done, Status
 from somart.data_commands.row_import import ImportRequest, ImportResponse, import_rows
@@ -125,9 +126,15 @@ def project_of(node: NodeEndpoint) -> Path | None:
 def _transport(
     node: NodeEndpoint, program: str | None, key: Path | None
 ) -> AbstractContextManager[Transport]:
+    project = project_of(node)
+    opens_data = bool(program or project)
+    if opens_data and not node.database and (database := database_of(None)):
+        _report(
+            f"warning: using {database} because {VARIABLE} is set. Unset it if '{node.address}' "
+            "has its own data, or pass --database to confirm"
+        )
     if program:
         return _copy(node, program, key)
-    project = project_of(node)
     return _opened(project, node, key) if project else _connected(node)
 
 

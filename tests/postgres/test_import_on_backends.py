@@ -4,6 +4,8 @@ from contextlib import ExitStack
 
 import pytest
 from node_processes import NodeProcess
+from ports import free_port
+from postgres_server import PASSWORD
 
 from somac.cli import run_command
 
@@ -57,3 +59,22 @@ def test_rows_states_and_ids_reach_every_node(databases, request, tmp_path, caps
             cause, outcome = capsys.readouterr().err.splitlines()
             assert "--database URL" in cause
             assert outcome == "error: the import is incomplete"
+
+
+@pytest.mark.parametrize("is_dry_run", [False, True])
+def test_an_import_warns_if_only_the_environment_names_its_database(
+    is_dry_run, database_url, tmp_path, monkeypatch, capsys
+):
+    (tmp_path / "main.cell").write_text(SOURCE.replace("SHARD", ""))
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\nedition = "2028"\n')
+    (tmp_path / "users.csv").write_text("id,name\n1,ann\n")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("SOMA_DATABASE_URL", database_url)
+    assert run_command(["import", ".", "users.csv", "--database", database_url]) == 0
+    assert "SOMA_DATABASE_URL" not in capsys.readouterr().err
+    target = [f"127.0.0.1:{free_port()}", "--dry-run"] if is_dry_run else ["."]
+    assert run_command(["import", *target, "users.csv", "--existing", "keep"]) == 0
+    printed = capsys.readouterr()
+    assert "1 already stored" in printed.out
+    assert "because SOMA_DATABASE_URL is set" in printed.err
+    assert PASSWORD not in printed.err
