@@ -134,7 +134,7 @@ class LawTrial:
         excused = {code for law in laws for code in law.may_report}
         for subject, expected in plain.items():
             actual = transformed[subject]
-            if subject == "stored data" and "namesakes" in self.laws:
+            if subject in ("stored data", "history") and "namesakes" in self.laws:
                 expected, actual = _without_digests(expected), _without_digests(actual)
             if subject == "diagnostics":
                 for kind in sorted(expected | actual):
@@ -174,10 +174,12 @@ def _unprefixed(text):
 
 
 def _without_digests(rows):
-    """Remove the digest from each run's position, since it includes the names of types."""
+    """Remove the digest from the positions and jobs of runs, since it includes the names of types."""
     rows = deepcopy(rows)
     for run in (row["value"] for row in rows if row["table"].endswith("__runs")):
         run["_position"] = re.sub(" [0-9a-f]{8}", "", run["_position"])
+    for transition in (row for row in rows if row.get("handler")):
+        transition["handler"] = re.sub("__v[0-9a-f]{8}", "", transition["handler"])
     return rows
 
 
