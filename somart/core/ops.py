@@ -37,6 +37,7 @@ from .values.compare import comparable, deciding_pair, equal, incomparable, orde
 from .values.decimals import checked
 from .values.each_steps import Steps, resumable, within, within_async
 from .values.field_access import argument, entry, field, index, method, own_field
+from .values.number_coercion import as_int
 from .values.numbers import int_to_float
 from .values.string_format import excerpt
 from .values.string_order import sortable
@@ -63,6 +64,7 @@ __all__ = [
     "index",
     "int_div",
     "int_mod",
+    "int_range",
     "iterate",
     "le",
     "loose_eq",
@@ -361,6 +363,11 @@ def iterate(v: Value) -> Iterable[Value]:
         lines = [line.removesuffix("\r") for line in v.split("\n")]
         return [line for line in lines if line]
     return (v,)
+
+
+def int_range(start: Value, end: Value) -> range:
+    """Return the Ints that a `for` over `range` visits, without the memory of a List."""
+    return range(as_int(start, "range"), as_int(end, "range"))
 
 
 in_steps = Steps

@@ -40,6 +40,15 @@ def test_an_oversized_range() -> None:
         std.range(1, 99999999999999999999)
 
 
+def test_a_loop_over_a_range_builds_no_list() -> None:
+    source = "cell A { on f(n: Int) { for i in range(0, n) { if i == 3 { return i } } } }"
+    spec = load_in_memory(
+        generate(load_text(source, "app.cell").program, Manifest(), runtime="somart")
+    )
+    with App(spec, StandaloneEngine(None)) as app:
+        assert app.call("A", "f", [2**63]) == 3
+
+
 def test_an_oversized_range_in_batches() -> None:
     loaded = load_text("cell A { on f(n: Int) { each 2 i in range(0, n) { i } } }", "app.cell")
     spec = load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))

@@ -77,7 +77,7 @@ def iterable(lowering: Lowering, node: n.Expr) -> str:
             if low.kind in INTS and high.kind in INTS:
                 bounds = high.text if low.text == "0" else f"{low.text}, {high.text}"
                 return f"range({bounds})"
-            return f"{lowering.use('std')}.range({low.text}, {high.text})"
+            return f"{lowering.use('ops')}.int_range({low.text}, {high.text})"
     ex = lowering.expr(node)
     if ex.text == "[]":  # mypy would require an item type
         return f"list[{lowering.use('Value')}]()"
