@@ -143,6 +143,16 @@ class Focus(NamedTuple):
     suspects: list[EntryPoint]
 
 
+def _in_turns(focuses: list[Focus], checks: Sequence[AbsenceCheck]) -> list[Focus]:
+    """Return one round of walks, of which unproved checks get half even in a large program."""
+    names = {(check.entry.cell.name, check.entry.name) for check in checks}
+    unproved = [focus for focus in focuses if any(entry.name in names for entry in focus.suspects)]
+    others = [focus for focus in focuses if focus not in unproved]
+    if not 0 < len(unproved) < len(others):
+        return focuses
+    return [focus for pair in zip(cycle(unproved), others) for focus in pair]
+
+
 class _Search:
     """Seeded random walks, in which each call is also tried as the other users."""
 
@@ -167,7 +177,7 @@ class _Search:
         )
         self._entries = [*actions.entry_points, *readers]
         self._paths = AccessPaths(node, self._model, Random(0))
-        self._focuses = list(self._suspects(Slicer(program), checks))
+        self._focuses = _in_turns(list(self._suspects(Slicer(program), checks)), checks)
         self._traces: list[list[AccessStep]] = []
         """The earlier walks, each up to the first change by one of the handlers."""
         self._roles = sorted(set(tested_roles(program)))

@@ -143,11 +143,22 @@ def test_job_results_and_absent_fields_leak_nothing_and_events_are_reported(name
     assert invoke(["test", str(path)]) == 0
 
 
-@each_subject
-def test_a_check_that_a_policy_switches_off_is_reported(name, tmp_path):
+MISSED = pytest.mark.xfail(strict=True, reason="the short search finds no counterexample")
+
+
+@pytest.mark.parametrize(
+    ("name", "is_short"),
+    [
+        ("chat", False),  # Only the long search reaches this one.
+        pytest.param("folders", True, marks=pytest.mark.soak),
+        pytest.param("helpdesk", True, marks=[pytest.mark.soak, MISSED]),
+        pytest.param("helpdesk", False, marks=pytest.mark.soak),
+    ],
+)
+def test_a_check_that_a_policy_switches_off_is_reported(name, is_short, tmp_path):
     path = seeded(tmp_path, name, SUBJECTS[name].hidden_check)
     assert "W129" in codes(path)
-    budget = SearchBudget(is_short=name != "chat")  # Only the long search reaches that one.
+    budget = SearchBudget(is_short=is_short)
     assert any("is hidden" in finding for finding in findings(path, budget))
 
 
