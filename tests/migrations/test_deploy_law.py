@@ -11,6 +11,7 @@ from version_pairs import EDITS
 from somac.data import access_findings, background_findings, rollback_plan
 from somac.data.migration_check import Declaration, judges_of
 from somac.frontend import nodes as n
+from somart.core.executor import file_layout
 from somart.core.migrations import runner
 from somart.core.node import startup
 from somart.core.schema import access, comparison, file_changes, type_changes
@@ -28,6 +29,10 @@ def nothing(*_):
 
 def unchanged(_self, caller):
     return caller
+
+
+async def uncopied(value):
+    return value
 
 
 def never(*_):
@@ -68,7 +73,7 @@ REVERTED = {
     ),
     "files may become `versioned`": (
         "versioned files",
-        [(file_changes, "_has_property", nothing)],
+        [(file_changes, "_has_property", nothing), (file_layout, "with_contents_async", uncopied)],
     ),
 }
 """The edit with which the law finds each fault, and the patches that bring the fault back."""
