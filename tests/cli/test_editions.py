@@ -124,7 +124,7 @@ def test_test_blocks_have_a_caller_a_clock_and_fresh_memory(soma):
 @pytest.mark.parametrize(
     ("body", "limit"),
     [
-        ("for i in [1] { " * 21 + "print(1)" + " }" * 21, "20 loops"),
+        ("for i in [1] { " * 22 + "print(1)" + " }" * 22, "20 loops"),
         ("try { " * 25 + "1" + " }" * 25, "20 loops"),
         ('from_json("1")' + ".b" * 300, "200 operations"),
         ("match 1 { " + " ".join(f"x if x == {i} -> x" for i in range(120)) + " }", "100 branches"),

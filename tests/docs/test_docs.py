@@ -225,6 +225,7 @@ def test_commands_print_the_documented_output(page: Path, tmp_path: Path) -> Non
     type_pages([page], tmp_path)
 
 
+@pytest.mark.slow
 def test_readers_start_a_chapter_as_these_tests_do(tmp_path: Path) -> None:
     [setup] = (block.body for block in fences(TUTORIAL) if block.title == "chapter")
     script = f"sleep 90 &\n{setup}\njobs -r; printenv SOMA_DATABASE_URL; cat *"

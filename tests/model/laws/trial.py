@@ -174,7 +174,7 @@ def _unprefixed(text):
 
 
 def _without_digests(rows):
-    """Remove the digest from the positions and jobs of runs, since it includes the names of types."""
+    """Remove the digest from the positions and jobs of runs, since it includes type names."""
     rows = deepcopy(rows)
     for run in (row["value"] for row in rows if row["table"].endswith("__runs")):
         run["_position"] = re.sub(" [0-9a-f]{8}", "", run["_position"])
