@@ -292,8 +292,8 @@ def main():
         drill = Drill(Path(folder), stack)
         names = ["healthy", *(incident.__name__ for incident in INCIDENTS)]
         healthy, *desks = (Desk(drill, name, 8000 + 10 * at) for at, name in enumerate(names))
+        healthy.start()  # before the first scrape, which would otherwise find it down
         drill.watch([healthy, *desks])
-        healthy.start()
         healthy.order_seats()
         assert all(healthy.post("/drill/reminders")[0] == 200 for _ in range(50))
         with ThreadPoolExecutor(len(desks)) as pool:
@@ -302,7 +302,8 @@ def main():
             if run.exception() is not None:
                 desk.say(f"FAILED: {run.exception()!r}")
         assert drill.query('soma_ready{job="healthy"} == 1')
-        assert not drill.query('max_over_time(ALERTS{job="healthy"}[1h])')
+        false_alerts = drill.query('max_over_time(ALERTS{job="healthy"}[1h])')
+        assert not false_alerts, false_alerts
         assert (healthy.state()["verdict"]["word"], healthy.sentry.events) == ("Healthy", [])
         healthy.say("no alert was pending or fired, and Sentry has no event")
         return int(any(run.exception() for run in runs))
