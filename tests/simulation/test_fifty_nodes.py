@@ -8,6 +8,6 @@ from fifty_nodes import REFUSED, fifty
 from somart.sim.client_operations import UNKNOWN
 
 
-@pytest.mark.soak
+@pytest.mark.slow
 def test_fifty_nodes_of_the_pricing_example() -> None:
     assert fifty(seed=26).keys() <= {UNKNOWN, REFUSED}

@@ -202,6 +202,7 @@ class Admission(AdmissionControl):
         self._waiter = waiter
         self._jitter = random.Random(node)
         self.turns = Turns(self._send)
+        self._requests_without_quorum = 0
         self._tables: dict[Hashable, frozenset[str]] = {}
         """The strong tables that each handler has used in runs that wrote any."""
         self._outdated: dict[Hashable, int] = {}
@@ -332,7 +333,10 @@ class Admission(AdmissionControl):
     # --- turns ------------------------------------------------------------------------------------
 
     async def _await_turn(self, plan: RunPlan, grant: Grant) -> None:
-        """Wait for this node's turn if the handler uses contended tables."""
+        """Wait for this node's turn if the handler uses contended tables.
+
+        Raises SomaError if the request for it finds no quorum, rather than wait for one again.
+        """
         tables = self._tables.get(plan.name, ())
         if plan.conflicts >= _LOSSES_BEFORE_TURNS:
             self.turns.require_turns(tables, self._now())
@@ -345,7 +349,10 @@ class Admission(AdmissionControl):
             grant.turn = admit
             self.turns.wait(admit)
             self._host.wake()
+            earlier_failures = self._requests_without_quorum
             await event.wait()
+            if self._requests_without_quorum > earlier_failures:
+                raise not_attempted_error()
 
     def _send(self, request: TurnRequest, sent: Callable[[], None]) -> None:
         """Propose a turn request as an empty transaction, and call `sent` on any outcome."""
@@ -363,9 +370,14 @@ class Admission(AdmissionControl):
             else:
                 self._host.wake()
 
+        def decided(outcome: object) -> None:
+            if isinstance(outcome, ConsensusFailure) and lacks_quorum(error_of(outcome)):
+                self._requests_without_quorum += 1
+            done(outcome)
+
         try:
             if reason := sequencer.rejection():
                 raise ConsensusFailure(reason, definite=True)
-            sequencer.propose(make, done)
+            sequencer.propose(make, decided)
         except ConsensusFailure as failure:
             done(failure)
