@@ -5,6 +5,8 @@ import trio
 from test_postgres_store import BANK, node, run, together
 
 from somart.core.base import limits
+from somart.postgres.peer_setup import receipts_of
+from somart.postgres.store.receipts import RECEIPTS
 
 WITHOUT_TIMEOUTS = """select case when e then pg_advisory_xact_lock(l)
     else pg_advisory_xact_lock_shared(l) end from unnest($1::bigint[], $2::bool[]) w(l, e)"""
@@ -61,3 +63,27 @@ def test_calls_that_take_from_queues_rerun_once_on_a_cold_node(database_url, cap
 
     run(test)
     assert 20 <= capsys.readouterr().out.count("run") <= 42
+
+
+@pytest.mark.slow
+def test_the_fence_of_a_lost_link_waits_for_a_turn(database_url, monkeypatch):
+    """A forwarded call reads the fence's row, so its turn can cover that row."""
+    monkeypatch.setattr(limits, "POSTGRES_TURN_SECONDS", 60)
+
+    async def test():
+        async with node(database_url, BANK) as owner, node(database_url, BANK) as caller:
+            database = owner.store.first
+            turn = database.committer.turns.request([(database.tables[RECEIPTS], None)])
+            await turn.begun.wait()
+            turns = caller.store.first.committer.turns
+            wait = turns.wait
+
+            async def end_turn_and_wait(conflict):
+                turn.end()
+                await wait(conflict)
+
+            turns.wait = end_turn_and_wait
+            assert await receipts_of(caller.store).fence(database.name, "link", [0]) == []
+            assert turn.ended.is_set()
+
+    run(test)

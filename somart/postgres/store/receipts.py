@@ -16,11 +16,13 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from ...core.base import limits
 from ...core.errors import UNAVAILABLE, SomaError
 from ...core.storage.rows import TableEntry
 from .catalog import RECEIPTS as RECEIPTS
 from .member import Member, Outcome
 from .table import Write
+from .turns import Queued
 
 if TYPE_CHECKING:
     from .database import Database
@@ -70,10 +72,15 @@ class Receipts:
     async def fence(self, name: str, link: str, slots: Sequence[int]) -> list[bytes]:
         """End a link's commits in a database, and return its receipts there. Raises SomaError."""
         database = self.database(name)
-        member = Member({}, (), Outcome(), version=database.node.new_version())
-        member.writes.append(_write(database, _key(link), b"", member.version))
-        database.committer.add(member)
-        await member.outcome.wait()
+        for _ in range(limits.POSTGRES_COMMIT_ATTEMPTS):
+            member = Member({}, (), Outcome(), version=database.node.new_version())
+            member.writes.append(_write(database, _key(link), b"", member.version))
+            database.committer.add(member)
+            await member.outcome.wait()
+            if not isinstance(member.outcome.failure, Queued):
+                break
+            # A forwarded call reads this row, so its turn can cover it.
+            await database.committer.turns.wait(member.outcome.failure)
         if member.outcome.failure is not None:
             raise SomaError(f"the link was not fenced: {member.outcome.failure}", UNAVAILABLE)
         rows = [(database.tables[RECEIPTS], _key(link, slot)) for slot in slots]
