@@ -11,7 +11,7 @@ from .ast_walk import rewrite
 from .builtin_types import formatted_types, tuple_key
 from .diagnostics import Diagnostic, Severity
 from .printer import type_text
-from .program import Program, slots_of
+from .program import Program, per_program, slots_of
 from .slot_operations import HIDDEN_FIELDS
 from .spelling import nearest
 
@@ -72,18 +72,27 @@ def foreign_keys(cell: n.Cell) -> Iterator[ForeignKey]:
 
 def cascades_from(program: Program, slot: n.Slot) -> list[ForeignKey]:
     """Return the foreign keys by which a deletion deletes or changes other rows, nearest first."""
-    known = program.analyses.get(ForeignKey)
-    if not isinstance(known, list):
-        keys = (one for cell in program.all_cells for one in foreign_keys(cell))
-        known = program.analyses[ForeignKey] = [one for one in keys if one.on_delete]
-    found: list[ForeignKey] = []
+    cascades: list[ForeignKey] = []
     reached = [slot]
+    reached_ids = {id(slot)}
     for parent in reached:  # grows during iteration
-        for one in (one for one in known if one.parent(program) is parent):
-            found.append(one)
-            if one.on_delete == CASCADE and all(one.slot is not other for other in reached):
-                reached.append(one.slot)
-    return found
+        for key in _cascades_by_parent(program).get(id(parent), ()):
+            cascades.append(key)
+            if key.on_delete == CASCADE and id(key.slot) not in reached_ids:
+                reached.append(key.slot)
+                reached_ids.add(id(key.slot))
+    return cascades
+
+
+@per_program
+def _cascades_by_parent(program: Program) -> dict[int, list[ForeignKey]]:
+    """Return the foreign keys that act on a deletion, by the id of the slot that they refer to."""
+    cascades: dict[int, list[ForeignKey]] = {}
+    for cell in program.all_cells:
+        for key in foreign_keys(cell):
+            if key.on_delete:
+                cascades.setdefault(id(key.parent(program)), []).append(key)
+    return cascades
 
 
 def with_foreign_key_rules(program: Program) -> tuple[Program, list[Diagnostic]]:

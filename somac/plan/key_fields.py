@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from ..frontend import nodes as n
-from ..frontend.builtins import Effect
 from ..resolve.name_resolution import FoundSlot
 from .code import Code
 
@@ -13,10 +12,9 @@ def key_field(code: Code, slot: FoundSlot) -> str:
     declarations, names = code.types.declarations, set[str]()
     key = declarations.slot_key(slot[1])
     row = declarations.fields(declarations.type(slot[1].type).element) or {}
-    writes = code.effects.in_bodies(code.graph.bodies, Effect.WRITE_SLOT)
-    for write in (x for x in writes if x.name == "set" and x.slot and x.slot[1] is slot[1]):
-        match write.args:
-            case n.Field(record, name), _:
+    for operation in code.effects.on_slot(slot[1]):
+        match operation.args:
+            case n.Field(record, name), _ if operation.name == "set":
                 fields = declarations.fields(code.types.of(record).present) or {"": key}
                 names.add(name if fields.keys() <= row.keys() else "")
     name = names.pop() if len(names) == 1 else ""

@@ -6,7 +6,7 @@ operations by `Effect` and never by name, so a new builtin is declared only in t
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
@@ -105,6 +105,10 @@ class ProgramEffects:
         """Return the operations with a `wanted` effect in `bodies`, without their callees."""
         return [one for body in bodies for one in self.own(body, wanted)]
 
+    def on_slot(self, slot: n.Slot) -> Sequence[Operation]:
+        """Return the program's operations on `slot`, including the deletions that cascade to it."""
+        return self._by_slot.get(id(slot), ())
+
     def summary(self, body: Body) -> Effect:
         """Return the effects of `body` and of all that it may run in its transaction."""
         return self._summaries[id(body.root)]
@@ -125,6 +129,14 @@ class ProgramEffects:
         own = list(filter(None, (self.at(body, node) for node in nodes)))
         own += [more for one in own for more in self.cascades(one)]
         return [*own, *self.in_bodies(self.graph.reachable(callees))]
+
+    @cached_property
+    def _by_slot(self) -> dict[int, list[Operation]]:
+        operations: dict[int, list[Operation]] = {}
+        for operation in self.in_bodies(self.graph.bodies):
+            if operation.slot is not None:
+                operations.setdefault(id(operation.slot[1]), []).append(operation)
+        return operations
 
     @cached_property
     def _summaries(self) -> dict[int, Effect]:
