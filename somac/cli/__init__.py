@@ -6,7 +6,11 @@ and 2 for a usage error.
 
 from __future__ import annotations
 
+import gc
 import sys
+
+_GC_ALLOCATIONS = 50_000
+"""Allocations between garbage collections. By default, each syntax tree is traversed many times."""
 
 
 def main() -> None:
@@ -15,6 +19,7 @@ def main() -> None:
 
     from .process_setup import CliUsageError, exit_process, explain_failure
 
+    gc.set_threshold(_GC_ALLOCATIONS)
     prepare_streams()
     try:
         code = run_command(sys.argv[1:])

@@ -469,9 +469,11 @@ class CellLowering:
         """Yield the straight-line code of handlers, helpers and policies, and of their copies."""
         module, routines = self._module, self._routines
         for instance in routines.instances:
-            routine = routines.of(instance.body.root)
-            if routine.cell is not self._cell or instance not in module.straight_line.instances:
+            if instance.body.cell is not self._cell:
                 continue
+            if instance not in module.straight_line.instances:
+                continue
+            routine = routines.of(instance.body.root)
             assert routine.handler is not None
             copy = instance if instance in routines.copies else None
             name = routines.copies[copy] if copy else self._names.handlers[routine.name]

@@ -23,6 +23,9 @@ from .nesting_limits import check_nesting
 from .stage_marks import StageTable, stage_table, unmarked
 from .templates import LineTable, render, render_mapped
 
+_OUTSIDE_STRINGS = re.compile(r"""(?:[^"']++|"[^"\\]*+"(?!"))*+""")
+"""Matches the start of a line if each string in it is simple and has ended."""
+
 _Imports = list[tuple[str, list[str]]]
 """Modules, each with the names to import from it."""
 
@@ -53,7 +56,7 @@ class _Classes:
         # A match takes the rest of its line, which may be very long, and is just as doubtful.
         for mention in re.finditer(rf"{name}(?<![\w.\"']{name})(?![\w=\"']).*", text):
             before = text[text.rfind("\n", 0, mention.start()) : mention.start()]
-            if '"' not in before and "'" not in before:
+            if _OUTSIDE_STRINGS.fullmatch(before):
                 return True
             is_mentioned = True
         return is_mentioned and name in self._names

@@ -11,12 +11,12 @@ from ..frontend import nodes as n
 from ..frontend.absent_callers import claim_name
 from ..frontend.builtin_types import tuple_key
 from ..frontend.builtins import Effect
-from ..frontend.program import Program, slots_of
+from ..frontend.program import Program, per_program, slots_of
 from ..frontend.slot_operations import HIDDEN_FIELDS
 from ..resolve.audiences import named_slot
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import literal_string
-from ..resolve.callgraph import CallGraph
+from ..resolve.callgraph import CallGraph, call_graph
 from ..resolve.effects import effects_of
 from ..resolve.policies import bypasses, depends_on_caller, policies_of, uses_key
 from ..resolve.protected_flow import protected_flow
@@ -50,22 +50,33 @@ def policy_specs(routines: Routines, cell: n.Cell) -> Iterator[PolicySpec]:
             keyed,
             policy.node.of_changes,
             None if uses is None else tuple(sorted(uses)),
-            bool(effects_of(program).in_bodies(graph.bodies, Effect.EMIT | Effect.PUBLISH)),
+            _sends_events(program),
             parts,
             shorten(body.block.span.text[1:-1], _CONDITION_CHARS, placeholder=" …"),
             None if fields is None else tuple(sorted(fields)),
             _used_of_caller(graph, body),
             tuple(sorted({stored_names(program).of(*slot) for slot in slots})),
             tuple(_recursive_tests(routines, reached)),
-            _is_named_by_job(program, policy.slot),
+            id(policy.slot) in _slots_named_by_jobs(program),
             clauses_of(program, policy),
         )
 
 
 def is_in_condition(routines: Routines, body: Body) -> bool:
     """Return whether the condition of a policy may run a body."""
-    reached = routines.graph.reachable(policy.body for policy in policies_of(routines.program))
-    return not body.native and any(callee.root is body.root for callee in reached)
+    return not body.native and id(body.root) in _condition_roots(routines.program)
+
+
+@per_program
+def _condition_roots(program: Program) -> set[int]:
+    reached = call_graph(program).reachable(policy.body for policy in policies_of(program))
+    return {id(body.root) for body in reached}
+
+
+@per_program
+def _sends_events(program: Program) -> bool:
+    effects = effects_of(program)
+    return bool(effects.in_bodies(effects.graph.bodies, Effect.EMIT | Effect.PUBLISH))
 
 
 def _used_of_caller(graph: CallGraph, body: Body) -> tuple[str, ...]:
@@ -111,13 +122,14 @@ def _recursive_tests(routines: Routines, bodies: list[Body]) -> Iterator[tuple[s
             yield stored_names(routines.program).path(body.cell), method
 
 
-def _is_named_by_job(program: Program, slot: n.Slot) -> bool:
+@per_program
+def _slots_named_by_jobs(program: Program) -> set[int]:
+    """Return the ids of the slots whose rows are the audience of a job or kept by a workflow."""
     cells = program.cells_by_name
-    if any(slots_of(cells[flow.cell]).get(flow.kept) is slot for flow in program.workflows):
-        return True
+    kept = (slots_of(cells[flow.cell]).get(flow.kept) for flow in program.workflows)
     calls = protected_flow(program).jobs.values()
     slots = (named_slot(program, call.caller, row) for call in calls for row in call.node.audience)
-    return any(named is not None and named[1] is slot for named in slots)
+    return {id(slot) for slot in kept if slot} | {id(named[1]) for named in slots if named}
 
 
 def runs_as(routines: Routines, body: Body) -> str:

@@ -24,7 +24,7 @@ from ..resolve.jobs import batched_jobs, is_outside, is_unique, job_calls
 from ..resolve.name_resolution import FoundSlot, LocalCall
 from ..resolve.policies import RowPolicy, policies_at, policies_of
 from ..resolve.rights import is_exempt, rights_of
-from ..resolve.rule_reads import Read, RuleReads, enforced_parts
+from ..resolve.rule_reads import Read, RuleReads, parts_reading
 from ..resolve.scale_settings import SCAN, is_replicated, is_shared, is_shared_slot
 from ..resolve.unique_fields import UNIQUE, can_enforce_unique, unique_fields
 from ..resolve.wire_options import streams_files
@@ -433,7 +433,7 @@ class _CallCost:
             assert one.slot is not None
             text = f"grows with the rows of {one.slot[1].name} that it reaches by cascade"
             found += _unbounded(Growth.KEY, text, write.node)
-        for body, part in enforced_parts(self._code.program):
+        for body, part in parts_reading(self._code.program, write.slot and write.slot[1]):
             reads = [
                 read
                 for read in part.reads

@@ -8,7 +8,7 @@ from ..frontend.builtins import ROW_STREAMS, Effect
 from ..frontend.program import LIVE_KINDS, Program
 from ..resolve.bodies import Body
 from ..resolve.jobs import is_outside
-from ..resolve.scale_settings import is_shared, shards_of
+from ..resolve.scale_settings import has_shards, is_shared
 from .pipelines import pipelines_of
 from .read_slots import is_in_database
 from .read_terms import Unplannable
@@ -59,7 +59,7 @@ def _obstacle(program: Program, body: Body) -> str:
         return "it streams its rows"
     if is_outside(body) or (body.handler and "record" in body.handler.annotations):
         return f"it is marked [{'outside' if is_outside(body) else 'record'}]"
-    if any(map(shards_of, program.all_cells)):
+    if has_shards(program):
         return "the program has `shard`, and a statement reads one database"
     for slot in (read.slot for read, _ in effects.reached(body, READING)):
         if slot and any(prop.name == "evict" for prop in slot[1].properties):

@@ -14,7 +14,7 @@ from ..frontend.ast_dump import written_class
 from ..frontend.ast_walk import bound_names, walk
 from ..frontend.constant_defaults import digested_default
 from ..frontend.printer import expr_text
-from ..frontend.program import Program, handlers_of, sections, slots_of
+from ..frontend.program import Program, handlers_of, per_program, sections, slots_of
 from .backfills import backfill_bodies
 from .bodies import Body, handler_body
 from .call_syntax import literal_string
@@ -157,6 +157,16 @@ class NormalForm:
         return "map", [one for name, value in given for one in (self._key(name), self._of(value))]
 
 
+@per_program
+def _stored_field_names(program: Program) -> dict[str, set[str]]:
+    """Return the stored names that each name of a field has in the program's records."""
+    names: dict[str, set[str]] = {}
+    for record in program.own_records.values():
+        for field in record.fields:
+            names.setdefault(field.name, set()).add(stored_name(field))
+    return names
+
+
 class _ConditionForm(NormalForm):
     """A body that reads slots. Renaming them, or the fields of their rows, does not change it."""
 
@@ -164,7 +174,6 @@ class _ConditionForm(NormalForm):
         if isinstance(node, n.Name) and (slot := resolve(self._program).slot(self._body, node)):
             return "slot", stored_name(slot[1])
         if isinstance(node, n.Field):
-            fields = (field for own in self._program.own_records.values() for field in own.fields)
-            names = {stored_name(field) for field in fields if field.name == node.name}
-            return ".", self._of(node.target), names.pop() if len(names) == 1 else node.name
+            names = _stored_field_names(self._program).get(node.name, set())
+            return ".", self._of(node.target), min(names) if len(names) == 1 else node.name
         return super()._of(node)

@@ -59,8 +59,18 @@ def _policies(program: Program) -> Iterator[RowPolicy]:
 
 def restricting(program: Program, slot: n.Slot, writes: bool = False) -> list[RowPolicy]:
     """Return the policies that can hide a slot's rows or, with `writes`, also reject a write."""
-    own = (one for one in policies_of(program) if one.slot is slot and not one.is_open)
-    return [one for one in own if writes or READ in one.operations]
+    policies = _closed_policies(program).get(id(slot), ())
+    return [policy for policy in policies if writes or READ in policy.operations]
+
+
+@per_program
+def _closed_policies(program: Program) -> dict[int, list[RowPolicy]]:
+    """Return the policies that are not open, by the id of their slot."""
+    policies: dict[int, list[RowPolicy]] = {}
+    for policy in policies_of(program):
+        if not policy.is_open:
+            policies.setdefault(id(policy.slot), []).append(policy)
+    return policies
 
 
 def bypasses(body: Body) -> bool:

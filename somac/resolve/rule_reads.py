@@ -111,6 +111,21 @@ def enforced_parts(program: Program) -> list[tuple[Body, RuleReads]]:
     return [(body, part) for body in bodies for part in rule_parts(program, body)]
 
 
+def parts_reading(program: Program, slot: n.Slot | None) -> list[tuple[Body, RuleReads]]:
+    """Return the `enforced_parts` that read `slot`, or with None, a state machine."""
+    return _parts_by_slot(program).get(None if slot is None else id(slot), [])
+
+
+@per_program
+def _parts_by_slot(program: Program) -> dict[int | None, list[tuple[Body, RuleReads]]]:
+    parts: dict[int | None, list[tuple[Body, RuleReads]]] = {}
+    for body, part in enforced_parts(program):
+        members = (read.member for read in part.reads)
+        for key in {id(member) if isinstance(member, n.Slot) else None for member in members}:
+            parts.setdefault(key, []).append((body, part))
+    return parts
+
+
 def rule_reads(program: Program, cell: n.Cell, rule: n.DataRule) -> RuleReads:
     """Return what all parts of a rule of `cell` read."""
     found = RuleReads(rule.value)

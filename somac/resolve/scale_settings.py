@@ -41,6 +41,12 @@ def shards_of(cell: n.Cell) -> tuple[str, ...]:
     return () if entry is None else tuple(dict.fromkeys((str(entry.value), *entry.others)))
 
 
+@per_program
+def has_shards(program: Program) -> bool:
+    """Return whether any cell has a `shard`."""
+    return any(map(shards_of, program.all_cells))
+
+
 def scale_json(cell: n.Cell) -> dict[str, object] | None:
     """Return the settings for output. If `shard` has several names, `shards` lists them all."""
     scale, shards = scale_of(cell), shards_of(cell)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ..frontend import nodes as n
-from ..frontend.program import Program
+from ..frontend.program import Program, per_program
 from .scale_settings import consistency_of
 
 UNIQUE, INDEXED = "unique", "indexed"
@@ -26,10 +26,14 @@ def field_path(field: str) -> tuple[list[str], bool]:
 
 def unique_fields(program: Program, slot: n.Slot) -> FieldSets:
     """Return the fields of each `unique` of a slot, unless the program defines that property."""
-    found = tuple(dict.fromkeys(filter(None, map(fields_of, slot.properties))))
-    if found and any(c.kind == "property" and c.name == UNIQUE for c in program.all_cells):
+    if _defines_unique(program):
         return ()
-    return found
+    return tuple(dict.fromkeys(filter(None, map(fields_of, slot.properties))))
+
+
+@per_program
+def _defines_unique(program: Program) -> bool:
+    return any(cell.kind == "property" and cell.name == UNIQUE for cell in program.all_cells)
 
 
 def can_enforce_unique(cell: n.Cell, replicated: bool) -> bool:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Iterator
-from itertools import combinations
 
 from somart.core.model.path_template import REMAINDER, VARIABLE, Segment, segments_of
 
@@ -195,11 +195,29 @@ def _conflicts(handlers: list[n.Handler]) -> Iterator[Diagnostic]:
         route = handler.routes[0]
         groups.setdefault(route.method, []).append((handler, segments_of(route.path)))
     for method, group in groups.items():
-        for (first, earlier), (second, later) in combinations(group, 2):
+        for pair in _candidate_pairs([segments for _, segments in group]):
+            (first, earlier), (second, later) = (group[index] for index in pair)
             if (path := _ambiguous_path(earlier, later)) is not None:
                 message = f"handlers '{first.name}' and '{second.name}' both match {method} {path}"
                 fix = "change one of the routes, or make one a special case of the other"
                 yield error("E401", _KIND, message, second.routes[0], fix)
+
+
+def _candidate_pairs(paths: list[list[Segment]]) -> Iterator[tuple[int, int]]:
+    """Yield the indexes of each two paths that have no different literals at one position."""
+    with_any_literal: dict[int, set[int]] = defaultdict(set)
+    with_literal: dict[tuple[int, Segment], set[int]] = defaultdict(set)
+    for index, path in enumerate(paths):
+        for position, segment in enumerate(path):
+            if len(segment.literals) == 1:
+                with_any_literal[position].add(index)
+                with_literal[position, segment].add(index)
+    for index, path in enumerate(paths):
+        later = set(range(index + 1, len(paths)))
+        for position, segment in enumerate(path):
+            if len(segment.literals) == 1:
+                later -= with_any_literal[position] - with_literal[position, segment]
+        yield from ((index, other) for other in sorted(later))
 
 
 def _ambiguous_path(first: list[Segment], second: list[Segment]) -> str | None:

@@ -12,7 +12,7 @@ from ...frontend.builtin_types import formatted_types, tuple_key
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.foreign_keys import ARROW, REFERENCES
 from ...frontend.lazy_dataclass import Frozen
-from ...frontend.program import Program, sections
+from ...frontend.program import Program, per_program, sections
 from ...frontend.spelling import misspelt, nearest
 from ...resolve.scale_settings import REFERENCE
 from ...resolve.unique_fields import INDEXED, UNIQUE
@@ -128,6 +128,7 @@ class PropertyTable:
         return bool(first and second and first.group and first.group == second.group)
 
 
+@per_program
 def property_table(program: Program) -> PropertyTable:
     """Return the built-in properties, extended or overridden by each `cell property`."""
     table = {info.name: info for info in (*BUILT_IN, *ADDED)}
