@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 
 from somart.core.base.editions import behaviours_of
@@ -15,8 +15,14 @@ from .frontend import nodes as n
 from .frontend.constant_types import ConstantTypes, FieldDefault
 from .frontend.desugar import desugar
 from .frontend.diagnostics import Diagnostic, Severity
-from .frontend.editions import edition_of
-from .frontend.import_paths import ImportFailed, Root, resolve
+from .frontend.editions import MANIFEST, edition_of
+from .frontend.import_paths import (
+    ImportFailed,
+    Root,
+    resolve,
+    searched_paths,
+    with_file_of_same_name,
+)
 from .frontend.imports import Imports, module_name
 from .frontend.lazy_dataclass import Frozen
 from .frontend.migration_files import with_former_cells, with_migration_files
@@ -25,6 +31,7 @@ from .frontend.parser import ParseResult, parse
 from .frontend.program import Program
 from .frontend.program_scale import with_program_scale
 from .frontend.source import Source, Span
+from .input_files import Digests, digest_of, sources_in
 from .workflows import with_workflows_lowered
 
 Parser = Callable[..., ParseResult]
@@ -38,19 +45,22 @@ class LoadResult(Frozen):
 
     program: Program | None
     diagnostics: tuple[Diagnostic, ...]
-    files: tuple[str, ...] = ()
+    files: tuple[str, ...]
     """The files that were read, and those that could not be."""
+    inputs: Digests
+    """The paths that the result depends on, each with its digest from before it was read."""
 
 
 def load(path: str | Path, also: Sequence[str | Path] = (), parser: Parser = parse) -> LoadResult:
     """Load the file at `path`, the test files in `also` and all their imports, each file once."""
     shown = str(path)
+    inputs = {name: digest_of(name) for name in (shown, str(Path(path).parent / MANIFEST))}
     try:
         text = read_source(Path(path))
     except OSError as error:
         message = f"cannot read '{shown}': {os_message(error)}"
-        return LoadResult(None, (Diagnostic("E030", Severity.ERROR, message),))
-    return _Loader(_SAVED, edition_of(path), parser).run(Source(shown, text), also)
+        return LoadResult(None, (Diagnostic("E030", Severity.ERROR, message),), (), inputs)
+    return _Loader(_SAVED, edition_of(path), parser, inputs).run(Source(shown, text), also)
 
 
 def load_text(
@@ -66,7 +76,7 @@ def load_text(
     `unsaved` maps absolute paths to contents that override those on disk, and `edition` overrides
     the one in the manifest.
     """
-    return _Loader(unsaved, edition or edition_of(path), parser).run(Source(path, text), also)
+    return _Loader(unsaved, edition or edition_of(path), parser, {}).run(Source(path, text), also)
 
 
 def read_source(path: Path) -> str:
@@ -107,7 +117,10 @@ def type_constant(constant: n.Expr, program: Program, default: FieldDefault) -> 
 
 
 class _Loader:
-    def __init__(self, unsaved: Mapping[Path, str], edition: str | None, parser: Parser) -> None:
+    def __init__(
+        self, unsaved: Mapping[Path, str], edition: str | None, parser: Parser, inputs: Digests
+    ) -> None:
+        self.inputs = inputs
         self.parser = parser
         self.edition = edition
         self.unsaved = unsaved
@@ -130,7 +143,7 @@ class _Loader:
                 pending.extendleft(reversed(self.parse(source, root)))
         errors = any(d.severity is Severity.ERROR for d in self.diagnostics)
         program = None if errors else self.program(main)
-        return LoadResult(program, tuple(self.diagnostics), tuple(self.files))
+        return LoadResult(program, tuple(self.diagnostics), tuple(self.files), self.inputs)
 
     def program(self, main: Source) -> Program | None:
         """Combine the parsed files. Return None if that fails."""
@@ -155,6 +168,7 @@ class _Loader:
             tuple(modules),
             imports,
             type_constant=type_constant,
+            inputs=self.inputs,
         )
         program, invalid = with_program_scale(with_former_cells(program, files))
         if not invalid:
@@ -188,14 +202,14 @@ class _Loader:
         self.modules.append(parsed.module)
         targets: list[tuple[Path, Root, Span | None]] = []
         for use in parsed.module.uses:
+            self.depend_on(searched_paths(use, root))
             try:
                 path, home = resolve(use, root)
             except ImportFailed as failure:
                 self.fail(use.span, *failure.args)
                 continue
-            files = [path]
-            if os.path.isdir(path):
-                files = sorted(filter(Path.is_file, path.glob("*.cell")))
+            self.depend_on(with_file_of_same_name(path))
+            files = sources_in(path) if os.path.isdir(path) else [path]
             for file in files:
                 targets.append((file, home, use.span))
                 self.uses.append((use, file))
@@ -208,6 +222,7 @@ class _Loader:
             return None
         self.seen[resolved] = None
         self.files.append(str(path))
+        self.depend_on([path])
         try:
             if len(self.seen) > limits.IMPORTED_FILES:
                 raise OSError(None, f"more than {limits.IMPORTED_FILES} files")
@@ -216,6 +231,11 @@ class _Loader:
         except OSError as error:
             self.fail(use, "E032", f"cannot import '{path}': {os_message(error)}")
         return self.seen[resolved]
+
+    def depend_on(self, paths: Iterable[Path]) -> None:
+        for path in map(str, paths):
+            if path not in self.inputs:
+                self.inputs[path] = digest_of(path)
 
     def fail(self, span: Span | None, code: str, message: str, fix: str | None = None) -> None:
         self.diagnostics.append(Diagnostic(code, Severity.ERROR, message, span, fix=fix))

@@ -12,6 +12,7 @@ from somart.core.base.editions import behaviours_of
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.gc_pause import gc_paused
 from ..frontend.program import Program
+from ..input_files import Digests
 from ..resolve.project_tests import with_test_files
 from ..resolve.python_modules import python_calls
 from .process_setup import with_deep_stack
@@ -45,9 +46,9 @@ def _streams_are_merged() -> bool:
 
 def _check_uncached(path: str, as_json: bool, strict: bool, form: str) -> int:
     with progress("checking"), gc_paused():
-        outcome, sources = check_outcome(path, as_json, strict)
-    if sources is not None:
-        store_outcome(path, form, sources, outcome)
+        outcome, inputs = check_outcome(path, as_json, strict)
+    if inputs is not None:
+        store_outcome(path, form, inputs, outcome)
     return _show(outcome)
 
 
@@ -62,7 +63,7 @@ def _show(outcome: CheckOutput) -> int:
 
 def check_outcome(
     path: str, as_json: bool, strict: bool = False
-) -> tuple[CheckOutput, list[str] | None]:
+) -> tuple[CheckOutput, Digests | None]:
     """Return the output of checking a file, and the files it depends on (None if uncacheable)."""
     from ..check import check
     from ..check.report import fails, full_report, json_report, text_report
@@ -125,11 +126,11 @@ def foreign_syntax_warnings(program: Program) -> list[Diagnostic]:
     return [d for d in check(program, Manifest()) if d.foreign]
 
 
-def _read(program: Program) -> list[str] | None:
+def _read(program: Program) -> Digests | None:
     """Return the program's files, or None if it has Python handlers, which may use any package."""
     if any(True for _ in python_calls(program)):
         return None
-    return [source.path for source in program.sources]
+    return program.inputs
 
 
 def _rendered(diagnostics: Sequence[Diagnostic]) -> str:

@@ -5,17 +5,24 @@ A restart with unchanged files skips the compiler, whose import dominates the st
 
 from __future__ import annotations
 
+import json
+import os
 import sys
 from dataclasses import asdict, replace
-from typing import Any, NamedTuple
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from somart.core.model.program_spec import CellEvidence
 from somart.core.txn.program import ProgramSpec
 
 from ..compiled_program import CompiledModules
-from .result_cache import digests_read, load_cached, manifest_digest, store_with_digests
+from .result_cache import load_cached, store_cached
+
+if TYPE_CHECKING:
+    from .compile_pipeline import CompilationUnit
 
 FORM = f"serve {sys.version}"
+_HANDED_OVER = "SOMA_WATCH_PROGRAM"
 
 
 class CompiledProgram(NamedTuple):
@@ -32,32 +39,45 @@ class CompiledProgram(NamedTuple):
 
 def load_compiled(path: str) -> CompiledProgram | None:
     """Return the program at `path`, cached or compiled. Print errors and return None on failure."""
-    return _restored(load_cached(path, FORM, whole=True)) or _compile(path)
+    if cached := _restored(load_cached(path, FORM, whole=True)):
+        return cached
+    from .compile_pipeline import read_runnable
+
+    unit = read_runnable(path)
+    return None if unit is None else compile_and_cache(path, unit)
 
 
-def _compile(path: str) -> CompiledProgram | None:
-    """Compile the program and cache the result.
-
-    A program with warnings is not cached, so that they are printed at every start. Neither is one
-    from a pipe, which cannot be read twice.
-    """
-    from .compile_pipeline import compile_modules, read_runnable, static_folder
+def compile_and_cache(path: str, unit: CompilationUnit) -> CompiledProgram:
+    """Compile a program. One with warnings is not cached, so that every start prints them."""
+    from .compile_pipeline import compile_modules, static_folder
     from .dashboard_proofs import evidence_of
 
-    manifest = manifest_digest(path)
-    unit = read_runnable(path)
-    if unit is None:
-        return None
-    found = CompiledProgram(
+    program = CompiledProgram(
         compile_modules(unit), evidence_of(unit.program), str(static_folder(unit))
     )
-    if manifest is not None and not unit.remarked and unit.path.is_file():
-        evidence = {name: asdict(one) for name, one in found.evidence.items()}
-        data = {"modules": found.modules, "evidence": evidence, "static": found.static}
-        store_with_digests(
-            path, FORM, digests_read(found.modules.sources) | manifest, data, whole=True
-        )
-    return found
+    if not unit.remarked:
+        store_cached(path, FORM, unit.program.inputs, _as_data(program), whole=True)
+    return program
+
+
+def hand_over(program: CompiledProgram, file: Path) -> dict[str, str]:
+    """Write a program to a private file, and return the environment with which a server runs it.
+
+    The cache cannot do this, because it may be unwritable and does not take every program.
+    """
+    file.write_text(json.dumps(_as_data(program)), "utf-8")
+    return {**os.environ, _HANDED_OVER: str(file)}
+
+
+def inherited_program() -> CompiledProgram | None:
+    """Return the program that the watcher of this server has compiled, if it has a watcher."""
+    file = os.environ.pop(_HANDED_OVER, "")
+    return _restored(json.loads(Path(file).read_bytes())) if file else None
+
+
+def _as_data(program: CompiledProgram) -> dict[str, object]:
+    evidence = {name: asdict(cell) for name, cell in program.evidence.items()}
+    return {"modules": program.modules, "evidence": evidence, "static": program.static}
 
 
 def _restored(data: Any) -> CompiledProgram | None:

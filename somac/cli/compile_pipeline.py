@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from somart.core.txn.program import ProgramSpec
 
     from ..compiled_program import CompiledModules
+    from ..load import LoadResult
     from ..manifest import Manifest
 
 
@@ -32,9 +33,13 @@ class CompilationUnit:
 @gc_paused()
 def read(path: str, also: tuple[Path, ...] = ()) -> CompilationUnit | None:
     """Load a program and its manifest, and print any diagnostics. Return None on errors."""
+    return unit_of(path, load_incrementally(path, also))
+
+
+def unit_of(path: str, loaded: LoadResult) -> CompilationUnit | None:
+    """Add the manifest to a loaded program, and print any diagnostics. Return None on errors."""
     from ..manifest import load_manifest
 
-    loaded = load_incrementally(path, also)
     if report_diagnostics(loaded.diagnostics) or loaded.program is None:
         return None
     manifest, diagnostics = load_manifest(path)
@@ -47,7 +52,13 @@ def read(path: str, also: tuple[Path, ...] = ()) -> CompilationUnit | None:
 
 @gc_paused()
 def read_runnable(path: str, also: tuple[Path, ...] = ()) -> CompilationUnit | None:
-    """Load a program and apply the checks that are required to run it. Return None on errors.
+    """Load a program and apply the checks that are required to run it. Return None on errors."""
+    return runnable(read(path, also))
+
+
+@gc_paused()
+def runnable(unit: CompilationUnit | None) -> CompilationUnit | None:
+    """Return `unit` if it can run. Otherwise print its errors and return None.
 
     Rejects invalid `[native]` handlers, `each` loops, `later` statements and schedules, and invalid
     access annotations that would leave a handler open. Warns about duplicate handlers and
@@ -67,7 +78,6 @@ def read_runnable(path: str, also: tuple[Path, ...] = ()) -> CompilationUnit | N
     from ..check.storage.migrations import migration_errors
     from ..check.storage.slot_properties import misspelt_on_slots
 
-    unit = read(path, also)
     if unit is None:
         return None
     program = unit.program

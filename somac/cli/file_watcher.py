@@ -2,49 +2,48 @@
 
 from __future__ import annotations
 
+import os
 import time
-from collections.abc import Iterable
 from pathlib import Path
 
-from ..frontend.import_paths import MIGRATIONS
-from ..load import load
+from ..input_files import changed_paths, sources_in
+from ..load import LoadResult
 from ..resolve.python_modules import own_files
-from .compile_pipeline import CompilationUnit
-from .source_discovery import MANIFEST
 
 POLL_SECONDS = 0.5
+_MISSING, _FOLDER, _OUTDATED = 0, -1, -2  # in place of a modification time
 
 
 class FileWatcher:
-    """Polls the modification times of a program's files."""
+    """Polls the modification times of a program's files, including new ones in imported folders."""
 
-    def __init__(
-        self, path: str, unit: CompilationUnit | None, also: tuple[Path, ...] = ()
-    ) -> None:
-        """Watch the files of `unit`, or those that `path` names if it could not be loaded."""
-        self._migrations = Path(path).parent / MIGRATIONS
-        self._times = self._read((*_files_of(path, unit), *also))
+    def __init__(self, loaded: LoadResult) -> None:
+        """Watch the inputs of a load. A change that was saved during the load counts too."""
+        self._paths = list(map(Path, loaded.inputs))
+        if loaded.program is not None:
+            self._paths += own_files(loaded.program)
+        self._times = self._read()
+        self._times.update((Path(path), _OUTDATED) for path in changed_paths(loaded.inputs))
 
-    def _read(self, files: Iterable[Path]) -> dict[Path, int]:
-        """Return the times of some files, and of the migrations, to which a command adds."""
-        return {file: _modified(file) for file in (*files, *self._migrations.glob("*.cell"))}
+    def _read(self) -> dict[Path, int]:
+        times = {}
+        for path in self._paths:
+            if os.path.isdir(path):  # its own time also changes with an editor's swap files
+                times[path] = _FOLDER
+                times.update((file, _modified(file)) for file in sources_in(path))
+            else:
+                times[path] = _modified(path)
+        return times
 
     def changed(self) -> str:
         """Sleep one interval, then return the names of the files changed since the last call."""
         time.sleep(POLL_SECONDS)
-        before, self._times = self._times, self._read(self._times)
+        before, self._times = self._times, self._read()
         return ", ".join(str(file) for file, at in self._times.items() if at != before.get(file))
-
-
-def _files_of(path: str, unit: CompilationUnit | None) -> list[Path]:
-    if unit is None:
-        return [Path(path), *map(Path, load(path).files), Path(path).parent / MANIFEST]
-    sources = (Path(source.path) for source in unit.program.sources)
-    return [*sources, unit.path.parent / MANIFEST, *own_files(unit.program)]
 
 
 def _modified(path: Path) -> int:
     try:
         return path.stat().st_mtime_ns
     except OSError:
-        return 0
+        return _MISSING

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
 from somart.core.base.text_decoding import encode_like
 
 from ..formatter import format_text
+from ..input_files import sources_below
 from ..load import decode_source, os_message, read_source
 from .atomic_write import write_in_place
 from .process_setup import with_deep_stack
@@ -38,15 +38,9 @@ def _format_paths(paths: list[str], check: bool) -> int:
     return int(failed)
 
 
-def _files(path: Path) -> Iterator[Path]:
-    """Yield `path`, or the `.cell` files under it. Hidden folders hold third-party code."""
-    if not path.is_dir():
-        yield path
-        return
-    for file in sorted(path.rglob("*.cell")):
-        inside = file.relative_to(path).parts
-        if file.is_file() and not any(part.startswith(".") for part in inside):
-            yield file
+def _files(path: Path) -> list[Path]:
+    """Return `path`, or the project's own `.cell` files under it."""
+    return sorted(sources_below(path)) if path.is_dir() else [path]
 
 
 def _format_file(path: Path, check: bool) -> bool:

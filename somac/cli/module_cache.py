@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from ..frontend.gc_pause import gc_paused
 from ..frontend.parser import ParseResult, parse
 from ..frontend.source import Source
 from ..frontend.tree_codec import decoded, encoded
@@ -21,8 +22,6 @@ from .result_cache import load_cached, store_with_digests
 
 Memo = Callable[[str, Callable[[], Any]], Any]
 """Takes all inputs of a step as a string, and the step. Returns its result, which is JSON data."""
-
-_CACHED_CHARACTERS = 200_000  # the tree of a larger file would fill the cache's entry by itself
 
 
 @contextmanager
@@ -41,6 +40,7 @@ def module_cache(path: str, step: str) -> Iterator[Memo]:
         store_with_digests(path, step, {}, used)
 
 
+@gc_paused()
 def load_incrementally(path: str, also: Sequence[str | Path] = ()) -> LoadResult:
     """Load a program, parsing only its main file and the others that have changed."""
     with module_cache(path, "trees") as memo:
@@ -48,7 +48,7 @@ def load_incrementally(path: str, also: Sequence[str | Path] = ()) -> LoadResult
 
 
 def _parse(memo: Memo, main: str, source: Source, edition: str | None) -> ParseResult:
-    if source.path != main and len(source.text) <= _CACHED_CHARACTERS:
+    if source.path != main:
         # A syntax error or a damaged entry has no tree, and is parsed again below.
         with suppress(LookupError, TypeError, ValueError, RecursionError):
             tree = memo(f"{edition} {source.text}", partial(_tree, source, edition))

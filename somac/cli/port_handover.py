@@ -1,6 +1,6 @@
 """Keeps the HTTP port of `soma serve --watch` open while one server replaces another.
 
-The watcher owns the listening sockets. A new server names its address once it has compiled the
+The watcher owns the listening sockets. A new server names its address once it has loaded the
 program. Only then does the watcher stop the previous one, and pass the sockets on. Connections wait
 in their backlog meanwhile.
 """
@@ -11,7 +11,7 @@ import json
 import os
 import socket
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
 from somart.core.base.system import IS_UNIX
@@ -36,16 +36,16 @@ class WatchedServer:
             self._close_port()
         return code
 
-    def replace(self, command: Sequence[str]) -> bool:
+    def replace(self, command: Sequence[str], environment: Mapping[str, str]) -> bool:
         """Start a server. Return False if it has failed early, and the previous one still runs."""
         if not IS_UNIX:  # sockets cannot be passed on
             self._stop_process()
-            self._process = subprocess.Popen(command)
+            self._process = subprocess.Popen(command, env=environment)
             return True
         ours, theirs = socket.socketpair()
         with ours:
             with theirs:
-                environment = {**os.environ, _CHANNEL: str(theirs.fileno())}
+                environment = {**environment, _CHANNEL: str(theirs.fileno())}
                 new = subprocess.Popen(command, env=environment, pass_fds=[theirs.fileno()])
             try:
                 if not (address := ours.recv(_MESSAGE_BYTES)) and self.exit_code() is None:

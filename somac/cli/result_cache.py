@@ -1,10 +1,9 @@
 """Content-based cache of the results of `check` and `verify` and of programs compiled by `serve`.
 
-An entry lists the digests of the files that the result depends on, including the manifest, which
-may be missing. For a program with imports it also covers the names of the `.cell` files under its
-folder, because a new file can change how an import resolves. The key includes the compiler's files
-and, for `verify` and `serve`, the runtime's. `serve` executes cached code, so an entry is used only
-if no other user can have written it.
+An entry lists the digests of the paths that the result depends on: the sources, the manifest, and
+the places where a new file would change an import. The key includes the compiler's files and, for
+`verify` and `serve`, the runtime's. `serve` executes cached code, so an entry is used only if no
+other user can have written it.
 """
 
 from __future__ import annotations
@@ -24,18 +23,16 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from somart.core.base.system import user_id
 
 from .. import __version__
+from ..input_files import Digests as Digests
+from ..input_files import changed_paths
 
 if TYPE_CHECKING:
     from ..verify.model_cache import ModelCache
 
-ENTRY_BYTES_MAX = 4 * 1024 * 1024
-TREE_FILES_MAX = 2000
-TREE_ENTRIES_MAX = 20_000  # avoids scanning a whole home directory
+ENTRY_BYTES_MAX = 4 * 1024 * 1024  # of model results, which accumulate over edits
+CACHE_BYTES_MAX = 1024**3
 ENTRIES_MAX = 1000
 _OTHERS_WRITE = 0o022
-
-Digests = dict[str, str | None]
-"""Digests by file name. None stands for a missing file."""
 
 
 class CheckOutput(NamedTuple):
@@ -53,9 +50,9 @@ def cached_outcome(path: str, form: str) -> CheckOutput | None:
         return None
 
 
-def store_outcome(path: str, form: str, sources: Iterable[str], outcome: CheckOutput) -> None:
+def store_outcome(path: str, form: str, inputs: Digests, outcome: CheckOutput) -> None:
     """Cache the output of a check. I/O errors are ignored."""
-    store_cached(path, form, sources, outcome._asdict())
+    store_cached(path, form, inputs, outcome._asdict())
 
 
 def load_cached(path: str, form: str, whole: bool = False) -> Any:
@@ -65,31 +62,21 @@ def load_cached(path: str, form: str, whole: bool = False) -> Any:
     """
     try:
         entry = _read_private(_entry_file(path, form, whole))
-        same = all(_digest(Path(name)) == digest for name, digest in entry["files"].items())
-        if same and (entry["tree"] is None or entry["tree"] == _tree(path)):
+        if not changed_paths(entry["files"]):
             return entry["outcome"]
     except (OSError, ValueError, KeyError, TypeError, AttributeError):
         return None
     return None
 
 
-def store_cached(
-    path: str, form: str, sources: Iterable[str], data: Any, whole: bool = False
-) -> None:
-    """Cache JSON data about a program for `load_cached`. I/O errors are ignored."""
-    try:
-        files = {name: _digest(Path(name)) for name in (path, *sources, _manifest(path))}
-    except (OSError, ValueError):
-        return
-    store_with_digests(path, form, files, data, whole)
-
-
-def manifest_digest(path: str) -> Digests | None:
-    """Return the manifest's digest, or None if it is unreadable. Call this before loading it."""
-    try:
-        return {_manifest(path): _digest(Path(_manifest(path)))}
-    except (OSError, ValueError):
-        return None
+def store_cached(path: str, form: str, inputs: Digests, data: Any, whole: bool = False) -> None:
+    """Cache JSON data for as long as a program's `inputs` are unchanged. I/O errors are ignored."""
+    root = Path(path).resolve().parent
+    read = (Path(name) for name, digest in inputs.items() if digest and name.endswith(".cell"))
+    if not all(file.resolve().is_relative_to(root) for file in read):
+        return  # which library an import finds also depends on Python's search path
+    if os.path.isfile(path):  # a pipe cannot be read twice
+        store_with_digests(path, form, inputs, data, whole)
 
 
 def digests_read(sources: dict[str, str]) -> Digests:
@@ -103,18 +90,9 @@ def digests_read(sources: dict[str, str]) -> Digests:
 def store_with_digests(
     path: str, form: str, files: Digests, data: Any, whole: bool = False
 ) -> None:
-    """Cache data like `store_cached`, given the digests of the sources and the manifest."""
-    names = files.keys() - {_manifest(path)}
-    root = Path(path).resolve().parent
-    if any(not Path(name).resolve().is_relative_to(root) for name in names):
-        return  # imported through the working directory or a shared library: too much to track
-    try:
-        tree = _tree(path) if len(names) > 1 else None
-        text = json.dumps({"files": files, "tree": tree, "outcome": data})
-        if len(text) < ENTRY_BYTES_MAX:
-            _write(_entry_file(path, form, whole), text)
-    except (OSError, ValueError):
-        return
+    """Cache JSON data for as long as `files` have these digests. I/O errors are ignored."""
+    with suppress(OSError, ValueError):
+        _write(_entry_file(path, form, whole), json.dumps({"files": files, "outcome": data}))
 
 
 @contextmanager
@@ -238,30 +216,6 @@ def _fingerprint(folders: Iterable[Path], below: bool = False) -> str:
     return ",".join(sorted(stats))
 
 
-def _manifest(path: str) -> str:
-    return str(Path(path).parent / "soma.toml")
-
-
-def _digest(path: Path) -> str | None:
-    try:
-        return hashlib.sha256(path.read_bytes()).hexdigest()
-    except FileNotFoundError:
-        return None
-
-
-def _tree(path: str) -> str:
-    """Return a digest of the names of all `.cell` files under the program's folder."""
-    names: list[str] = []
-    visited = 0
-    for folder, folders, files in os.walk(Path(path).resolve().parent):
-        folders.sort()
-        names.extend(os.path.join(folder, name) for name in sorted(files) if name[-5:] == ".cell")
-        visited += 1 + len(files)
-        if len(names) > TREE_FILES_MAX or visited > TREE_ENTRIES_MAX:
-            raise ValueError("too many files to watch")
-    return hashlib.sha256("\0".join(names).encode("utf-8", "surrogateescape")).hexdigest()
-
-
 def _read_private(entry: Path) -> Any:
     """Return the JSON in a file; raise PermissionError if another user can have written it."""
     with entry.open(encoding="utf-8") as file:
@@ -269,7 +223,7 @@ def _read_private(entry: Path) -> Any:
         user = user_id()
         if user is not None and (status.st_uid != user or status.st_mode & _OTHERS_WRITE):
             raise PermissionError(f"'{entry}' is not private")
-        return json.loads(file.read(ENTRY_BYTES_MAX))
+        return json.load(file)
 
 
 def _write(target: Path, text: str) -> None:
@@ -282,9 +236,10 @@ def _write(target: Path, text: str) -> None:
 
 
 def _evict_oldest(folder: Path) -> None:
-    """Delete the older half of the cache if it has more than ENTRIES_MAX entries."""
-    entries = list(folder.glob("check-*.json"))
-    if len(entries) > ENTRIES_MAX:
-        entries.sort(key=lambda path: path.stat().st_mtime_ns)
-        for path in entries[: ENTRIES_MAX // 2]:
+    """Delete the older half of the cache if it has too many entries or bytes."""
+    entries = {path: path.stat() for path in folder.glob("check-*.json")}
+    size = sum(status.st_size for status in entries.values())
+    if len(entries) > ENTRIES_MAX or size > CACHE_BYTES_MAX:
+        oldest_first = sorted(entries, key=lambda path: entries[path].st_mtime_ns)
+        for path in oldest_first[: len(entries) // 2]:
             path.unlink(missing_ok=True)

@@ -5,11 +5,10 @@ Programs are compiled in memory and run in a thread with a deep stack.
 
 from __future__ import annotations
 
-import io
 import os
 import sys
 from collections.abc import Sequence
-from contextlib import AbstractContextManager, nullcontext, redirect_stderr
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -17,9 +16,11 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from somart.operator_commands.terminal import INTERRUPTED
 
+from ..load import LoadResult
 from ..resolve.project_tests import with_test_files
 from .check import foreign_syntax_warnings
-from .compile_pipeline import compile_in_memory, read_runnable
+from .compile_pipeline import compile_in_memory, read_runnable, runnable, unit_of
+from .module_cache import load_incrementally
 from .process_setup import with_deep_stack
 from .source_discovery import log_path_of
 from .terminal import print_error, print_hint, print_stderr, progress
@@ -83,10 +84,10 @@ def watch_tests(tests: CellTestOptions) -> int:
     from .file_watcher import FileWatcher
 
     while True:
-        with redirect_stderr(io.StringIO()):  # `_test` reports the errors
-            main, also = with_test_files(tests.path)
-            files = FileWatcher(main, read_runnable(main, also), also)
-        code = test_program(tests)
+        main, also = with_test_files(tests.path)
+        loaded = load_incrementally(main, also)
+        files = FileWatcher(loaded)
+        code = with_deep_stack(partial(_test, tests, loaded))
         try:
             while code != INTERRUPTED and not (changed := files.changed()):
                 if added := set(with_test_files(tests.path)[1]) - set(also):
@@ -195,12 +196,12 @@ def _run_interior(spec: ProgramSpec, tour: InteriorRun) -> int:
     return 0
 
 
-def _test(tests: CellTestOptions) -> int:
+def _test(tests: CellTestOptions, loaded: LoadResult | None = None) -> int:
     from somart.cell_tests.entry import run_tests
     from somart.core.errors import SomaError
 
     main, also = with_test_files(tests.path)
-    unit = read_runnable(main, also)
+    unit = runnable(unit_of(main, loaded or load_incrementally(main, also)))
     if unit is None:
         return 1
     spec = compile_in_memory(unit)

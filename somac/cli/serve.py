@@ -43,7 +43,7 @@ def serve(words: Sequence[str]) -> int:
         from somart.core.node.options import options_of
         from somart.core.node.process import serve_program
 
-        from .compile_cache import load_compiled
+        from .compile_cache import inherited_program, load_compiled
         from .port_handover import inherit_port
     finally:
         gc.enable()
@@ -54,7 +54,7 @@ def serve(words: Sequence[str]) -> int:
         from .serve_reload import serve_watching
 
         return serve_watching(path, _child_words(words, found.database))
-    program = load_compiled(path)
+    program = inherited_program() or load_compiled(path)
     if program is None:
         return 1
     spec = program.spec()

@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
-import io
+import gc
 import signal
 import sys
 from collections.abc import Sequence
-from contextlib import redirect_stderr
+from pathlib import Path
+from tempfile import TemporaryDirectory
 from types import FrameType
 
-from ..frontend.diagnostics import Diagnostic, Severity
-from .compile_pipeline import CompilationUnit, read_runnable
+from ..frontend.diagnostics import CompileError, Diagnostic, Severity
+from ..frontend.gc_pause import gc_paused
+from .compile_cache import compile_and_cache, hand_over
+from .compile_pipeline import CompilationUnit, runnable, unit_of
 from .file_watcher import FileWatcher
+from .module_cache import load_incrementally
 from .port_handover import WatchedServer
+from .process_setup import explain_failure
 from .terminal import print_stderr, report_diagnostics
 
 MISUSE = 2  # exit code for a usage error
@@ -23,47 +28,77 @@ def serve_watching(path: str, words: Sequence[str]) -> int:
 
     The child is replaced only if the new version can run, so a typo does not stop the service.
     """
-    command = [sys.executable, "-m", "somac", "serve", *words]
     signal.signal(signal.SIGTERM, _interrupt)  # the child must not outlive this process
-    with redirect_stderr(io.StringIO()):  # the child reports the initial errors
-        first = read_runnable(path)
-    watch, known = FileWatcher(path, first), _errors(first)
     server = WatchedServer()
-    try:
-        server.replace(command)
-        command = [word for word in command if word != "--fresh"]  # a reload keeps the new data
-        while server.exit_code() != MISUSE:
-            changed = watch.changed()
-            unit = read_runnable(path) if changed else None
-            errors = _errors(unit)
-            if changed:  # the fix may be in a file that is newly imported
-                watch = FileWatcher(path, unit)
-            new = [error for text, error in errors.items() if text not in known]
-            if unit is not None and not (server.exit_code() is None and report_diagnostics(new)):
-                print_stderr(f"{changed} changed: restarting")
-                if server.replace(command):
-                    known = errors
-                    continue
-            if changed and server.exit_code() is None:
-                print_stderr(f"{changed} changed: still serving the previous version")
-        return MISUSE
-    except KeyboardInterrupt:
-        return 0
-    finally:
-        server.stop()
+    with TemporaryDirectory(prefix="soma-watch-") as folder:
+        reloader = Reloader(path, words, server, Path(folder, "program.json"))
+        try:
+            files = reloader.reload()
+            while server.exit_code() != MISUSE:
+                if changed := files.changed():
+                    files = reloader.reload(changed)
+                    gc.collect()  # frees the syntax trees while nobody is waiting
+            return MISUSE
+        except KeyboardInterrupt:
+            return 0
+        finally:
+            server.stop()
 
 
-def _errors(unit: CompilationUnit | None) -> dict[str, Diagnostic]:
-    """Return the `check` errors by message.
+class Reloader:
+    """Checks and compiles each version of a program, and starts a server with the result."""
 
-    A program is served despite such errors, so only new ones block a reload.
+    def __init__(self, path: str, words: Sequence[str], server: WatchedServer, file: Path) -> None:
+        self._path = path
+        self._command = [sys.executable, "-m", "somac", "serve", *words]
+        self._server = server
+        self._file = file
+        self._served_errors: set[str] = set()
+
+    @gc_paused()
+    def reload(self, changed: str = "") -> FileWatcher:
+        """Serve the current version if it can run. Return the watcher of its files."""
+        loaded = load_incrementally(self._path)
+        files = FileWatcher(loaded)
+        unit = runnable(unit_of(self._path, loaded))
+        is_served = unit is not None and self._serve(unit, changed)
+        if not is_served and self._server.exit_code() is None:
+            print_stderr(f"{changed} changed: still serving the previous version")
+        return files
+
+    def _serve(self, unit: CompilationUnit, changed: str) -> bool:
+        errors = _tolerated_errors(unit)
+        new = [error for message, error in errors.items() if message not in self._served_errors]
+        if self._server.exit_code() is None and report_diagnostics(new):
+            return False
+        if changed:
+            print_stderr(f"{changed} changed: restarting")
+        try:
+            environment = hand_over(compile_and_cache(self._path, unit), self._file)
+        except CompileError as error:
+            report_diagnostics([error.diagnostic])
+            return False
+        except Exception as error:  # a fault of the compiler must not stop the running server
+            explain_failure(error)
+            return False
+        if not self._server.replace(self._command, environment):
+            return False
+        self._command = [word for word in self._command if word != "--fresh"]  # keep the new data
+        self._served_errors = set(errors)
+        return True
+
+
+def _tolerated_errors(unit: CompilationUnit) -> dict[str, Diagnostic]:
+    """Return the `check` errors of a runnable program by message.
+
+    An older edition is served despite such errors, so only new ones block a reload.
     """
     from ..check import check
 
-    if unit is None:
+    if unit.program.has.checked_before_run:
         return {}
-    found = check(unit.program, unit.manifest)
-    return {error.message: error for error in found if error.severity is Severity.ERROR}
+    diagnostics = check(unit.program, unit.manifest, warns=False)
+    return {error.message: error for error in diagnostics if error.severity is Severity.ERROR}
 
 
 def _interrupt(_number: int, _frame: FrameType | None) -> None:

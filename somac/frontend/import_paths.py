@@ -61,6 +61,25 @@ def resolve(use: n.Use, root: Root) -> tuple[Path, Root]:
     return _file_or_folder(start.joinpath(*use.parts[1:])), root
 
 
+def searched_paths(use: n.Use, root: Root) -> Iterator[Path]:
+    """Yield the paths that `resolve` tries before any library, whether or not they exist."""
+    folder = Path(use.span.source.path).parent
+    written = use.text or "/".join(use.parts)
+    if "\0" in written:
+        return
+    yield root.folder / MANIFEST
+    yield from _vendored(use.parts, folder)
+    yield from with_file_of_same_name(folder / written)
+    yield from with_file_of_same_name(root.folder / written)
+
+
+def with_file_of_same_name(path: Path) -> list[Path]:
+    """Return `x` and `x.cell`, which an import prefers to the directory."""
+    if not path.name or path.suffix == ".cell":  # `use "."` has no name
+        return [path]
+    return [path, path.with_name(path.name + ".cell")]
+
+
 def _candidates(use: n.Use, folder: Path, root: Root) -> Iterator[tuple[Path, Root]]:
     """Yield the places to try. Those that released versions tried come first."""
     written = use.text or "/".join(use.parts)
@@ -114,9 +133,7 @@ def dependency_path(entry: object) -> str | None:
 
 def _file_or_folder(path: Path) -> Path:
     """Return `x.cell` if it exists, else the directory `x`. If neither does, return the file."""
-    if not path.name:
-        return path  # `use "."` in the current folder
-    file = path if path.suffix == ".cell" else path.with_name(path.name + ".cell")
+    file = with_file_of_same_name(path)[-1]
     return path if not os.path.exists(file) and os.path.exists(path) else file
 
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from itertools import islice
 from pathlib import Path
 
+from ..input_files import sources_below
 from ..load import LoadResult, load_text, read_source
 from ..manifest import FILE_NAME, load_manifest
 from ..resolve.project_tests import with_test_files
@@ -32,7 +33,7 @@ def load_entry(path: str, unsaved: Mapping[Path, str]) -> LoadResult | None:
 def load_importers(path: str, near: str, unsaved: Mapping[Path, str]) -> Iterator[LoadResult]:
     """Load each file that is or imports `path`, among the open ones and the project of `near`."""
     folder, wanted = project_folder(near) or Path(near).parent, Path(path).resolve()
-    listed = islice(folder.rglob("*.cell"), SEARCHED_FILES)
+    listed = islice(sources_below(folder), SEARCHED_FILES)
     for file in {file.resolve(): file for file in (*unsaved, *sorted(listed))}.values():
         loaded = _load(file, unsaved)
         if loaded is not None and wanted in (Path(read).resolve() for read in loaded.files):

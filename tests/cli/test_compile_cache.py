@@ -91,6 +91,45 @@ def test_a_change_saved_during_compilation_is_compiled(name: str, monkeypatch) -
     assert served().modules.texts != served().modules.texts
 
 
+@pytest.mark.parametrize("folder", ["node_modules", ".venv", "dist", "data", "lib/assets"])
+def test_folders_that_no_import_names_are_not_inputs(folder: str, compilings: list[str]) -> None:
+    served()
+    Path(folder).mkdir()
+    Path(folder, "other.cell").write_text(LIBRARY)
+    served()
+    assert len(compilings) == 1
+
+
+@pytest.mark.parametrize(
+    ("use", "added"),
+    [
+        ("lib", "lib/more.cell"),
+        ("lib", "lib.cell"),
+        ("lib", "packages/lib/more.cell"),
+        ("lib", ".soma_env/packages/lib/more.cell"),
+        ('"node_modules"', "node_modules/more.cell"),
+        ("sub::user", "sub/lib/rates.cell"),
+    ],
+)
+def test_a_new_file_that_changes_an_import_is_compiled(use: str, added: str) -> None:
+    Path("node_modules").mkdir()
+    Path("sub").mkdir()
+    Path("sub/user.cell").write_text("use lib::rates")
+    Path("app.cell").write_text(f"use {use}\ncell Shop {{ on price() {{ 1 }} }}")
+    served()
+    assert cached_programs()
+    Path(added).parent.mkdir(parents=True, exist_ok=True)
+    Path(added).write_text("cell More { on more() { 1 } }")
+    assert "More" in served().evidence
+
+
+def test_a_large_program_with_windows_line_ends_is_cached(compilings: list[str]) -> None:
+    Path("app.cell").write_bytes(f"// {'é' * 800_000}\r\n{PROGRAM}".encode())
+    assert served() == served()
+    assert len(compilings) == 1
+    assert cached_programs()[0].stat().st_size > 4 * 1024 * 1024
+
+
 def test_warnings_are_shown_at_each_start(capsys: pytest.CaptureFixture[str]) -> None:
     Path("app.cell").write_text("cell Shop {\n on price() { 1 }\n on price() { 2 }\n}")
     for _ in range(2):

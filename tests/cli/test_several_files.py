@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from somac.cli.file_watcher import FileWatcher
+from somac.load import load
 from somac.lsp.code_actions import CannotRename, rename_everywhere
 from somac.lsp.documents import analyze_document
 
@@ -36,7 +37,7 @@ def test_check_sees_that_an_imported_file_was_repaired(soma, project, broken):
     file = project / "lib" / "b.cell"
     file.unlink() if broken is None else file.write_text(broken, "utf-8")
     assert soma("check", "main.cell").code == 1
-    watcher = FileWatcher(str(project / "main.cell"), None)
+    watcher = FileWatcher(load(project / "main.cell"))
     file.write_text(B, "utf-8")
     assert soma("check", "main.cell").code == 0
     assert watcher.changed() == str(file)

@@ -315,7 +315,7 @@ def test_the_tools_notice_a_new_file_and_leave_it_as_it_is(bills, monkeypatch):
     monkeypatch.setattr("somac.cli.file_watcher.POLL_SECONDS", 0)
     bills.release(NO_NOTE)
     bills.edit({"cents: Int": "cents: String"})
-    watcher = FileWatcher(str(bills.main), None)
+    watcher = FileWatcher(load(bills.main))
     assert "has changed since" in bills.soma("check", bills.main)[1]
     bills.write()
     assert watcher.changed() == str(bills.files[1])
