@@ -93,7 +93,12 @@ def wire_claims(spec: ProgramSpec, codecs: Codecs, claims: Value) -> dict[str, V
 def check_guards(info: HandlerInfo, request: Mapping[str, Value]) -> None:
     """Raise SomaError if the caller of a stated request may not call a handler."""
     denied = denial(info, Principal(request["user"], request["roles"], lambda _senders: True))
-    if denied is not None and denied.missing == USER:
-        raise SomaError(f"401: '{info.name}' needs a user, which `as_user` sets")
-    if denied is not None:
-        raise SomaError(f"403: '{info.name}' needs the role {' or '.join(denied.names)}")
+    if denied is None:
+        return
+    if denied.missing == USER:
+        status, needed = 401, "a user, which `as_user` sets"
+    else:
+        status, needed = 403, f"the role {' or '.join(denied.names)}"
+    error = SomaError(f"{status}: '{info.name}' needs {needed}")
+    error.status = status
+    raise error
