@@ -32,6 +32,7 @@ from .frontend.program import Program
 from .frontend.program_scale import with_program_scale
 from .frontend.source import Source, Span
 from .input_files import Digests, digest_of, sources_in
+from .resolve.scenario_helpers import with_scenario_helpers
 from .workflows import with_workflows_lowered
 
 Parser = Callable[..., ParseResult]
@@ -173,6 +174,8 @@ class _Loader:
         program, invalid = with_program_scale(with_former_cells(program, files))
         if not invalid:
             program, invalid = desugar(program, modules)
+        if not invalid:
+            program, invalid = with_scenario_helpers(program)
         if not invalid and files:
             program, invalid = with_migration_files(program, files)
         if not invalid:

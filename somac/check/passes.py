@@ -44,7 +44,7 @@ from .names.duplicate_declarations import check_structure
 from .names.interpolations import check_interpolations
 from .names.name_errors import check_names
 from .names.unknown_annotations import check_annotations, check_definitions
-from .names.visibility import check_visibility
+from .names.visibility import check_helper_calls, check_visibility
 from .state_machines.transitions import check_state_comparisons, check_state_machines
 from .state_machines.volatile_state_machines import check_durability
 from .storage.former_names import check_former_names
@@ -153,6 +153,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_optional_chaining,
     check_ambiguous_names,
     check_visibility,
+    check_helper_calls,
     check_invariants,
     check_enforced_rules,
     check_policies,

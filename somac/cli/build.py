@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 from importlib.metadata import version
 from pathlib import Path, PurePosixPath
@@ -15,6 +16,7 @@ from somart.core.model.program_spec import FRONTEND_FOLDER, PYTHON_FOLDER
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program
 from ..resolve.python_modules import folder_of, own_files
+from ..resolve.scenario_helpers import without_helpers
 from .compile_pipeline import CompilationUnit, read_runnable, static_folder
 from .module_cache import Memo, module_cache
 from .terminal import print_error, print_stderr, print_stdout, progress, report_diagnostics
@@ -93,6 +95,8 @@ def _checked(unit: CompilationUnit) -> tuple[Diagnostic, ...] | None:
 
     findings = check(unit.program, unit.manifest)
     errors = [d for d in findings if d.severity is Severity.ERROR]
+    # A call of a test helper works from source, but would fail in the package.
+    errors += (replace(d, severity=Severity.ERROR) for d in findings if d.code == "W445")
     if not errors:
         return findings
     report_diagnostics(errors)
@@ -114,7 +118,7 @@ def _files(
     from ..codegen.package import PackageOptions, package_files, package_name, project_name
 
     runtime = "somart" if shared else "._somart"
-    generated = generate(unit.program, unit.manifest, runtime=runtime)
+    generated = generate(without_helpers(unit.program), unit.manifest, runtime=runtime)
     names = source_names(unit.program)
     with module_cache(str(unit.path), f"black {version('black')}") as memo:
         modules, source_map = _formatted(generated, names, memo)

@@ -248,7 +248,9 @@ def test(
     ] = None,  # noqa: PT028
     only: Annotated[
         str,
-        typer.Option("--filter", metavar="NAME", help="Run test cells whose name contains NAME."),
+        typer.Option(
+            "--filter", metavar="NAME", help="Run the tests, cells or files matching NAME."
+        ),
     ] = "",  # noqa: PT028
     junit: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Also write a JUnit XML report.")

@@ -13,7 +13,7 @@ _NO_XML = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
 
 def write_junit(result: TestResult, path: Path) -> None:
-    """Write a test suite for each test cell and a test case for each check. Raises OSError."""
+    """Write a test suite per test cell or file, and a test case per check. Raises OSError."""
     root = ElementTree.Element("testsuites", _counts(result.outcomes))
     cells: dict[str, list[CheckOutcome]] = defaultdict(list)
     for outcome in result.outcomes:

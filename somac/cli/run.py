@@ -64,7 +64,7 @@ def run_program(
 class CellTestOptions:
     """The options of `soma test`.
 
-    `seed` reproduces the samples of property tests, `only` selects the cells whose names contain
+    `seed` reproduces the samples of property tests, `only` selects the tests whose names contain
     it, and `junit` is the path for a JUnit report.
     """
 

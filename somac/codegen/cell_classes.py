@@ -206,6 +206,7 @@ class CellClass(NamedTuple):
     continuations: dict[str, tuple[Loop, Method]]  # by digest
     transition_hooks: list[TransitionHook]
     tests: list[Assertion | PropertyTest | BlockTest]
+    scenario_helpers: list[tuple[Span, Method]]
     key_methods: dict[str, Method]
 
     @property
@@ -233,7 +234,7 @@ class CellClass(NamedTuple):
             "Prop": any(declaration.properties for declaration in declarations)
             or any(drop.properties for drop in drops),
             "Calendar": any(timer.calendar for timer in self.timers),
-            "Value": any(methods) or self.rules.methods,
+            "Value": any(methods) or self.rules.methods or self.scenario_helpers,
             "invariant": self.invariants,
             "handler": self.handlers,
         }
@@ -293,13 +294,18 @@ class CellLowering:
             machines=list(self._machines()),
             invariants=list(self._invariants()),
             rules=RuleLowering(self._module, cell, self._invariant_params),
-            handlers=[self._handler(name, one) for name, one in handlers_of(cell).items()],
+            handlers=[
+                self._handler(name, handler)
+                for name, handler in handlers_of(cell).items()
+                if not isinstance(handler, n.ScenarioHelper)
+            ],
             copies=list(self._copies()),
             straight_line=list(self._straight_line()),
             timers=list(self._timers()),
             continuations=self._continuations,
             transition_hooks=list(self._transition_hooks()),
             tests=list(self._tests()) if cell.kind == "test" else [],
+            scenario_helpers=list(self._scenario_helpers()),
             key_methods=self._module.key_methods.get(id(cell), {}),
         )
 
@@ -620,7 +626,8 @@ class CellLowering:
         assertions, properties = count(1), count(1)
         for number, section in enumerate(self._cell.sections, 1):
             if isinstance(section, n.Test):
-                yield self._block_test(f"_test_{number}", section)
+                method = self._scenario_method(f"_test_{number}", section)
+                yield BlockTest(section.span, section.name, method)
             if not isinstance(section, n.Rules):
                 continue
             for rule in section.rules:
@@ -629,14 +636,26 @@ class CellLowering:
                 elif isinstance(rule, n.PropertyTest):
                     yield self._property_test(f"_property_{next(properties)}", rule)
 
-    def _block_test(self, name: str, test: n.Test) -> BlockTest:
+    def _scenario_helpers(self) -> Iterator[tuple[Span, Method]]:
+        parameters = self._module.parameters
+        for helper in sections(self._cell, n.ScenarioHelper):
+            routine = self._routines.of(helper.body)
+            self._module.annotations.update(parameters.annotations(routine).values())
+            params = parameters.of(routine, self._module.use)
+            name = self._names.handlers[helper.name]
+            yield helper.span, self._scenario_method(name, helper, params)
+
+    def _scenario_method(
+        self, name: str, test: n.Test | n.ScenarioHelper, params: Sequence[str] = ()
+    ) -> Method:
         out = CodeWriter(test.span)
         lowering = ScenarioLowering(self._module, self._routines.of(test.body), out)
-        params = [f"{lowering.scenario}: Value"]
+        params = [f"{lowering.scenario}: Value", *params]
         lowering.begin()
+        lowering.convert_parameters()
         lowering.block(test.body.statements, RETURN)
         mark_unused(out.lines, lowering.routine)
-        return BlockTest(test.span, test.name, Method(name, params, out.lines))
+        return Method(name, params, out.lines)
 
     def _assertion(self, name: str, rule: n.Assert) -> Assertion:
         value, routine = rule.value, self._routines.of(rule.value)

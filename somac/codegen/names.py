@@ -32,7 +32,7 @@ class ProgramNames:
         self.modules = NameAllocator()
         self.cells: dict[int, CellNames] = {}
         for cell in program.cells:
-            self._add(cell, (cell.name,), cell)
+            self._add(cell, ("Tests" if cell.is_test_file else cell.name,), cell)
 
     def of(self, cell: n.Cell) -> CellNames:
         return self.cells[id(cell)]

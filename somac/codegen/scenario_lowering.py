@@ -1,4 +1,7 @@
-"""Lowers the body of a `test "name" { … }` block.
+"""Lowers the body of a `test "name" { … }` block, or of a helper that runs as part of one.
+
+    add(1)              →    _test.call(self.app.Notes, "add", [1])
+    Given.company()     →    self.app.Given.company(_test)
 
 The body runs outside any transaction and never waits. Whatever needs the running program goes
 through its `Scenario` (`somart/cell_tests/scenario.py`), which runs it as a transaction of its own.
@@ -17,14 +20,15 @@ from . import type_inference as k
 from .literals import string
 from .lowering import RoutineLowering
 from .py_expr import Dest, PyExpr, argument_list
+from .routines import Routine
 
 
 class ScenarioLowering(RoutineLowering):
-    """Lowers one test block."""
+    """Lowers one test block or `ScenarioHelper`."""
 
     @cached_property
     def scenario(self) -> str:
-        """The name of the method's parameter."""
+        """The name of the method's first parameter."""
         return self.temp("test")
 
     def awaited(self, text: str, waits: bool, kind: str = k.ANY) -> PyExpr:
@@ -38,10 +42,16 @@ class ScenarioLowering(RoutineLowering):
         return self.cell_path(owner or self.routine.cell)
 
     def handler_call(self, target: HandlerCall, name: str, args: Sequence[n.Expr]) -> PyExpr:
-        if not target.body.takes(len(args)):
+        if target.body.is_test or not target.body.takes(len(args)):
             return super().handler_call(target, name, args)
         cell, listed = super().cell_path(target.body.cell), argument_list(self.operands(args))
         return PyExpr(f"{self.scenario}.call({cell}, {string(target.body.name)}, [{listed}])")
+
+    def method_call(self, callee: Routine, method: str, listed: str, kind: str = k.ANY) -> PyExpr:
+        if not callee.source.is_test:
+            return super().method_call(callee, method, listed, kind)
+        arguments = f"{self.scenario}, {listed}" if listed else self.scenario
+        return PyExpr(f"{super().cell_path(callee.cell)}.{method}({arguments})")
 
     def builtin_call(
         self, target: BuiltinCall, name: str, args: tuple[n.Expr, ...], piped: bool = False

@@ -20,6 +20,7 @@ from somart.core.validation.request_type import request_value
 
 from ..frontend import nodes as n
 from ..frontend.program import Program, sections
+from ..resolve.scenario_helpers import with_most_scenario_helpers
 from .actions import VIA
 from .program_state import Action
 from .progress import HandlerTimeout
@@ -37,7 +38,10 @@ TESTS_MAX = 200
 
 
 def with_assertions_as_tests(program: Program) -> Program:
-    """Return the program with one more test block for the single assertions of each test cell."""
+    """Return the program with one more test block for the single assertions of each test cell.
+
+    Helpers run as part of their tests wherever they can, so that their calls are recorded too.
+    """
 
     def with_test(cell: n.Cell) -> n.Cell:
         rules = [rule for block in sections(cell, n.Rules) for rule in block.rules]
@@ -51,7 +55,7 @@ def with_assertions_as_tests(program: Program) -> Program:
         test = n.Test("assertions", n.Block(statements, span=cell.span), span=cell.span)
         return replace(cell, sections=(*others, test))
 
-    return program.with_cells(tuple(map(with_test, program.cells)))
+    return with_most_scenario_helpers(program.with_cells(tuple(map(with_test, program.cells))))
 
 
 def traces_of_tests(model: NodeModel) -> Iterator[Trace]:

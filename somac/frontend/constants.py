@@ -111,7 +111,7 @@ class ConstantScope:
 
     def qualified(self, node: n.Field) -> n.Node:
         """Return the value of `Cell.NAME` if that is a constant, or else `node`."""
-        cells = self.program.cells_by_name
+        cells = self.program.qualifiers
         if not (isinstance(node.target, n.Name) and node.target.name in cells):
             return node
         scope = self.constants.scope(cells[node.target.name])

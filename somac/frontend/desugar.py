@@ -6,6 +6,8 @@ The formatter and `soma ast` work on single files before this step, and so keep 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from os.path import relpath
+from pathlib import PurePath
 
 from . import nodes as n
 from .absent_callers import with_absence_guards
@@ -77,11 +79,11 @@ def _with_test_cells(program: Program, modules: Sequence[n.Module]) -> Program:
 
 
 def _test_cell(program: Program, tests: tuple[n.Test, ...]) -> n.Cell:
-    """Return a test cell for the top-level tests of one file."""
-    name, taken = "Tests", {cell.name for cell in program.all_cells}
-    while name in taken:
-        name += "_"
+    """Return a test cell for the top-level tests of one file, which reports show by its path."""
     first = tests[0].span
+    name = PurePath(relpath(first.source.path, PurePath(program.source.path).parent)).as_posix()
+    if name.isidentifier():  # a file without an extension could have the name of a cell
+        name = f"./{name}"
     word = Span(first.source, first.start, first.start + len("test"))
     whole = Span(first.source, first.start, tests[-1].span.end)
     return n.Cell("test", name, tests, name_span=word, span=whole)

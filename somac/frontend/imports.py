@@ -43,6 +43,16 @@ class Imports:
         """Return whether `user` is or imports `owner`."""
         return self.distance(user, owner) < 2
 
+    def loaded_by(self, main: Source) -> set[Source]:
+        """Return `main` and the files that it imports, directly or not."""
+        loaded = {main}
+        pending = [main]
+        while pending:
+            for imported in self.files.get(pending.pop(), {}).values():
+                pending += (source for source in imported if source not in loaded)
+                loaded.update(imported)
+        return loaded
+
     def nearest(
         self, use: n.Node, candidates: Sequence[T], declaration: Callable[[T], n.Node]
     ) -> list[T]:

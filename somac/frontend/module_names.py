@@ -193,6 +193,8 @@ class _Linker:
         member = self._members.get(id(node))
         if member is None:
             return VALUE, VARIANT, TYPE
+        if all(declaration.space == TEST for declaration in self._declared[node.name]):
+            return (TEST,)  # a test cell often has the name of what it tests, and must not hide it
         is_variant = any(one.space == VARIANT for one in self._declared.get(member, ()))
         return (TYPE, CELL, VALUE) if is_variant else (VALUE, CELL, TYPE)
 

@@ -29,6 +29,7 @@ from .form_records import BUILT_IN_FORM, NEW_FORM
 from .named_arguments import InvalidArguments, in_position, named_arguments
 from .program import Program, handlers_of, sections, slots_of
 from .regex_patterns import with_literal_pattern
+from .request_arguments import omits_request
 from .route_paths import with_full_paths
 from .slot_operations import LIST_SLOT, canonical_name, slot_kind
 from .source import Span
@@ -77,6 +78,8 @@ class _CellRewriter:
         self.handlers = handlers_of(cell)
         self.variables: dict[str, int] = {}  # the offset from which a name may be a variable
         self.native = self.is_test = False
+        self.helper: n.Handler | None = None  # the section, if it is a handler of a test cell
+        self.without_request: set[Span] = set()  # the calls in helpers that omit a `Request`
         self.piped: set[Span] = set()  # the calls that get their first argument from a pipe
         self.unread_types: dict[Span, n.Str] = {}
         self.report = constants.constants.report
@@ -91,6 +94,9 @@ class _CellRewriter:
         self.native = isinstance(section, n.Handler) and "native" in section.annotations
         is_eval = isinstance(section, n.Handler) and section.name == EVAL_HANDLER
         self.is_test = is_eval or isinstance(section, n.Test)
+        self.helper = None
+        if self.cell.kind == "test" and isinstance(section, n.Handler):
+            self.helper = section
         self.constants.check_variables(nodes)
         self.piped = {node.right.span for node in nodes if isinstance(node, n.Pipe)}
         self.unread_types = {one.span: one for one in nodes if isinstance(one, n.Str) and one.type}
@@ -101,10 +107,12 @@ class _CellRewriter:
             self.report(
                 "E052", f"the type {one.value} is not a value", one, "pass it to `from_json`"
             )
-        return self._with_requests(section) if self.is_test else section
+        return self._with_requests(section) if self.is_test or self.helper else section
 
     def _expanded(self, node: n.Node) -> n.Node:
         node = self._node(node)
+        if self.helper and isinstance(node, n.Call):
+            self._note_omitted_request(self.helper, node)
         if isinstance(node, _Invocation) and (named := named_arguments(node.args)):
             try:
                 node = self._positional(node, named)
@@ -112,6 +120,14 @@ class _CellRewriter:
                 self.report("E053", *invalid.args)
                 return node
         return self._shorthand(node)
+
+    def _note_omitted_request(self, helper: n.Handler, call: n.Call) -> None:
+        callee = self._handler(call.name)
+        if callee and omits_request(self.program, helper, call, callee, call.span in self.piped):
+            self.without_request.add(call.span)
+
+    def _omits_request(self, call: n.Node) -> bool:
+        return self.is_test or call.span in self.without_request
 
     def _positional(self, call: _Invocation, named: list[n.NamedArgument]) -> n.Node:
         """Return a call without its `named` arguments. `User(name: "Ann")` is a record literal."""
@@ -123,7 +139,7 @@ class _CellRewriter:
         if handler is None or not isinstance(call, n.Call | n.Later):
             message = f"'{call.name}' is not a handler, so its arguments have no names"
             raise InvalidArguments(message, named[0], "pass the values in order, without names")
-        params = (program.given(handler) if self.is_test else handler).params
+        params = (program.given(handler) if self._omits_request(call) else handler).params
         default = partial(self._default, handler, call.span)
         return replace(call, args=in_position(call, params[call.span in self.piped :], default))
 
@@ -140,7 +156,7 @@ class _CellRewriter:
         def supply(node: n.Node) -> n.Node:
             handler = self._handler(node.name) if isinstance(node, n.Call) else None
             missing = set(self.program.requests(handler)) if handler else set()
-            if not (isinstance(node, n.Call) and handler and missing):
+            if not (isinstance(node, n.Call) and handler and missing and self._omits_request(node)):
                 return node
             args = list(node.args)
             for index, param in enumerate(handler.params[node.span in self.piped :]):
@@ -158,7 +174,7 @@ class _CellRewriter:
         builtin = BUILTINS.get(name)
         if builtin is not None and not (yields_to_handlers(self.program, builtin) or is_job):
             return None
-        named = self.program.cells_by_name.get(qualifier)
+        named = self.program.qualifiers.get(qualifier)
         own = (self.handlers if named is None else handlers_of(named)).get(plain)
         others = self.program.handlers_for(self.cell, name)
         return own or (others[0][1] if others else None)
@@ -321,7 +337,7 @@ class _CellRewriter:
     def _is_cell(self, node: n.Expr) -> bool:
         return (
             isinstance(node, n.Name)
-            and node.name in self.program.cells_by_name
+            and node.name in self.program.qualifiers
             and not self._is_variable(node)
             and node.name not in self.program.variants
             and self._slot(node) is None

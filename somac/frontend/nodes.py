@@ -497,6 +497,11 @@ class Continue(Node):
 class Ensure(Node):
     condition: Expr
 
+    @property
+    def is_assertion(self) -> bool:
+        """Whether it is written `assert`, as in a test."""
+        return self.span.text.startswith("assert")
+
 
 class Refusal(Node):
     """The status and value returned when a `require` fails: `else 404 "no order {id}"`."""
@@ -1123,6 +1128,13 @@ Section = (
 )
 
 
+class ScenarioHelper(Handler):
+    """A handler of a test cell that runs as part of the calling test, outside any transaction.
+
+    Loading decides which handlers these are (`resolve/scenario_helpers.py`).
+    """
+
+
 class Cell(Node):
     """A cell. `kind` is cell (plain), agent, type, property, checker, backend, builtin or test."""
 
@@ -1134,6 +1146,11 @@ class Cell(Node):
     name_span: Span = field(default=NOWHERE, compare=False, repr=False)
     was: Was | None = None
     annotations: tuple[Annotation, ...] = ()  # `user` and `role(admin)`; the first has no names
+
+    @property
+    def is_test_file(self) -> bool:
+        """Whether this cell holds the top-level tests of a file, whose path is then its name."""
+        return self.kind == "test" and not self.name.isidentifier()
 
 
 class Message(Node):

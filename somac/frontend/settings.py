@@ -13,7 +13,7 @@ from .ast_walk import bound_names, rewrite, walk
 from .builtins import SETTING
 from .diagnostics import Diagnostic, Severity
 from .printer import expr_text, type_text
-from .program import Program, sections
+from .program import Program
 from .shorthands import type_value
 
 
@@ -72,7 +72,8 @@ def _error(message: str, node: n.Node, fix: str) -> Diagnostic:
 
 
 def _undeclared(program: Program) -> Iterator[Diagnostic]:
-    for test in (test for cell in program.cells for test in sections(cell, n.Test)):
+    parts = (part for cell in program.cells if cell.kind == "test" for part in cell.sections)
+    for test in (part for part in parts if isinstance(part, n.Test | n.Handler)):
         for one in test.body.statements:
             if (
                 isinstance(one, n.Assign)

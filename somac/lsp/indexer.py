@@ -59,7 +59,8 @@ class _SymbolIndexer:
 
     def run(self) -> SymbolIndex:
         for cell in self.program.declared_cells:
-            self._declare(cell)
+            if not cell.is_test_file:
+                self._declare(cell)
         for name, one in self.program.settings.items():
             self.settings[name] = Symbol(SymbolKind.SETTING, name, declaration=one.span.text)
             self._record_word(self.settings[name], one.span, name, declares=True)
@@ -85,7 +86,7 @@ class _SymbolIndexer:
     def _declare(self, cell: n.Cell) -> None:
         kind = SymbolKind.TYPE if cell.kind == "type" else SymbolKind.CELL
         shown = cell.span.text if cell.kind == "type" else f"cell {cell.name}"
-        written = cell.name if cell.kind == "test" else cell.name_span.text
+        written = cell.name_span.text
         symbol = Symbol(kind, written, declaration=shown)
         self.cells[cell.name] = symbol
         if cell.kind == "type":

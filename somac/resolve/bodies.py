@@ -20,6 +20,7 @@ class Body(Frozen):
 
     `kind` is "handler", "every", "after", "guard", "effect", "invariant", "rule", "assert",
     "property" or "test". `name` is used in reports. `params` are the variables bound on entry.
+    A "test" is a test block, or with a `handler` a helper that runs as part of one.
     """
 
     cell: n.Cell
@@ -51,7 +52,7 @@ class Body(Frozen):
 
     @property
     def is_test(self) -> bool:
-        """Whether this is test code, which makes calls but is never called."""
+        """Whether this is test code, which only other test code can call."""
         return self.kind in ("assert", "property", "test")
 
     @property
@@ -68,7 +69,8 @@ def handler_bodies(cell: n.Cell) -> list[Body]:
 def handler_body(cell: n.Cell, handler: n.Handler) -> Body:
     """Return the body of a handler."""
     params = tuple(p.name for p in handler.params)
-    return Body(cell, "handler", handler.name, handler.body, params, handler)
+    kind = "test" if isinstance(handler, n.ScenarioHelper) else "handler"
+    return Body(cell, kind, handler.name, handler.body, params, handler)
 
 
 def rule_body(cell: n.Cell, rule: n.DataRule) -> Body:

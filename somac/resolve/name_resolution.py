@@ -238,7 +238,7 @@ class Resolution:
         """
         if "." in name:
             qualifier, _, name = name.partition(".")
-            named = self.program.cells_by_name.get(qualifier)
+            named = self.program.qualifiers.get(qualifier)
             return None if named is None else self.own_handler(named, name)
         own = self.own_handler(cell, name)
         if own is not None:

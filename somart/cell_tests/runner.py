@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from hashlib import shake_256
 from itertools import cycle, islice
+from os.path import relpath
 from pathlib import Path
 from time import perf_counter
 from typing import TYPE_CHECKING, Any, TextIO
@@ -20,7 +21,7 @@ from ..core.context.call_context import SYSTEM, UNDER_TEST
 from ..core.errors import FAILURES, SomaError, as_soma_error, type_error
 from ..core.executor.app import App, configured
 from ..core.executor.row_bounds import assert_row_bounds
-from ..core.model.error_location import trace_lines, traceback_entries
+from ..core.model.error_location import Location, call_stack, callers, locate, trace_lines
 from ..core.model.program_spec import TestAssert, TestBlock, TestProperty
 from ..core.node.doubles import Doubles
 from ..core.std.randomness import generator
@@ -44,7 +45,7 @@ class CheckOutcome:
     """The result of one check in a test cell.
 
     `failure` is empty if it passed, and `details` are the lines printed below it. `text` is its
-    source at `line` of `file`; `line` is 0 if the location is unknown.
+    source at `line` of `file`, without a block; `line` is 0 if the location is unknown.
     """
 
     cell: str
@@ -79,7 +80,7 @@ def run_tests(
     only: str = "",
     file: Path | None = None,
 ) -> TestResult | None:
-    """Run the test cells and test blocks whose names contain `only`, on fresh in-memory slots.
+    """Run the files, test cells and test blocks whose names contain `only`, on fresh slots.
 
     With `file`, run only those in it. If there are none, write a message to `err` and return None.
 
@@ -92,10 +93,10 @@ def run_tests(
     if not cells:
         err.write(NO_TESTS + "\n")
         return None
-    wanted = [cell.soma_name for cell in cells if _selected(cell, only) is not None]
+    wanted = [cell.soma_name for cell in cells if _selected(program, cell, only) is not None]
     if not wanted:
-        names = ", ".join(cell.soma_name for cell in cells)
-        err.write(f"no test cell has '{only}' in its name; available: {names}\n")
+        names = ", ".join(_title(program, cell) for cell in cells if cell.soma_checks)
+        err.write(f"no test, test cell or file has '{only}' in its name; available: {names}\n")
         return None
     try:
         program = configured(program, testing=True)
@@ -112,8 +113,9 @@ def run_tests(
             app.doubles = Doubles(app)
         runner = _TestRunner(app, out, err, seed)
         for cell in app.tests:
-            if cell.soma_name in wanted:
-                runner.run_cell(cell, _selected(type(cell), only) or ())
+            has_only_helpers = _has_several_files(program) and not cell.soma_checks
+            if cell.soma_name in wanted and not has_only_helpers:
+                runner.run_cell(cell, _selected(program, type(cell), only) or ())
     outcomes = tuple(runner.outcomes)
     failed = sum(bool(outcome.failure) for outcome in outcomes)
     out.write(f"\n{len(outcomes)} tests: {len(outcomes) - failed} passed, {failed} failed\n")
@@ -134,12 +136,28 @@ def _is_in(file: Path, program: ProgramSpec, cell: type[Cell]) -> bool:
     return any(Path(source).resolve() == file.resolve() for source in sources)
 
 
+def _has_several_files(program: ProgramSpec) -> bool:
+    """Return whether the report is organized by file. That of older editions never is."""
+    return program.isolates_tests and len(program.source_map.sources) > 1
+
+
+def _title(program: ProgramSpec, cell: type[Cell]) -> str:
+    """Return the heading of a cell's tests. Top-level tests have their file's path as a name."""
+    if not (_has_several_files(program) and cell.soma_name.isidentifier() and cell.soma_checks):
+        return cell.soma_name
+    file, _ = _location(program, cell, cell.soma_checks[0].method)
+    in_project = Path(relpath(Path(file).resolve(), program.modules or "."))
+    return f"{cell.soma_name} ({in_project.as_posix()})"
+
+
 def _selected(
-    cell: type[Cell], only: str
+    program: ProgramSpec, cell: type[Cell], only: str
 ) -> Sequence[TestAssert | TestBlock | TestProperty] | None:
     """Return the checks of a cell that `only` selects, or None to skip the cell."""
-    if only.lower() in cell.soma_name.lower():
+    if only.lower() in _title(program, cell).lower():
         return cell.soma_checks
+    if only.lower() == "tests" and not cell.soma_name.isidentifier():
+        return cell.soma_checks  # scripts select top-level tests by this, their former heading
     blocks = (check for check in cell.soma_checks if isinstance(check, TestBlock))
     return [block for block in blocks if only.lower() in block.name.lower()] or None
 
@@ -155,7 +173,7 @@ class _TestRunner:
         self.outcomes: list[CheckOutcome] = []
 
     def run_cell(self, cell: Cell, checks: Sequence[TestAssert | TestBlock | TestProperty]) -> None:
-        self._out.write(f"test {cell.soma_name} ...\n")
+        self._out.write(f"test {_title(self._app.spec, type(cell))} ...\n")
         for check in checks:
             self._failure, self._details = "", []
             started = perf_counter()
@@ -171,8 +189,9 @@ class _TestRunner:
                 self._check_property(cell, check, label)
             seconds = perf_counter() - started
             source = self._app.spec.source_map.source_line(file, line).strip()
-            found = (seconds, self._failure, tuple(self._details))
-            self.outcomes.append(CheckOutcome(cell.soma_name, source or label, file, line, *found))
+            text = label if isinstance(check, TestBlock) else source or label
+            result = (seconds, self._failure, tuple(self._details))
+            self.outcomes.append(CheckOutcome(cell.soma_name, text, file, line, *result))
 
     def _call(self, cell: Cell, method: str, *args: Value) -> Any:
         try:
@@ -235,18 +254,16 @@ class _TestRunner:
                 scenario.run_block(method)
             except AssertionFailed as failure:
                 self._report(label, FAILED)
-                self._detail_position(failure, method.__code__.co_filename)
-                for line in failure.args:
-                    self._detail(line)
+                self._detail_stack(failure, failure.args)
             except AssertionError as error:  # from a double, or from `init`
                 reason, _, fix = str(error).partition("\n")
                 self._report(label, f"ERROR: {reason}")
-                self._detail_position(error, method.__code__.co_filename)
-                if fix:
-                    self._detail(fix)
+                self._detail_stack(error, [fix] if fix else [])
             except FAILURES as error:
                 self._report(label, f"ERROR: {as_soma_error(error)}")
-                self._detail_position(error, method.__code__.co_filename)
+                if stack := call_stack(error, self._app.spec.source_map):
+                    in_test, _ = stack[-1]
+                    self._detail_line(in_test)
                 self._detail_calls(error)
             else:
                 self._report(label)
@@ -261,12 +278,16 @@ class _TestRunner:
         for line in trace_lines(error, self._app.spec.source_map)[:-1]:
             self._detail(line)
 
-    def _detail_position(self, error: BaseException, module: str) -> None:
-        """Show the innermost line of the test's own module that `error` passed through."""
-        entries, source_map = traceback_entries(error), self._app.spec.source_map
-        own = [entry for entry in entries if entry.tb_frame.f_code.co_filename == module]
-        if own and (at := source_map.find_instruction(own[-1])) is not None:
-            self._detail(f"{at[0]}:{at[1]}: {source_map.source_line(*at[:2]).strip()}")
+    def _detail_stack(self, error: BaseException, explanation: Sequence[str]) -> None:
+        """Show the line of a test or helper that has failed, why, and the calls that led there."""
+        source_map = self._app.spec.source_map
+        if (location := locate(error, source_map)) is not None:
+            self._detail_line(location)
+        for line in (*explanation, *callers(error, source_map)):
+            self._detail(line)
+
+    def _detail_line(self, location: Location) -> None:
+        self._detail(f"{location.file}:{location.line}: {location.text.strip()}")
 
     # --- property --------------------------------------------------------------------------------
 

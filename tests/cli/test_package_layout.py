@@ -95,7 +95,7 @@ def test_a_broken_installation_stops_an_asgi_server(build, tmp_path):
 def test_a_package_still_offers_its_tests(build, tmp_path):
     build()
     code = "import app, json; print(json.dumps([cell.soma_name for cell in app.PROGRAM.tests]))"
-    assert output_of(code, tmp_path) == ["Tests"]
+    assert output_of(code, tmp_path) == ["app.cell"]
 
 
 def test_a_shared_runtime_has_a_bounded_version_and_a_source(build, tmp_path):

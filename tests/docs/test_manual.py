@@ -85,7 +85,8 @@ def test_programs_are_written_in_the_current_edition(tmp_path: Path) -> None:
         for page in (ROOT / "README.md", *DOCS.rglob("*.md"))
         if page.name not in ("editions.md", "diagnostics.md")
         for block in fences(page)
-        if block.kind == "soma"
+        # A test file is no program. The commands of its page check it together with one.
+        if block.kind == "soma" and not block.title.startswith("tests/")
     }
     shutil.copytree(STARTER / "lib", tmp_path / "lib")
     (tmp_path / "migrations").mkdir()

@@ -138,6 +138,11 @@ SAFE = """cell Safe {
     on _plant(id: String) { coins.set(id, 0) }
 }
 """
+OPENS = """cell test Given {
+    on opened() { %s  with_word("hello") }
+    on with_word(word: String) { open("k", word) }
+}
+"""
 
 
 @pytest.mark.parametrize(
@@ -150,6 +155,11 @@ SAFE = """cell Safe {
         ),
         ('cell test T { rules { assert open("k", "hello") == "k" } }', "fail"),
         ('test "t" { _plant("k")  coins.set("m", 0)  take("k")  take("m") }', "warning"),
+        (OPENS % "assert true", "warning"),
+        (OPENS % "assert true" + 'test "t" { Given.opened() }', "fail"),
+        (OPENS % "" + 'test "t" { opened() }', "fail"),
+        (OPENS % "" + "cell test T { rules { assert opened() != () } }", "fail"),
+        ('cell test Given { on row() { _plant("k") } } test "t" { Given.row() }', "warning"),
     ],
 )
 def test_the_public_calls_of_tests_lead_to_starting_points(tests, status):

@@ -168,7 +168,8 @@ class NameChecker:
             hint = f"did you mean '{near}'?" if near else None
             fix = f"write `{near}`" if near else f"declare it first: `let {name} = …`"
             foreign = None if misspelt(name, known) else _module_hint(node)
-        fix = f"{fix} in cell '{self.body.cell.name}'"
+        if not self.body.cell.is_test_file:
+            fix = f"{fix} in cell '{self.body.cell.name}'"
         found = self._error("E201", f"undefined variable: {name}", node, fix, hint)
         found = _with_hint(found, foreign)
         self.unresolved.append(UnresolvedName(name, known, found))
@@ -251,7 +252,10 @@ class NameChecker:
         if "." in name:
             return self._unknown_handler(node, *name.split("."))
         if name in IN_TESTS and self.body.cell.kind == "test" and self.body.kind != "test":
-            fix = f'call `{name}` in a `test "…" {{ … }}` block, outside which it does not exist'
+            fix = f'call `{name}` in a `test "…" {{ … }}` block, or in a helper that one calls'
+            return self._error("E202", f"undefined function: {name}", node, fix)
+        if name == "assert" and self.body.cell.kind == "test":
+            fix = "write `assert condition`, without parentheses"
             return self._error("E202", f"undefined function: {name}", node, fix)
         near = nearest(name, self.handlers_below | BUILTINS.keys())
         if (
@@ -262,16 +266,20 @@ class NameChecker:
             return foreign.added_to(self._error("E202", f"undefined function: {name}", node, ""))
         if name in NATIVE:
             hint: str | None = f"'{name}' exists only in [native] handlers"
-            fix = f"move the call into a handler marked [native] of cell '{self.body.cell.name}'"
+            owner = "a cell" if self.body.cell.is_test_file else f"cell '{self.body.cell.name}'"
+            fix = f"move the call into a handler marked [native] of {owner}"
         else:
             hint = None
             fix = f"write `{near}(…)`" if near else f"define `on {name}(…)`"
-            fix = f"{fix} in cell '{self.body.cell.name}'"
+            if not self.body.cell.is_test_file:
+                fix = f"{fix} in cell '{self.body.cell.name}'"
+            elif not near:
+                fix = f"{fix} in a cell, or as a helper in a `cell test`"
         meant = f" (did you mean '{near}'?)" if near and hint is None else ""
         return self._error("E202", f"undefined function: {name}{meant}", node, fix, hint)
 
     def _unknown_handler(self, node: n.Node, cell: str, name: str) -> Diagnostic:
-        near = nearest(name, handlers_of(self.program.cells_by_name[cell]))
+        near = nearest(name, handlers_of(self.program.qualifiers[cell]))
         fix = f"write `{cell}.{near}(…)`" if near else f"define `on {name}(…)` in cell '{cell}'"
         return self._error("E202", f"cell '{cell}' has no handler '{name}'", node, fix)
 

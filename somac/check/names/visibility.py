@@ -18,6 +18,7 @@ from ...resolve.bodies import Body
 from ...resolve.call_syntax import calls
 from ...resolve.name_resolution import HandlerCall
 from ...resolve.routes import START_HOOKS
+from ...resolve.scenario_helpers import helper_calls
 from ..context import CheckContext, error, warning
 
 PRIVATE = "private"
@@ -40,6 +41,13 @@ def check_visibility(context: CheckContext) -> Iterator[Diagnostic]:
         elif not (use.in_test or program.imports.sees(user, owner)):
             missing.setdefault((user, owner), use)
     yield from (_not_imported(program, use) for use in missing.values())
+
+
+def check_helper_calls(context: CheckContext) -> Iterator[Diagnostic]:
+    """Report the program's calls of test helpers, which work only when it runs from source."""
+    for call in helper_calls(context.program):
+        if call.is_from_program:
+            yield call.misuse("W445", Severity.WARNING)
 
 
 def is_private_use(use: Reference) -> bool:

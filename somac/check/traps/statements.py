@@ -125,7 +125,8 @@ def _returns(body: Body, nodes: Sequence[n.Node]) -> Iterator[Diagnostic]:
 
 def discarded(body: Body, nodes: Sequence[n.Node]) -> Iterator[n.Node]:
     """Yield the expressions whose value is not used."""
-    roots = [body.root] if body.kind in ("every", "after", "effect", "test") else []
+    drops_result = body.kind in ("every", "after", "effect", "test") and body.handler is None
+    roots = [body.root] if drops_result else []
     for node in nodes:
         if type(node) is n.Block:
             roots += node.statements[:-1]

@@ -60,12 +60,13 @@ def _local_call(
     meant = "" if known else suggestion_argument(lowering, name, piped)
     if not values:
         return lowering.fail(f"ops.uncallable({var}, {named}, 0{meant})")
-    var = f"ops.awaiting({var})" if lowering.effects.lambdas.waits else var
+    waits = lowering.effects.lambdas.waits and lowering.routine.source.kind != "test"
+    var = f"ops.awaiting({var})" if waits else var
     if len(values) > 1:
         text = f"{lowering.use('ops')}.apply({var}, [{argument_list(values)}], {named}{meant})"
-        return lowering.awaited(text, lowering.effects.lambdas.waits)
+        return lowering.awaited(text, waits)
     text = f"{lowering.use('ops')}.call({var}, {values[0].text}, {named}{meant})"
-    return lowering.awaited(text, lowering.effects.lambdas.waits)
+    return lowering.awaited(text, waits)
 
 
 def suggestion_argument(lowering: Lowering, name: str, piped: bool) -> str:

@@ -183,6 +183,8 @@ class AstBuilder:
                 raise self.reject("E027", message, part.kids[0])
         return replace(cell, sections=sections)
 
+    visit_test_cell = visit_plain_cell
+
     def visit_annotation(self, tree: ParseTree) -> n.Annotation:
         name, *rest = tree.kids
         args = rest[0].kids if rest else ()
@@ -667,16 +669,22 @@ class AstBuilder:
 
     def visit_test(self, tree: ParseTree) -> n.Test:
         name, block = tree.kids
-        self.in_test = True
-        try:
-            body = self.visit_block(block)
-        finally:
-            self.in_test = False
+        body = self.visit_helper_block(block)
         for node in walk(body):
             if isinstance(node, n.Each | n.Later | n.Emit):
                 message = "a test cannot use `each`, `later`, `cancel` or `emit`: call a handler"
                 raise InvalidSyntax(SyntaxProblem("E027", message, node.span.start, node.span.end))
         return n.Test(self.plain_string(name), body, span=self.span(tree))
+
+    def visit_test_helper(self, tree: ParseTree) -> n.Handler:
+        return self.visit_handler(tree)
+
+    def visit_helper_block(self, tree: ParseTree) -> n.Block:
+        self.in_test = True
+        try:
+            return self.visit_block(tree)
+        finally:
+            self.in_test = False
 
     def visit_test_assertion(self, tree: ParseTree) -> n.Ensure:
         if not self.in_test:
@@ -684,7 +692,7 @@ class AstBuilder:
             raise self.reject("E011", f"expected {STATEMENT}, found 'assert'", first)
         return self.visit_ensure(tree)
 
-    visit_inner_assertion = visit_test_assertion
+    visit_inner_assertion = visit_helper_assertion = visit_test_assertion
 
     def visit_property_test(self, tree: ParseTree) -> n.PropertyTest:
         text, variable, type_, low, high, *count, ensures = tree.kids

@@ -78,6 +78,7 @@ _STATEMENT = dict.fromkeys(
         "MINUS_ON_NEW_LINE",
         "test_assertion",
         "test_setting",
+        "helper_assertion",
     ],
     ("E011", STATEMENT),
 )
@@ -131,6 +132,7 @@ _OTHERS = {
     "option_value": ("E010", "literal"),
     "else": ("E010", "'else'"),
     "test_block": ("E010", "'{'"),
+    "helper_block": ("E010", "'{'"),
     "block": ("E010", "'{'"),
     "arguments": ("E010", "'('"),
     "annotations": ("E010", "'{'"),

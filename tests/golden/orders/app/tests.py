@@ -1,4 +1,4 @@
-"""Cell Tests of app.cell."""
+"""Cell app.cell of app.cell."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from ._tests_base import _TestsBase
 
 
 class Tests(_TestsBase):
-    """cell Tests — app.cell:84"""
+    """cell app.cell — app.cell:84"""
 
     @test_block("a customer logs in with the right password")
     def _test_1(self, _test: Value) -> Value:

@@ -11,9 +11,9 @@ if TYPE_CHECKING:
 
 
 class _TestsBase(Cell):
-    """The specifications and helper methods of cell Tests."""
+    """The specifications and helper methods of cell app.cell."""
 
-    soma_name = "Tests"
+    soma_name = "app.cell"
     soma_kind = "test"
     if TYPE_CHECKING:
         app: App

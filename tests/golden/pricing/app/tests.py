@@ -1,4 +1,4 @@
-"""Cell Tests of app.cell."""
+"""Cell app.cell of app.cell."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from ._tests_base import _TestsBase
 
 
 class Tests(_TestsBase):
-    """cell Tests — app.cell:108"""
+    """cell app.cell — app.cell:108"""
 
     @test_block("an open trade is marked to market")
     def _test_1(self, _test: Value) -> Value:
