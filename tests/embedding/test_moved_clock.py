@@ -7,12 +7,15 @@ import sys
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from embedding_programs import compiled
 
 from somac.cli import run_command
 from somart import SomaError
+from somart.core.node import manual_clock
+from somart.core.schema.check import identify
 from somart.testing import TestApp
 
 OFFERS = """
@@ -196,3 +199,42 @@ def test_a_project_tests_its_package_with_the_fixture(tmp_path: Path) -> None:
     )
     assert "1 failed, 2 passed" in done.stdout, done.stdout + done.stderr
     assert "assert None == 3" in done.stdout
+
+
+NIGHTLY = """
+cell type Run { at: Int [ge(0)] }
+cell Billing {
+    memory { runs: Map<Int, Run> [persistent] }
+    on total() { runs.len }
+    every day at 03:00 in "UTC" { runs.set(next_id(), Run { at: now_ms() }) }
+}
+"""
+
+
+def test_a_calendar_timer_wakes_only_when_it_is_due_or_the_clock_is_set(monkeypatch) -> None:
+    decisions = Mock(wraps=manual_clock.decide_timer)
+    monkeypatch.setattr(manual_clock, "decide_timer", decisions)
+    with TestApp(compiled(NIGHTLY), None) as app:
+        app.clock.set(datetime(2020, 1, 1, 2, 59, 50, tzinfo=UTC))
+        app.clock.move(seconds=10)
+        assert app.Billing.total() == 1
+        app.clock.move(days=10)
+        assert app.Billing.total() == 11
+        app.clock.set(datetime(2021, 1, 1, 12, tzinfo=UTC))
+        app.clock.move(seconds=1)
+        assert app.Billing.total() == 12  # the missed runs are made up for once
+    assert decisions.call_count < 20
+
+
+def test_successive_test_apps_share_codecs_and_schema_but_no_data() -> None:
+    spec = compiled(NIGHTLY)
+    with TestApp(spec, None) as first:
+        first.clock.move(days=1)
+        assert first.Billing.total() == 1
+        codecs = first.portal.value.codecs
+        schema = identify(first.portal.value)[0]
+    with TestApp(spec, None) as second, TestApp(spec, None) as concurrent:
+        assert second.Billing.total() == 0
+        assert identify(second.portal.value)[0] is schema
+        assert second.portal.value.codecs is codecs
+        assert concurrent.portal.value.codecs is not codecs

@@ -49,7 +49,7 @@ from ..txn.id_floors import IdFloor
 from ..txn.job_order import JobSequencer
 from ..txn.job_outbox import ATTEMPTS, OUTBOX, OWN_ATTEMPTS, outbox_indexes
 from ..txn.job_status import STATUSES
-from ..txn.program import ProgramSpec
+from ..txn.program import ProgramSpec, per_spec
 from ..txn.rate_counters import declare_rate_counters, resets_rate_limits
 from ..txn.read_ahead import rows_of
 from ..txn.sessions import SessionRegistry
@@ -104,6 +104,11 @@ def configured(
     from ..validation.settings import load_settings
 
     return replace(spec, setting_values=load_settings(spec, given or {}, testing))
+
+
+@per_spec
+def _spare_codecs(_spec: ProgramSpec) -> list[Codecs]:
+    return []
 
 
 class BoundHandler(NamedTuple):
@@ -201,7 +206,15 @@ class App:
         """The codecs of the program's types."""
         from ..validation.codecs import Codecs
 
-        return Codecs(self.spec.types, self.added_fields)
+        spare = _spare_codecs(self.spec)
+        codecs = spare.pop() if spare else Codecs(self.spec.types)
+        codecs.attach(self.added_fields)
+        return codecs
+
+    def release_codecs(self) -> None:
+        """Leave the codecs of a closed app to the program's next app."""
+        _spare_codecs(self.spec).append(self.codecs)
+        del self.codecs
 
     @cached_property
     def settings(self) -> Settings:

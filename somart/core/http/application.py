@@ -974,7 +974,7 @@ def make_route_table(
     endpoints, token_paths = [], set()
     for (cell, _), info in handlers.items():
         if info.route is not None:
-            endpoints.append(Endpoint(info.route, cell, RouteParameters(info, contracts)))
+            endpoints.append(Endpoint(info.route, cell, partial(RouteParameters, info, contracts)))
             if is_token_endpoint(info, contracts):
                 token_paths.add(info.route.path)
     return RouteTable(endpoints, token_paths) if endpoints else None

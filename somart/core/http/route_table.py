@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
+from dataclasses import dataclass
+from functools import cached_property
 from typing import NamedTuple
 
 from ..base.metrics import COUNTER, MetricFamily, MetricSample
@@ -19,12 +21,24 @@ _LEAVES_FOLDER = re.compile(r"\A[/\\]|(?<![^/\\])\.\.(?![^/\\])")
 """Finds a leading slash or a `..` in a remainder, which programs append to folders and URLs."""
 
 
-class Endpoint(NamedTuple):
-    """A route and its handler."""
+@dataclass(eq=False)
+class Endpoint:
+    """A route and its handler. Its parameters are examined on first use, to start quickly."""
 
     route: HttpRoute
     cell: str
-    parameters: RouteParameters
+    make_parameters: Callable[[], RouteParameters]
+
+    @cached_property
+    def parameters(self) -> RouteParameters:
+        return self.make_parameters()
+
+    @cached_property
+    def takes_record(self) -> bool:
+        """Whether the whole body is the value of one parameter."""
+        if self.route.method == "GET" or self.parameters.body_source == FIELD:
+            return False
+        return self.parameters.contract.takes_one_record(VARIABLE.findall(self.route.path))
 
 
 class RouteMatch(NamedTuple):
@@ -42,8 +56,8 @@ class _Node:
     def __init__(self) -> None:
         self._literals: dict[str, _Node] = {}
         self._patterns: dict[Segment, _Node] = {}
-        self.endpoints: dict[str, tuple[Endpoint, list[str], bool]] = {}
-        """By method: a `RouteMatch` with the names of its variables."""
+        self.endpoints: dict[str, tuple[Endpoint, list[str]]] = {}
+        """By method: an endpoint with the names of its variables."""
 
     def child(self, segment: Segment) -> _Node:
         """Return the node after a segment, adding it if it is new."""
@@ -80,10 +94,7 @@ class RouteTable:
             node, route = self._root, endpoint.route
             for segment in segments_of(route.path):
                 node = node.child(segment)
-            names, parameters = VARIABLE.findall(route.path), endpoint.parameters
-            has_body = route.method != "GET" and parameters.body_source != FIELD
-            takes_record = has_body and parameters.contract.takes_one_record(names)
-            node.endpoints[route.method] = endpoint, names, takes_record
+            node.endpoints[route.method] = endpoint, VARIABLE.findall(route.path)
             for status in (route.status, 500, 503):  # Prometheus sees no rise from a missing series
                 self._responses[route.method, route.path, status] = 0
 
@@ -91,8 +102,10 @@ class RouteTable:
         """Return the most specific route for a method and path. HEAD is routed like GET."""
         for node, values in self._root.matches(_segments(path)):
             if found := node.endpoints.get("GET" if method == "HEAD" else method):
-                endpoint, names, takes_record = found
-                return RouteMatch(endpoint, dict(zip(names, values, strict=True)), takes_record)
+                endpoint, names = found
+                return RouteMatch(
+                    endpoint, dict(zip(names, values, strict=True)), endpoint.takes_record
+                )
         return None
 
     def allowed(self, path: str) -> str:

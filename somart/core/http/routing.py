@@ -215,7 +215,7 @@ class Router:
 
     def _call_route(self, match: RouteMatch, request: Request) -> HandlerCall:
         """Bind a route's arguments. Query fields and a body that it does not take are ignored."""
-        _, cell, parameters = match.endpoint
+        cell, parameters = match.endpoint.cell, match.endpoint.parameters
         bind = self._bind_route if parameters.form is None else _bind_form
         if parameters.head:
             args = parameters.arguments(request, partial(bind, match, request))
@@ -225,7 +225,7 @@ class Router:
 
     def _bind_route(self, match: RouteMatch, request: Request) -> list[Value]:
         """Bind the parameters in the path and the body, and those without a declared source."""
-        _, cell, parameters = match.endpoint
+        cell, parameters = match.endpoint.cell, match.endpoint.parameters
         handler, source = parameters.contract, parameters.body_source
         if (cell, handler.name) in self._signed:
             _reject_unsigned(_own_query(handler, request))

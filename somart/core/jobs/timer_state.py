@@ -45,6 +45,8 @@ class TimerDueTimes:
         self._app = app
         self._table = table
         self._agreed = agreed
+        self.polls = True
+        """Whether calendar timers wake regularly, in case the wall clock has been set."""
         self._known: dict[str, int] = {}
         """Each timer's due time as this process knows it."""
         self._seen: dict[str, int] = {}
@@ -105,7 +107,8 @@ class TimerDueTimes:
             return min(max(due - now, 0), timer.info.milliseconds)
         if due > now and due > calendar.after(calendar.after(now)):
             due = self._known[timer.key] = calendar.after(now)
-        return min(max(due - now, 0), limits.CLOCK_LOOK_MS)
+        delay = max(due - now, 0)
+        return min(delay, limits.CLOCK_LOOK_MS) if self.polls else delay
 
     def _next(self, timer: TimerBlock) -> int:
         now, calendar = self._app.engine.clock(), timer.info.calendar

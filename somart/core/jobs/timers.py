@@ -120,6 +120,13 @@ class TimerSchedule:
             wait = timer.info.milliseconds if first is None else first(timer)
             timer.due = now + wait / 1000
 
+    def stop_polling(self) -> None:
+        """Wake timers only when they are due. The caller must wake them if the clock is set."""
+        for timer in self.timers:
+            timer.due_times.polls = False
+            if timer.stay is not None:
+                timer.stay.polls = False
+
     def take_due(self, now: float) -> list[Timer]:
         """Return the due timers in declaration order, and clear their due times."""
         due = [timer for timer in self.timers if timer.due is not None and timer.due <= now]

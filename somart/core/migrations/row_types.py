@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cached_property
 
 from ..errors import SomaError
 from ..model.migration_spec import ConversionSpec
@@ -26,7 +27,10 @@ class RowTypes:
         self._records = spec.types.records
         self._readers = Translator(spec.types, reads=True)
         self._writers = Translator(spec.types, reads=False)
-        self._types = Codecs(spec.types)
+
+    @cached_property
+    def _types(self) -> Codecs:
+        return Codecs(self.spec.types)
 
     def is_record(self, declared: str) -> bool:
         """Return whether a type is a record type."""

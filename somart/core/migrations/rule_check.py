@@ -24,7 +24,7 @@ def affected_rules(cell: CellMigrations, done: int) -> list[Constraint]:
     """Return the rules and foreign keys that read what the migrations after `done` change."""
     rules: Rules | None = cast("Any", cell.cell.app).rules
     changes = list(_changes(cell, done))
-    if not rules:
+    if not (rules and changes):
         return []
 
     def is_changed(read: RuleRead) -> bool:

@@ -130,6 +130,7 @@ class TestClock:
                 if not spec.isolates_tests:  # otherwise `init` waits for the test's stubs
                     await self._start(app)
                 yield app
+        app.release_codecs()
 
     async def step(self, body: Callable[..., Awaitable[Any]], *args: Any) -> Any:
         """Run one step of a test. Raises AssertionError if `init` fails or a call has no stub."""
@@ -156,8 +157,7 @@ class TestClock:
         await work.start_passive()
         if app.has_timers:
             self._schedule = schedule_of(app, LOG.error)
-            for stay in filter(None, (timer.stay for timer in self._schedule.timers)):
-                stay.polls = False
+            self._schedule.stop_polling()
             await begin(app, self._schedule, self._seconds, LOG.error)
         if app.outboxes:
             self._calls = JobDispatcher(app, self._complaints.append)
@@ -221,7 +221,7 @@ class TestClock:
     async def _jump(self, instant: int) -> None:
         if self._schedule is not None:
             for timer in self._schedule.timers:
-                if timer.stay is not None:  # it counts from a stored time
+                if timer.stay is not None or timer.info.calendar:  # it follows the wall clock
                     timer.due = instant / 1000
                 elif timer.due is not None:
                     timer.due += (instant - self._milliseconds) / 1000

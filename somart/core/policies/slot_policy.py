@@ -16,6 +16,7 @@ from ..storage.readers import header_of
 from ..storage.rows import Item, Key, TableEntry
 from ..storage.value_codec import encode
 from ..txn.cell import Cell
+from ..txn.program import ProgramSpec, per_spec
 from ..txn.slot import Slot
 from ..txn.transaction import CURRENT, Transaction
 from ..values import Value
@@ -54,6 +55,16 @@ class Forbidden(SomaError):
         self.status, self.client_message = 403, "forbidden"
 
 
+@per_spec
+def _read_only_handlers(spec: ProgramSpec) -> frozenset[tuple[str, str]]:
+    return frozenset(
+        (cell.soma_path, info.name)
+        for cell in spec.cells
+        for info in cell.soma_handlers.values()
+        if not info.changes
+    )
+
+
 class SlotPolicy:
     """The `RowGuard` of a slot, which it installs there."""
 
@@ -73,12 +84,7 @@ class SlotPolicy:
         self._reads_by_value = _use_values(self._readers)
         self._deletes_by_value = _use_values([*self._readers, *self._predicates.get(DELETE, ())])
         self._has_events = specs[0].events
-        self._read_only = {
-            (owner.soma_path, info.name)
-            for owner in cell.app.top_level
-            for info in owner.soma_handlers.values()
-            if not info.changes
-        }
+        self._read_only = _read_only_handlers(cell.app.spec)
         self._all_rows = slot.view
         slot.protect(self)
         if self._readers:

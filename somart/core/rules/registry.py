@@ -25,6 +25,7 @@ from ..txn.cell import Cell
 from ..txn.host import Host
 from ..txn.loop_extension import LoopExtension, Stage
 from ..txn.owner import SlotSpec
+from ..txn.program import ProgramSpec, per_spec
 from ..txn.slot import Slot
 from ..txn.transaction import Transaction, drive
 from ..values.slot_keys import unescaped
@@ -70,6 +71,12 @@ class Rules(LoopExtension):
         """The slots whose row types have constraints."""
         self._by_type: dict[TypeName, list[Constraint]] = {}
         self._cascades: Cascades | None = None
+        self._migrated = [
+            ({decl.table for decl in _declarations(cell)}, cell.soma_migrations[-1].number)
+            for cell in app.cells.values()
+            if cell.soma_migrations
+        ]
+        """The tables of each cell that has migrations, with the number of the last."""
         for cell in app.cells.values():
             for rule in cell.soma_rules:
                 self._add_rule(cell, rule)
@@ -89,12 +96,7 @@ class Rules(LoopExtension):
         tables = list(dict.fromkeys(source.table for source in read))
         names = [table.name for table in tables]
         # The conversions of a migration are not checked at commit.
-        migrations = [
-            one.number
-            for cell in self._app.cells.values()
-            if any(x.table in names for x in _declarations(cell))
-            for one in (cell.soma_migrations or ())[-1:]
-        ]
+        migrations = [number for own, number in self._migrated if not own.isdisjoint(names)]
         digest = sha256(ascii((meaning, names, migrations)).encode()).hexdigest()[:16]
         self.constraints.append(Constraint(title, f"rule {digest}", checks, tables))
         return self.constraints[-1]
@@ -137,7 +139,7 @@ class Rules(LoopExtension):
                 title = f"unique({', '.join(fields)}) of '{decl.name}'"
                 checks = [UniqueCheck(sources, unique)]
                 self._unique.append(self._add(title, fields, checks, sources))
-            if meaning := self._app.spec.types.constraints_in(decl.declared.row):
+            if meaning := _constraints_in(self._app.spec, decl.declared.row):
                 self.types[self.add_type(decl.table, decl.declared.row, meaning)] = decl
 
     def _postpone_workflow_types(self) -> None:
@@ -244,6 +246,11 @@ class Rules(LoopExtension):
     def summaries(self) -> list[dict[str, Any]]:
         """Return the state of each constraint, for the dashboard."""
         return summaries({one: self.status.get(one, Status()) for one in self.constraints})
+
+
+@per_spec
+def _constraints_in(spec: ProgramSpec, row: TypeName) -> list[str]:
+    return spec.types.constraints_in(row)
 
 
 def _declarations(cell: Cell) -> list[Any]:

@@ -20,6 +20,7 @@ from ..storage.hints import checkpoint
 from ..storage.interface import NotFetched, Reader, TableHandle
 from ..storage.rows import TableEntry
 from ..txn.arrivals import backfill_key
+from ..txn.program import ProgramSpec, per_spec
 from ..txn.transaction import CURRENT, fetched
 from .access import Access
 from .before_init import BeforeInit
@@ -82,7 +83,14 @@ def identify(app: App) -> tuple[Schema, str, str, str]:
     The mark is the stored digest, which also covers the validations, declarations and policies.
     """
     rules = sorted(one.digest for one in app.rules.constraints) if app.rules else []
-    schema = schema_of(app.spec)
+    schema, digest, mark, app.deploy.version = _identity(app.spec, tuple(rules))
+    return schema, digest, mark, app.deploy.version
+
+
+@per_spec
+def _identity(spec: ProgramSpec, constraints: tuple[str, ...]) -> tuple[Schema, str, str, str]:
+    rules = list(constraints)
+    schema = schema_of(spec)
     # Like a validation, a backfill lasts until a version without the timeout has run.
     for table, declared in (schema.declarations or {}).items():
         rules += [backfill_key(table, state) for state in declared.timeouts]
@@ -95,12 +103,11 @@ def identify(app: App) -> tuple[Schema, str, str, str]:
     mark = f"{digest}+{sha256(to_json(marked).encode()).hexdigest()[:16]}"
     held = (
         f"{cell.soma_path}.{migration.number}"
-        for cell in app.spec.all_cells
+        for cell in spec.all_cells
         for migration in cell.soma_migrations or ()
         if migration.hold
     )
-    app.deploy.version = version_id(mark, sorted(held))
-    return schema, digest, mark, app.deploy.version
+    return schema, digest, mark, version_id(mark, sorted(held))
 
 
 class SchemaCheck:

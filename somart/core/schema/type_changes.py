@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
+from functools import cached_property, partial
 from typing import Any, NamedTuple
 
 from ..model.normalizer import Convert, unchanged
@@ -104,9 +104,13 @@ class TypeChanges:
         self._converted = converted or {}
         self._old = old
         self._new = new
-        self._codecs = Codecs(replace(new, unchecked_sums=()))
         self._readers: dict[TypeName, Convert] = {}
         self._entered: set[tuple[str, str]] = set()
+
+    @cached_property
+    def _codecs(self) -> Codecs:
+        """Few comparisons need them, and there is a comparison for each table and job."""
+        return Codecs(replace(self._new, unchecked_sums=()))
 
     def between(
         self, old: TypeName, new: TypeName, whole: TypeChange, value: Value = EVERY_VALUE

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar, TypeVarTuple, cast
 
 from ..base.editions import Behaviours, behaviours_of
 from ..model.program_spec import (
@@ -33,6 +33,9 @@ from .stored_callers import StoredCallers
 
 if TYPE_CHECKING:
     from .cell import Cell
+
+R = TypeVar("R")
+Args = TypeVarTuple("Args")
 
 
 class DeferredCells(Sequence["type[Cell]"]):
@@ -133,6 +136,11 @@ class ProgramSpec:
         return tuple(found)
 
     @cached_property
+    def derived(self) -> dict[Hashable, Any]:
+        """The results of the `per_spec` functions."""
+        return {}
+
+    @cached_property
     def to_wire(self) -> WireForm:
         """The conversion of values that leave the program."""
         return WireForm(self.types, loaded)
@@ -203,6 +211,18 @@ class ProgramSpec:
     def cell(self, name: str) -> type[Cell] | None:
         """Return the first top-level cell with this Soma name, or None."""
         return next((cell for cell in self.cells if cell.soma_name == name), None)
+
+
+def per_spec(derive: Callable[[ProgramSpec, *Args], R]) -> Callable[[ProgramSpec, *Args], R]:
+    """Share a function's results among the apps of a program, such as those of its tests."""
+
+    @wraps(derive)
+    def shared(spec: ProgramSpec, *args: *Args) -> R:
+        if (key := (derive, args)) not in spec.derived:
+            spec.derived[key] = derive(spec, *args)
+        return cast(R, spec.derived[key])
+
+    return shared
 
 
 def served_cell(spec: ProgramSpec) -> type[Cell] | None:

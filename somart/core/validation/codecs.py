@@ -49,16 +49,14 @@ _BY_REPRESENTATION: Mapping[type, type[Type]] = {
 
 
 class Codecs:
-    """The codecs of a program's types. `added` has the fields that any version has added."""
+    """The codecs of a program's types."""
 
-    def __init__(self, types: StoredTypes, added: TableHandle | None = None) -> None:
+    def __init__(self, types: StoredTypes) -> None:
         self.types = types
         self.to_wire = WireForm(types, loaded)
         self.normalizer = Normalizer(types)
         self.declared: dict[str, RecordType | SumType] = {}
-        self._added = added
-        self.is_suspect: Callable[[TypeName], bool] = lambda _declared: False
-        """Whether stored rows may violate the constraints of a type."""
+        self.attach(None)
         self._by_text: dict[str, Type] = {}
         self._conversions: dict[str, Convert] = {}
         # Types may be recursive, so all exist before any gets its fields.
@@ -76,6 +74,17 @@ class Codecs:
                 name: self.to_wire.renamed(default, record.fields[name].name)
                 for name, default in record.defaults.items()
             }
+
+    def attach(self, added: TableHandle | None) -> None:
+        """Serve a new app, whose table `added` has the fields that any version has added."""
+        self._added = added
+        self.is_suspect: Callable[[TypeName], bool] = lambda _declared: False
+        """Whether stored rows may violate the constraints of a type."""
+
+    def _is_added(self, record: str, field: str) -> bool:
+        if self._added is None or (transaction := CURRENT.get(None)) is None:
+            return False
+        return transaction.get(self._added, f"{record}.{field}") is not None
 
     def _declare_sums(self) -> list[tuple[RecordType, StoredRecord]]:
         found, types = [], self.types
@@ -107,7 +116,7 @@ class Codecs:
             self.declared[name] = record
             record.marks = () if types.has.plain_records else types.records
             record.has_extended_form = has_extended_forms
-            record.is_added = partial(_is_added, self._added, stored.stored)
+            record.is_added = partial(self._is_added, stored.stored)
             found.append((record, stored))
         return found
 
@@ -292,12 +301,6 @@ def _kept_in(slot: Slot, key: Value, kind: Type) -> Tolerance:
 def _is_old_part(violation: Violation) -> bool:
     """A constraint on a parameter or variable itself always applies."""
     return bool(violation.location) and is_suspect(violation)
-
-
-def _is_added(table: TableHandle | None, record: str, field: str) -> bool:
-    if table is None or (transaction := CURRENT.get(None)) is None:
-        return False
-    return transaction.get(table, f"{record}.{field}") is not None
 
 
 NO_TYPES = Codecs(StoredTypes())
