@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from ..check.passes import Checker
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program
-from ..load import load_text
+from ..load import LoadResult, load_text
 from ..manifest import load_manifest
 from .indexer import build_symbol_index
+from .module_check import ModuleCheck
 from .parse_cache import cached_parse
-from .projects import load_entry
+from .projects import load_entry, load_module, project_files
 from .slow_diagnostics import SlowDiagnostics
 from .symbol_index import SymbolIndex
 
@@ -28,6 +29,8 @@ class DocumentAnalysis:
     symbol_index: SymbolIndex = field(default_factory=SymbolIndex)
     importer: Program | None = None
     """The project's program if it imports the document. `program` is then a view of it."""
+    is_partial: bool = False
+    """Whether `importer` has only the document and its imports, since the rest does not load."""
 
 
 def analyze_document(path: str, text: str, unsaved: Mapping[Path, str]) -> DocumentAnalysis:
@@ -47,14 +50,49 @@ def _with_index(loaded: DocumentAnalysis) -> DocumentAnalysis:
 
 def _load(path: str, text: str, unsaved: Mapping[Path, str]) -> DocumentAnalysis:
     """Load a file as a part of its project's program, or else by itself."""
-    entry = load_entry(path, {**unsaved, Path(path).resolve(): text})
-    if entry is not None and entry.program is not None:
-        for source in entry.program.sources:
-            if source.path == path:
-                view = replace(entry.program, source=source, analyses={})
-                return DocumentAnalysis(text, (), view, importer=entry.program)
+    unsaved = {**unsaved, Path(path).resolve(): text}
+    entry = load_entry(path, unsaved)
+    if entry is not None and entry.program is None:
+        return _in_broken_project(path, text, entry, unsaved)
+    if entry is not None and entry.program is not None and path in entry.files:
+        return _view(path, text, entry.program)
     loaded = load_text(text, path, unsaved, parser=cached_parse)
+    # A new file, which nothing imports yet, has imports that start at the project's root.
+    if entry is not None and loaded.program is None:
+        loaded = load_module(path, unsaved)
+        if loaded.program is not None:
+            return _view(path, text, loaded.program)
     return DocumentAnalysis(text, loaded.diagnostics, loaded.program)
+
+
+def _in_broken_project(
+    path: str, text: str, entry: LoadResult, unsaved: Mapping[Path, str]
+) -> DocumentAnalysis:
+    """Load a file with its imports. It shows the errors of the project's load that are in those."""
+    if own := tuple(d for d in entry.diagnostics if d.span and d.span.source.path == path):
+        return DocumentAnalysis(text, own)
+    module = load_module(path, unsaved)
+    reported = entry.diagnostics if path in entry.files else module.diagnostics
+    errors = tuple(d for d in reported if d.span and d.span.source.path in module.files)
+    if errors or module.program is None:
+        return DocumentAnalysis(text, errors)
+    return replace(_view(path, text, module.program), is_partial=True)
+
+
+def _view(path: str, text: str, importer: Program) -> DocumentAnalysis:
+    source = next(source for source in importer.sources if source.path == path)
+    view = replace(importer, source=source, analyses={})
+    return DocumentAnalysis(text, (), view, importer=importer)
+
+
+def check_module(
+    path: str, files: Sequence[str], unsaved: Mapping[Path, str]
+) -> ModuleCheck | None:
+    """Check a file with its imports, unless that fails to load or has all the program's `files`."""
+    loaded = load_module(path, unsaved)
+    if loaded.program is None or set(files) <= set(loaded.files):
+        return None
+    return ModuleCheck(path, loaded.program, files, unsaved)
 
 
 class DocumentCheck:
@@ -64,7 +102,11 @@ class DocumentCheck:
         self._loaded = _load(path, text, unsaved)
         self._checker: Checker | None = None
         self._manifest_errors: list[Diagnostic] = []
-        if (program := self._loaded.importer or self._loaded.program) is not None:
+        program = self._loaded.importer or self._loaded.program
+        if program is not None and self._loaded.is_partial:
+            module = ModuleCheck(path, program, map(str, project_files(path)), unsaved)
+            self._loaded = replace(self._loaded, diagnostics=module.errors)
+        elif program is not None:
             manifest, diagnostics = load_manifest(program.source.path)
             self._checker = Checker(program, manifest)
             self._manifest_errors = [d for d in diagnostics if d.severity is Severity.ERROR]
@@ -106,6 +148,21 @@ class Document:
     understood: DocumentAnalysis | None = None
     checked: DocumentAnalysis | None = None
     slow_diagnostics: SlowDiagnostics = field(default_factory=SlowDiagnostics)
+    shown: SlowDiagnostics = field(default_factory=SlowDiagnostics)
+    """What the latest check of the whole program has published."""
+    program_files: Sequence[str] = ()
+    """The files of the program that imports it, if it can be checked before them."""
+
+    def note_program(self, analysis: DocumentAnalysis) -> None:
+        """Update `program_files`, if the whole program has loaded."""
+        if analysis.program is None or analysis.is_partial:
+            return
+        importer = analysis.importer
+        # Without file scopes, a name may refer to another file even if an import declares it.
+        if importer is not None and importer.has.file_scopes:
+            self.program_files = [source.path for source in importer.sources]
+        else:
+            self.program_files = ()
 
     def take(self, found: DocumentAnalysis) -> None:
         """Record a finished analysis."""

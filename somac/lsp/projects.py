@@ -21,20 +21,34 @@ def project_folder(path: str) -> Path | None:
     return next((folder for folder in Path(path).parents if (folder / FILE_NAME).is_file()), None)
 
 
+def _entry_of(path: str) -> Path | None:
+    folder = project_folder(path)
+    return folder and folder / load_manifest(folder / FILE_NAME)[0].package.entry
+
+
 def load_entry(path: str, unsaved: Mapping[Path, str]) -> LoadResult | None:
     """Load the entry of a file's project. Return None if there is none, or it is that file."""
-    folder = project_folder(path)
-    if folder is None:
-        return None
-    entry = folder / load_manifest(folder / FILE_NAME)[0].package.entry
-    return None if entry == Path(path) else _load(entry, unsaved)
+    entry = _entry_of(path)
+    return None if entry is None or entry == Path(path) else _load(entry, unsaved)
+
+
+def load_module(path: str, unsaved: Mapping[Path, str]) -> LoadResult:
+    """Load only a file and its imports, with the root and edition of its project's entry."""
+    empty_main = (_entry_of(path) or Path(path)).with_name("<entry>")
+    return load_text("", str(empty_main), unsaved, also=[path], parser=cached_parse)
+
+
+def project_files(path: str) -> list[Path]:
+    """Return the source files of the project around a file."""
+    return list(islice(sources_below(project_folder(path) or Path(path).parent), SEARCHED_FILES))
 
 
 def load_importers(path: str, near: str, unsaved: Mapping[Path, str]) -> Iterator[LoadResult]:
     """Load each file that is or imports `path`, among the open ones and the project of `near`."""
-    folder, wanted = project_folder(near) or Path(near).parent, Path(path).resolve()
-    listed = islice(sources_below(folder), SEARCHED_FILES)
-    for file in {file.resolve(): file for file in (*unsaved, *sorted(listed))}.values():
+    wanted = Path(path).resolve()
+    for file in {
+        file.resolve(): file for file in (*unsaved, *sorted(project_files(near)))
+    }.values():
         loaded = _load(file, unsaved)
         if loaded is not None and wanted in (Path(read).resolve() for read in loaded.files):
             yield loaded

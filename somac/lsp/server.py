@@ -1,8 +1,9 @@
 """`soma lsp`: a Language Server Protocol server on stdin and stdout, built on pygls.
 
-One worker thread checks a document shortly after the last keystroke. Another parses and indexes it
-for navigation, which therefore never waits for a check. Each loads its own program, because the
-analyses that a program caches are not thread-safe.
+One worker thread checks a document with its imports shortly after the last keystroke, and a second
+then checks the whole program. A third parses and indexes it for navigation, which therefore never
+waits for a check. Each loads its own program, because the analyses that a program caches are not
+thread-safe.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ from ..frontend.source import Source, Span
 from ..frontend.text_edits import Edit
 from . import code_actions
 from .completion import complete_at, filter_candidates, typed_word
-from .documents import Document, DocumentAnalysis, DocumentCheck, index_document
+from .documents import Document, DocumentAnalysis, DocumentCheck, check_module, index_document
 from .hover import hover
 from .idle_gc import IdleGcScheduler
 from .outline import OutlineEntry, code_lenses, outline
@@ -92,6 +93,7 @@ class SomaServer(LanguageServer):
         self.indexing: dict[str, asyncio.Task[None]] = {}
         self.proofs = VerificationCache()
         self.tidying = IdleGcScheduler()
+        self.module_thread = _worker("soma-module")
         self.check_thread = _worker("soma-check")
         self.navigation_thread = _worker("soma-navigation")
 
@@ -114,33 +116,55 @@ class SomaServer(LanguageServer):
         self.indexing.pop(uri, None)  # It may finish, since completion can use an older index.
 
     async def _check(self, uri: str, version: int | None) -> None:
-        """Publish the early diagnostics, and then all of them if that makes a difference."""
+        """Publish the diagnostics of the first phase, and then of each that makes a difference."""
         await asyncio.sleep(PAUSE_SECONDS)
         document = self.documents[uri]
         source = Source(document.path, document.text)
+        published: list[str] | None = None
+
+        def publish(diagnostics: tuple[Diagnostic, ...]) -> None:
+            nonlocal published
+            shown = list(self._diagnostics(source, diagnostics))
+            if (texts := sorted(map(repr, shown))) != published:
+                published = texts
+                self.text_document_publish_diagnostics(
+                    lsp.PublishDiagnosticsParams(uri, shown, version)
+                )
+
         try:
+            if (of_module := await self._check_module(document, source)) is not None:
+                publish(of_module)
             load = partial(DocumentCheck, source.path, source.text, self.unsaved())
             check = await _run(self.check_thread, load)
             early = await _run(self.check_thread, check.early)
-            carried = document.slow_diagnostics.moved_to(source) if early.program else ()
-            shown = list(self._diagnostics(source, (*early.diagnostics, *carried)))
-            self.text_document_publish_diagnostics(
-                lsp.PublishDiagnosticsParams(uri, shown, version)
-            )
+            document.note_program(early)
+            is_whole = early.program is not None and not early.is_partial
+            carried = document.slow_diagnostics.moved_to(source) if is_whole else ()
+            publish((*early.diagnostics, *carried))
+            if early.program is not None:
+                document.shown = SlowDiagnostics(source.text, (*early.diagnostics, *carried))
             self._start_indexing(uri)
             complete = await _run(self.check_thread, check.complete)
         finally:  # A cancelled analysis leaves garbage too.
             self.tidying.analyzed()
         document.checked = complete
-        if complete.program is None:
-            return
-        slow = tuple(d for d in complete.diagnostics if d not in early.diagnostics)
-        document.slow_diagnostics = SlowDiagnostics(source.text, slow)
-        final = list(self._diagnostics(source, complete.diagnostics))
-        if sorted(map(repr, final)) != sorted(map(repr, shown)):
-            self.text_document_publish_diagnostics(
-                lsp.PublishDiagnosticsParams(uri, final, version)
-            )
+        if is_whole:
+            slow = tuple(d for d in complete.diagnostics if d not in early.diagnostics)
+            document.slow_diagnostics = SlowDiagnostics(source.text, slow)
+            document.shown = SlowDiagnostics(source.text, complete.diagnostics)
+            publish(complete.diagnostics)
+
+    async def _check_module(
+        self, document: Document, source: Source
+    ) -> tuple[Diagnostic, ...] | None:
+        """Return the errors that a file and its imports decide, with the other shown ones."""
+        if not document.program_files:
+            return None
+        check = partial(check_module, source.path, document.program_files, self.unsaved())
+        if (module := await _run(self.module_thread, check)) is None:
+            return None
+        undecided = tuple(d for d in document.shown.diagnostics if not module.decides(d))
+        return *module.errors, *replace(document.shown, diagnostics=undecided).moved_to(source)
 
     def _start_indexing(self, uri: str) -> asyncio.Task[None]:
         if uri not in self.indexing:

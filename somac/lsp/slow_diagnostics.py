@@ -14,7 +14,7 @@ from ..frontend.source import Source, Span
 
 @dataclass(frozen=True)
 class SlowDiagnostics:
-    """The diagnostics that only the slow phase has reported for `text`."""
+    """The diagnostics that a later phase of a check has reported for `text`."""
 
     text: str = ""
     diagnostics: tuple[Diagnostic, ...] = ()

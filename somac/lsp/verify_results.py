@@ -28,6 +28,8 @@ class VerificationCache:
         """Verify the program and cache the report, unless it or its manifest failed to load."""
         program = found.importer or found.program
         manifest, diagnostics = load_manifest(path if program is None else program.source.path)
-        if program is None or any(d.severity is Severity.ERROR for d in diagnostics):
+        if program is None or found.is_partial:
+            return
+        if any(d.severity is Severity.ERROR for d in diagnostics):
             return
         self._reports[path] = verify([program], manifest, delivers, self._memory)

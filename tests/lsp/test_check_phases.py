@@ -48,9 +48,9 @@ class Gate:
 class Session:
     """A server with one document. `published` has each version with its codes and lines."""
 
-    def __init__(self, folder):
+    def __init__(self, folder, name):
         (folder / "soma.toml").write_text('[package]\nname = "shop"\nedition = "2028"\n')
-        self.uri = (folder / "main.cell").as_uri()
+        self.uri = (folder / name).as_uri()
         self.document = lsp.TextDocumentIdentifier(self.uri)
         self.published = []
         self.server = server.SomaServer()
@@ -77,14 +77,15 @@ class Session:
 
 
 @asynccontextmanager
-async def session_in(folder, *gates):
-    session = Session(folder)
+async def session_in(folder, *gates, name="main.cell"):
+    session = Session(folder, name)
     try:
         async with asyncio.timeout(60):
             yield session
     finally:
         for gate in gates:
             gate.opened.set()
+        session.server.module_thread.shutdown()
         session.server.check_thread.shutdown()
         session.server.navigation_thread.shutdown()
 
@@ -166,3 +167,82 @@ def test_navigation_does_not_wait_for_a_check(tmp_path, monkeypatch):
             assert session.published == []
 
     asyncio.run(run())
+
+
+ORDERS = """use lib::tax
+cell Orders {
+    on total() -> Int { Tax.gross(1) }
+    on page() [GET "/page"] { 1 }
+}
+"""
+OTHER = """const LIMIT = 3
+cell type Parcel { weight: Int }
+cell type Colour { variants { Red, Green } }
+cell Other {
+    memory { stock: Map<String, Int> }
+    on home() [GET "/page"] { 1 }
+    on helper() -> Int { 1 }
+    on last(a: Int, b: Int, c: Int) -> Int { a }
+}
+"""
+SAME_ROUTE = ("E401", 3)
+
+
+def publications(folder, *versions, other=OTHER, main="use lib"):
+    """Return what is published for the last of some versions of lib/orders.cell."""
+    (folder / "lib").mkdir()
+    (folder / "main.cell").write_text(main)
+    (folder / "lib/a.cell").write_text(other)
+    (folder / "lib/tax.cell").write_text("cell Tax { on gross(n: Int) -> Int { n } }")
+    (folder / "lib/orders.cell").write_text(ORDERS)
+
+    async def run():
+        async with session_in(folder, name="lib/orders.cell") as session:
+            for version, text in enumerate(versions):
+                session.published.clear()
+                session.write(version, text)
+                await session.server.checked(session.uri)
+            return [shown for _, shown in session.published]
+
+    return asyncio.run(run())
+
+
+@pytest.mark.parametrize(("call", "code"), [('gross("a")', "A370"), ("gross(nmber)", "E201")])
+def test_a_module_is_checked_before_the_program(tmp_path, call, code):
+    edited = ORDERS.replace("gross(1)", call).replace("/page", "/mine")
+    first, last = publications(tmp_path, ORDERS, edited)
+    assert [shown for shown, _ in first] == [code, "E401"]  # only the whole program clears that
+    assert last == [(code, 2)]
+
+
+def test_a_repaired_error_goes_at_once_and_those_of_the_program_stay(tmp_path):
+    assert publications(tmp_path, ORDERS.replace("(1)", "(nmber)"), ORDERS) == [[SAME_ROUTE]]
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        "helper()",
+        "Other.helper()",
+        "stock.len",
+        'stock.get("k") ?? 0',
+        "LIMIT",
+        'len("{LIMIT + 1} items")',
+        "last(1, 2, 3)",
+        "let p: Parcel = Parcel { weight: 1 }  p.weight",
+        "match Red { Red -> 1, Green -> 2 }",
+    ],
+)
+def test_a_name_from_a_file_that_is_not_imported_is_never_an_error(tmp_path, code):
+    for shown in publications(tmp_path, ORDERS, ORDERS.replace("Tax.gross(1)", code)):
+        assert set(shown) - {("W035", 2)} == {SAME_ROUTE}
+
+
+@pytest.mark.parametrize("broken", [{"other": OTHER + "cell {"}, {"main": "use lib cell {"}])
+def test_a_syntax_error_elsewhere_leaves_only_a_files_own_errors(tmp_path, broken):
+    text = ORDERS.replace("(1)", "(helper())").replace("{ 1 }", "{ nmber }")
+    assert publications(tmp_path, text, **broken) == [[("E201", 3)]]
+
+
+def test_a_file_that_nothing_imports_yet_finds_its_imports(tmp_path):
+    assert publications(tmp_path, ORDERS, main="use lib::tax") == [[]]
