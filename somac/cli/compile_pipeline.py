@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from ..frontend.diagnostics import Diagnostic
 from ..frontend.gc_pause import gc_paused
 from ..frontend.program import Program
 from .module_cache import load_incrementally
@@ -28,6 +30,16 @@ class CompilationUnit:
     program: Program
     manifest: Manifest
     remarked: bool = False
+
+    @cached_property
+    def errors(self) -> tuple[Diagnostic, ...]:
+        """The errors that keep the program from running."""
+        return _errors_of(self)
+
+    @cached_property
+    def spec(self) -> ProgramSpec:
+        """The program, compiled in memory."""
+        return compile_in_memory(self)
 
 
 @gc_paused()
@@ -56,13 +68,27 @@ def read_runnable(path: str, also: tuple[Path, ...] = ()) -> CompilationUnit | N
     return runnable(read(path, also))
 
 
-@gc_paused()
 def runnable(unit: CompilationUnit | None) -> CompilationUnit | None:
     """Return `unit` if it can run. Otherwise print its errors and return None.
 
-    Rejects invalid `[native]` handlers, `each` loops, `later` statements and schedules, and invalid
-    access annotations that would leave a handler open. Warns about duplicate handlers and
-    misspelled slot properties.
+    Warns about duplicate handlers and misspelled slot properties.
+    """
+    from ..check.names.duplicate_declarations import duplicate_handlers
+    from ..check.storage.slot_properties import misspelt_on_slots
+
+    if unit is None or report_diagnostics(unit.errors):
+        return None
+    warnings = (*duplicate_handlers(unit.program), *misspelt_on_slots(unit.program))
+    report_diagnostics(warnings)
+    return replace(unit, remarked=True) if unit.errors or warnings else unit
+
+
+@gc_paused()
+def _errors_of(unit: CompilationUnit) -> tuple[Diagnostic, ...]:
+    """Return the errors that keep a program from running.
+
+    In every edition, they include invalid `[native]` handlers, `each` loops, `later` statements and
+    schedules, and invalid access annotations that would leave a handler open.
     """
     from ..check.contracts.enforced_rules import enforcement_errors
     from ..check.contracts.policies import policy_errors
@@ -72,14 +98,10 @@ def runnable(unit: CompilationUnit | None) -> CompilationUnit | None:
     from ..check.effects.schedules import time_errors
     from ..check.handlers.native_handlers import native_errors
     from ..check.http.routes import route_errors
-    from ..check.names.duplicate_declarations import duplicate_handlers
     from ..check.names.unknown_annotations import access_errors
     from ..check.storage.former_names import former_name_errors
     from ..check.storage.migrations import migration_errors
-    from ..check.storage.slot_properties import misspelt_on_slots
 
-    if unit is None:
-        return None
     program = unit.program
     errors = (*native_errors(program), *step_errors(program), *later_errors(program))
     errors += (*time_errors(program), *access_errors(program), *route_errors(program))
@@ -89,11 +111,7 @@ def runnable(unit: CompilationUnit | None) -> CompilationUnit | None:
         from ..check.passes import trap_errors
 
         errors += tuple(one for one in trap_errors(program, unit.manifest) if one not in errors)
-    if report_diagnostics(errors):
-        return None
-    warnings = (*duplicate_handlers(program), *misspelt_on_slots(program))
-    report_diagnostics(warnings)
-    return replace(unit, remarked=True) if errors or warnings else unit
+    return errors
 
 
 def static_folder(unit: CompilationUnit) -> Path:

@@ -8,6 +8,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
+from ..frontend.gc_pause import gc_paused
 from .process_setup import with_deep_stack
 from .terminal import print_error, print_stderr, print_stdout, progress, report_diagnostics
 
@@ -76,22 +77,37 @@ def conclude(report: Report | None, form: Form, is_source: bool, require_rolling
     return 0 if report.plan else 1
 
 
+@gc_paused()
 def compare_sources(
     old: str, new: str, is_rollback: bool = False, is_unmerged: bool = False
 ) -> Report | None:
     """Return the report for two programs, or print their errors and return None."""
+    from .compile_pipeline import read, runnable, unit_of
+    from .module_cache import load_incrementally
+
+    before = runnable(unit_of(old, load_incrementally(old, copy_of=new)))
+    after = before if old == new else runnable(read(new))
+    if before is None or after is None:
+        return None
+    return compare_units(before, after, is_rollback, is_unmerged)
+
+
+def compare_units(
+    before: CompilationUnit,
+    after: CompilationUnit,
+    is_rollback: bool = False,
+    is_unmerged: bool = False,
+) -> Report:
+    """Return the report for two programs that can run."""
     from ..data.deploy_plan import Deployed, plan_of
     from ..data.exposed_fields import exposed_fields
     from ..data.findings import NOTHING_COMPARED
     from ..data.migration_check import compare, findings_of, versions_of
     from ..data.removals import removals_between, without_removals
     from ..data.schema_file import acknowledged_removals
-    from .compile_pipeline import compile_in_memory, read_runnable
 
-    before, after = read_runnable(old), read_runnable(new)
-    if before is None or after is None:
-        return None
-    deployed, spec = compile_in_memory(before), compile_in_memory(after)
+    new = after.program.source.path
+    deployed, spec = before.spec, after.spec
     versions = versions_of(deployed, spec, is_rollback)
     removals = [] if is_rollback else removals_between(versions.old, versions.new)
     names = acknowledged_removals(new) if removals else {}

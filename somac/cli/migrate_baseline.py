@@ -18,14 +18,16 @@ from ..data.schema_file import SchemaFile, parse_schema_file, read_schema_file, 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite
 from ..frontend.diagnostics import Severity
+from ..frontend.gc_pause import gc_paused
 from ..frontend.import_paths import MIGRATIONS
 from ..frontend.parser import ParseResult, parse
 from ..frontend.program import Program
 from ..frontend.source import Source
 from ..load import load
-from .compile_pipeline import CompilationUnit, compile_in_memory, read
+from .compile_pipeline import CompilationUnit, unit_of
 from .git_revision import checked_out, file_at, has_program, revisions_of
 from .migrate import is_same_version
+from .module_cache import load_incrementally
 from .terminal import print_error, report_diagnostics
 
 if TYPE_CHECKING:
@@ -81,16 +83,30 @@ class Baseline(NamedTuple):
 
 def read_version(path: str, is_checked: bool) -> Version | None:
     """Return a program, or print its errors outside its migrations and return None."""
-    if (unit := read(path)) is None:
+    unit = read_unit(path)
+    return None if unit is None else version_of(unit, is_checked)
+
+
+def read_unit(path: str, copy_of: str = "") -> CompilationUnit | None:
+    """Load a program, or print its errors and the conflicts in its migrations and return None."""
+    if (unit := unit_of(path, load_incrementally(path, copy_of=copy_of))) is None:
         _explain_conflicts(Path(path).parent / MIGRATIONS)
-        return None
-    loaded = load(unit.path, parser=_parse_without_migrations)
-    if report_diagnostics(loaded.diagnostics) or loaded.program is None:
-        return None
-    diagnostics = check(loaded.program, unit.manifest, warns=False) if is_checked else ()
+    return unit
+
+
+@gc_paused()
+def version_of(unit: CompilationUnit, is_checked: bool) -> Version | None:
+    """Do what `read_version` does for a loaded program."""
+    stripped = unit
+    if any(migrations_in(unit.program)):
+        loaded = load(unit.path, parser=_parse_without_migrations)
+        if report_diagnostics(loaded.diagnostics) or loaded.program is None:
+            return None
+        stripped = replace(unit, program=loaded.program)
+    diagnostics = check(stripped.program, unit.manifest, warns=False) if is_checked else ()
     if report_diagnostics(d for d in diagnostics if d.severity is Severity.ERROR):
         return None
-    return Version(unit, compile_in_memory(replace(unit, program=loaded.program)))
+    return Version(unit, stripped.spec)
 
 
 def _explain_conflicts(folder: Path) -> None:

@@ -36,11 +36,12 @@ from ..frontend.source import Source
 from ..frontend.text_edits import apply_edits
 from ..load import load
 from .atomic_write import write_in_place
-from .compile_pipeline import CompilationUnit, compile_in_memory
+from .compile_pipeline import CompilationUnit
 from .data_copy import copy_data
 from .migrate import is_source_file
 from .migrate_baseline import Baseline, Version, default_baseline, read_version, source_baseline
 from .migrate_removals import ask_about_jobs
+from .module_cache import load_incrementally
 from .terminal import print_error, print_stdout, report_diagnostics
 
 if TYPE_CHECKING:
@@ -212,7 +213,8 @@ def _save(
         with path.open("x", encoding="utf-8", newline="\n") as file:
             file.write(texts[path])
         print_stdout(f"wrote {path}")
-    _import(program, written)
+    if written:
+        _import(program, written)
     return [*replaced, *written]
 
 
@@ -234,7 +236,7 @@ def _import(program: Program, files: Sequence[Path]) -> None:
 
 def _checked(unit: CompilationUnit) -> Program | None:
     """Return the program as it is now, or print its errors outside unfinished files."""
-    loaded = load(unit.path)
+    loaded = load_incrementally(str(unit.path))
     if report_diagnostics(loaded.diagnostics) or loaded.program is None:
         return None
     unfinished = {x.span.source for _, _, x in migrations_in(loaded.program) if x.holes}
@@ -253,7 +255,7 @@ def _with_migrations(
     """Return what remains of some differences, given that runs follow the migrations of rows."""
     if not (unsettled and any(table.workflow for table in old.tables.values())):
         return unsettled
-    remaining = {x.text for x in differences(old, schema_of(compile_in_memory(version.unit)))}
+    remaining = {x.text for x in differences(old, schema_of(version.unit.spec))}
     return [difference for difference in unsettled if difference.text in remaining]
 
 
@@ -263,7 +265,7 @@ def _misfits(version: Version, old: Schema) -> list[Difference]:
     is_pending = any(x.number > old.migrations.get(path, 0) for path, x in migrations)
     if not is_pending or any(migration.holes for _, migration in migrations):
         return []
-    spec = compile_in_memory(version.unit)
+    spec = version.unit.spec
     new = schema_of(spec)
     fences = {path: Fence(*[old.migrations.get(path, 0)] * 3) for path in new.migrations}
     misfits = PendingMigrations(spec, new, fences).remaining(old, [], is_new=True)

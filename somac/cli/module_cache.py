@@ -41,9 +41,12 @@ def module_cache(path: str, step: str) -> Iterator[Memo]:
 
 
 @gc_paused()
-def load_incrementally(path: str, also: Sequence[str | Path] = ()) -> LoadResult:
-    """Load a program, parsing only its main file and the others that have changed."""
-    with module_cache(path, "trees") as memo:
+def load_incrementally(path: str, also: Sequence[str | Path] = (), copy_of: str = "") -> LoadResult:
+    """Load a program, parsing only its main file and the others that have changed.
+
+    A temporary copy of another revision uses the cache of the program that it is a `copy_of`.
+    """
+    with module_cache(copy_of or path, "trees") as memo:
         return load(path, also, partial(_parse, memo, path))
 
 
