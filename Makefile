@@ -90,6 +90,7 @@ bench: $(READY) ## measure code, storage, serving, proofs and clusters against t
 	$(BIN)/python bench/pricing.py
 	$(BIN)/python bench/migration.py 100000
 	$(BIN)/python bench/importing.py 100000
+	$(BIN)/python bench/grown/serve_check.py
 
 soak: $(READY) ## run the long campaigns of fuzzers, simulations and faults
 	$(BIN)/python tests/soak/fuzz_frontend.py $(SECONDS)
