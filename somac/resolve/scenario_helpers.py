@@ -20,6 +20,7 @@ from ..frontend.builtins import IN_TESTS, SETTING, TEST_REQUEST
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program, sections
 from .bodies import Body, handler_bodies
+from .each_loops import has_each
 from .name_resolution import HandlerCall, UnresolvedCall, resolve
 
 
@@ -175,6 +176,12 @@ class _Helpers:
                             yield node, f"call `{name}`"
                         case HandlerCall(callee) if id(callee.root) in helpers:
                             yield node, f"call `{name}`"
+                        case HandlerCall(callee) if self._is_several_transactions(callee):
+                            yield node, f"call `{name}`, which uses `each`"
+
+    def _is_several_transactions(self, body: Body) -> bool:
+        # Older editions let a transaction call such a handler, and fail only when that runs.
+        return self._program.has.isolated_tests and has_each(self._resolution.written(body.root))
 
     def _transaction_feature(self, body: Body) -> str | None:
         """Describe what a helper has that a test block cannot have, or return None."""

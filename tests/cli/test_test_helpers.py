@@ -189,6 +189,16 @@ def test_a_test_calls_a_lambda_although_those_of_the_program_wait(project):
     assert run_tests() == 0
 
 
+def test_a_helper_calls_a_handler_of_several_transactions(project):
+    main = """cell App {
+        memory { rows: Map<Int, Int> }
+        on fill() { each 1 n in [1, 2] { rows.set(n, n) } }
+    }
+    cell test T { on filled() { fill() } test "t" { filled()  assert rows.len == 2 } }"""
+    project(main)
+    assert run_tests() == 0
+
+
 def test_a_released_helper_stays_one_transaction(project):
     newer = """cell test New { on both() { as_user("ann")  Released.seed() } }
         test "it can be shared" { New.both()  assert notes.len == 1 }"""
