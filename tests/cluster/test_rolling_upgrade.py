@@ -143,6 +143,8 @@ def own(node: Node, name: str, owner: str) -> None:
         ("v0.2.0", "raft"),
         ("v0.5.0", "raft"),
         pytest.param("v0.5.0", "postgres", marks=needs_postgres),
+        ("v0.6.0", "raft"),
+        pytest.param("v0.6.0", "postgres", marks=needs_postgres),
     ],
 )
 def test_a_rolling_upgrade_under_load_loses_no_write(

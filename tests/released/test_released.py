@@ -17,7 +17,7 @@ from soak_cases import ci_keeps
 
 HERE = Path(__file__).resolve().parent
 SOMA = Path(sys.executable).with_name("soma")
-RELEASES = ("0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0")
+RELEASES = ("0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0")
 VERSIONS = {"preview": HERE} | {name: HERE / f"v{name}" for name in RELEASES}
 CASE_SECONDS = 300
 
@@ -87,4 +87,5 @@ def test_released_programs_print_the_recorded_output(
 
 
 def test_all_recordings_are_collected() -> None:
-    assert (len(STAGES), len(PROGRAMS)) == (11 + 10 + 6 + 6 + 4 + 4, 30 + 16 + 10 + 8 + 4 + 3)
+    assert len(STAGES) == 11 + 10 + 6 + 6 + 4 + 4 + 6
+    assert len(PROGRAMS) == 30 + 16 + 10 + 8 + 4 + 3 + 3

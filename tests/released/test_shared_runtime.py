@@ -43,7 +43,7 @@ def unpack(version, folder):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("version", ["0.2.0", "0.5.0"])
+@pytest.mark.parametrize("version", ["0.2.0", "0.5.0", "0.6.0"])
 def test_its_queries_give_the_recorded_results(version, tmp_path):
     unpack(version, tmp_path)
     found = subprocess.check_output([sys.executable, "-c", CALLS], cwd=tmp_path)
@@ -51,7 +51,7 @@ def test_its_queries_give_the_recorded_results(version, tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("version", ["0.4.0", "0.5.0"])
+@pytest.mark.parametrize("version", ["0.4.0", "0.5.0", "0.6.0"])
 def test_its_workflows_wait_and_compensate(version, tmp_path):
     unpack(version, tmp_path)
     stages = subprocess.check_output([sys.executable, "-c", TRIP], cwd=tmp_path, text=True)

@@ -13,5 +13,5 @@ for stage in "$@"; do
         failed=1
     fi
 done
-if [ $failed = 0 ]; then echo "all data of 0.5.0 are there"; else echo "NOT all data of 0.4.0 are there"; fi
+if [ $failed = 0 ]; then echo "all data of 0.5.0 are there"; else echo "NOT all data of 0.5.0 are there"; fi
 exit $failed
