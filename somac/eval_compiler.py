@@ -22,8 +22,11 @@ from .frontend.builtins import EVAL_HANDLER as HANDLER
 from .frontend.builtins import TEST_REQUEST, Effect
 from .frontend.desugar import desugar
 from .frontend.diagnostics import CompileError, Diagnostic, Severity
+from .frontend.file_links import imports_from
+from .frontend.imports import Imports, module_name
+from .frontend.module_names import with_unique_names
 from .frontend.parser import parse
-from .frontend.program import LIVE_KINDS, Program, slots_of
+from .frontend.program import LIVE_KINDS, Program, sections, slots_of
 from .frontend.settings import setting_read
 from .frontend.shorthands import without_patterns
 from .frontend.source import Source
@@ -50,9 +53,9 @@ class Rejected(Exception):
 
 
 def compile_code(request: dict[str, Any]) -> dict[str, str]:
-    """Return the module of the cell with the new handler. Raises Rejected."""
+    """Return the module of the cell with the new handler, and any warnings. Raises Rejected."""
     handler = _handler(request["code"], request["variables"], request["edition"])
-    program, modules = _running_program(request)
+    program, modules, handler = _running_program(request, handler)
     cell = _home(program, handler, request["cell"])
     program = program.with_cells(tuple(_with(one, cell, handler) for one in program.cells))
     program, errors = desugar(
@@ -64,13 +67,26 @@ def compile_code(request: dict[str, Any]) -> dict[str, str]:
     (body,) = (b for c in program.all_cells for b in handler_bodies(c) if b.name == HANDLER)
     for node, problem in _problems(program, body, request["write"]):
         raise Rejected(f"line {node.site.line - 1}: {problem}")
+    warnings = dict.fromkeys(_ambiguous_calls(program, body, request["cell"]))
     program = _with_delegated_calls(program, body)
     try:
         generated = generate(program, Manifest(), runtime=request["runtime"], split=False)
     except CompileError as error:
         raise Rejected(str(error)) from None
     (module,) = (one for one in generated.modules if f'@handler("{HANDLER}"' in one.text)
-    return {"python": module.text}
+    return {"python": module.text, "warnings": "\n".join(warnings)}
+
+
+def _ambiguous_calls(program: Program, body: Body, wanted_cell: str) -> Iterator[str]:
+    """Yield a warning for each bare name of a handler that several cells have."""
+    resolution = resolve(program)
+    for call in calls(resolution.nodes(body)):
+        callee = resolution.callee(body, call)
+        owners = [cell for cell, _ in program.handlers.get(call.name, ()) if cell.kind != "test"]
+        if callee and len(owners) > 1 and callee.cell.name != wanted_cell:
+            names = " or ".join(f"{cell.name}.{call.name}" for cell in owners)
+            chosen = f"{callee.cell.name}.{call.name}"
+            yield f"several cells handle '{call.name}'; calling {chosen}. Write {names}"
 
 
 def _without_requests(program: Program) -> Program:
@@ -149,20 +165,43 @@ def _handler(code: str, variables: Sequence[str], edition: str | None) -> n.Hand
     return _parsed(f"{code}\nreturn [{_END}, {_RESULT}, map({pairs})]", [_END, *variables], edition)
 
 
-def _running_program(request: dict[str, Any]) -> tuple[Program, list[n.Module]]:
-    """Parse the node's sources, which include all imports, and order the cells as it has them."""
+def _running_program(
+    request: dict[str, Any], handler: n.Handler
+) -> tuple[Program, list[n.Module], n.Handler]:
+    """Parse the node's sources, which include all imports, and order the cells as it has them.
+
+    Also return the modules and the handler, with the names that the running program has.
+    """
     sources = tuple(Source(path, text) for path, text in request["sources"].items())
     modules = [parse(source, edition=request["edition"]).module for source in sources]
     parsed = [module for module in modules if module is not None]
     if not parsed or len(parsed) < len(modules):
         raise Rejected("the compiler cannot read the node's sources: rebuild its package")
     parsed = [module for module in parsed if not module.migrations]  # their names are their own
+    imports = Imports()
+    if links := request.get("links"):
+        imports = imports_from(links, sources)
+        parsed, handler = _linked(parsed, handler, imports)
+        imports.libraries.clear()  # an operator may name their slots and handlers in any cell
     order = {name: at for at, name in enumerate(request["cells"])}
     cells = [cell for module in parsed for cell in module.cells]
     cells.sort(key=lambda cell: order.get(cell.name, len(order)))
     protocols = tuple(protocol for module in parsed for protocol in module.protocols)
     program = Program(sources[0], sources, tuple(cells), protocols, request["edition"])
-    return replace(program, type_constant=type_constant), parsed
+    return replace(program, imports=imports, type_constant=type_constant), parsed, handler
+
+
+def _linked(
+    modules: list[n.Module], handler: n.Handler, imports: Imports
+) -> tuple[list[n.Module], n.Handler]:
+    """Resolve the top-level names, as if the handler were in a file that imports all others."""
+    imported = imports.files[handler.span.source] = {}
+    for module in modules:
+        imported.setdefault(module_name(module.span.source), []).append(module.span.source)
+    host = n.Cell("cell", HANDLER, (handler,), span=handler.span)
+    linked, errors = with_unique_names([*modules, n.Module((), (host,), span=host.span)], imports)
+    _reject(errors)
+    return linked[:-1], sections(linked[-1].cells[0], n.Handler)[0]
 
 
 def _home(program: Program, handler: n.Handler, wanted: str) -> n.Cell:
@@ -177,9 +216,17 @@ def _home(program: Program, handler: n.Handler, wanted: str) -> n.Cell:
         owners = [cell for cell in cells if name in slots_of(cell)]
         if len(owners) > 1:
             listed = " and ".join(cell.name for cell in owners)
-            raise Rejected(f"{listed} each have a slot '{name}': choose one with --cell")
+            fix = "choose one with --cell"
+            if program.has.file_scopes:
+                fix += ", or write " + " or ".join(f"`{cell.name}.{name}`" for cell in owners)
+            raise Rejected(f"{listed} each have a slot '{name}': {fix}")
         if owners:
             return owners[0]
+    for node in walk(handler.body):
+        if isinstance(node, n.Field) and isinstance(node.target, n.Name):
+            for cell in cells:
+                if cell.name == node.target.name and node.name in slots_of(cell):
+                    return cell
     return next(
         (
             cell

@@ -26,7 +26,7 @@ from .frontend.import_paths import (
 from .frontend.imports import Imports, module_name
 from .frontend.lazy_dataclass import Frozen
 from .frontend.migration_files import with_former_cells, with_migration_files
-from .frontend.module_names import with_unique_names
+from .frontend.module_names import needs_unique_names, with_unique_names
 from .frontend.parser import ParseResult, parse
 from .frontend.program import Program
 from .frontend.program_scale import with_program_scale
@@ -154,7 +154,7 @@ class _Loader:
             for module in self.modules
         ]
         imports = Imports()
-        if behaviours_of(self.edition).file_scopes and len(modules) > 1:
+        if behaviours_of(self.edition).file_scopes and needs_unique_names(modules):
             imports = self.imports()
             modules, ambiguous = with_unique_names(modules, imports)
             self.diagnostics += ambiguous

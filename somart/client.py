@@ -134,6 +134,12 @@ class _Session:
 
     _ask = _request  # the name in clients generated before 0.6.0
 
+    def _as(self, kind: type[Self]) -> Self:
+        """Return the client of another cell, with the same settings and connections."""
+        client = kind.__new__(kind)
+        client.__dict__.update(self.__dict__)
+        return client
+
     def _result(self, text: str, returns: str) -> Value:
         declared = parse_type(returns)
         value = value_of(text, "" if declared.name in self._object_types else returns)

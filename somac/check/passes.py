@@ -41,6 +41,7 @@ from .http.routes import check_routes, check_token_issuer, check_unauthenticated
 from .legacy.exposure import check_exposure
 from .names.ambiguous_names import check_ambiguous_names
 from .names.duplicate_declarations import check_structure
+from .names.import_order import check_import_order
 from .names.interpolations import check_interpolations
 from .names.name_errors import check_names
 from .names.unknown_annotations import check_annotations, check_definitions
@@ -154,6 +155,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_ambiguous_names,
     check_visibility,
     check_helper_calls,
+    check_import_order,
     check_invariants,
     check_enforced_rules,
     check_policies,

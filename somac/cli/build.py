@@ -183,7 +183,7 @@ def _formatted(
         for extent, (_, span) in zip(extents, module.stages, strict=True):
             row = [*extent, names[span.source.path], span.line, span.column]
             stages.setdefault(module.filename, []).append(row)
-    return modules, {"lines": lines, "stages": stages, "sources": sorted(names.values())}
+    return modules, {"lines": lines, "stages": stages, "sources": list(names.values())}
 
 
 def _python_files(program: Program) -> Iterator[tuple[str, bytes]]:

@@ -21,8 +21,10 @@ from somart.core.validation.sum_types import SumType
 from somart.core.values.json_codec import InvalidJSON, keeping_digits
 
 from ..frontend import nodes as n
-from ..frontend.program import Program, handlers_of, sections
+from ..frontend.cell_guards import MAIN
+from ..frontend.program import Program, bare_name, handlers_of, sections
 from ..frontend.spelling import nearest
+from ..resolve.routes import serving_candidates
 
 if TYPE_CHECKING:
     from somart.core.errors import SomaError
@@ -61,8 +63,22 @@ def choose_call(
     program: Program, spec: ProgramSpec, words: Sequence[str], signal: str | None
 ) -> Call:
     """Choose the call for a command line. `words` follow the file; `signal` is from --signal."""
+    path, _, name = _wanted(words, signal).rpartition(".")
+    cell = dict(_live(program)).get(path)
+    if cell is not None and (name in handlers_of(cell) or signal is not None):
+        args = words if signal is not None else words[1:]
+        return _checked(program, spec, EntryCall(path, name, tuple(args)), words)
     choose = _choose_inside if spec.has_interior else _choose
     return choose(program, spec, words, signal)
+
+
+def ambiguity(program: Program, entry: EntryCall, words: Sequence[str], signal: str | None) -> str:
+    """Return a warning if the command line could mean the handler of another cell, or ""."""
+    chosen = f"{entry.cell}.{entry.handler}"
+    names = [name for name in _qualified_names(program) if bare_name(name) == entry.handler]
+    if len(names) < 2 or _wanted(words, signal) == chosen:
+        return ""
+    return f"several cells handle '{entry.handler}'; calling {chosen}. Write {' or '.join(names)}"
 
 
 def is_recorded(program: Program, entry: EntryCall) -> bool:
@@ -78,6 +94,7 @@ def _choose(program: Program, spec: ProgramSpec, words: Sequence[str], signal: s
     entry = choose_entry(spec, [parse_argument(word) for word in words], signal)
     if entry is None:
         return CallRejection("no runnable cell found", code=FAILED)
+    entry = _in_main_cell(program, entry)
     guessed = signal is None and len(entry.args) == len(words)
     if guessed and entry.handler != "run" and _may_change(program, entry):
         run = replace(entry, handler="run")
@@ -89,15 +106,24 @@ def _choose(program: Program, spec: ProgramSpec, words: Sequence[str], signal: s
     return _checked(program, spec, entry, words)
 
 
+def _in_main_cell(program: Program, entry: EntryCall) -> EntryCall:
+    """Let the `[main]` cell win over those that only the order of cells puts before it."""
+    main, *rivals = serving_candidates(program)
+    is_rival = any(rival.name == entry.cell for rival in rivals)
+    if is_rival and MAIN in main.annotations and entry.handler in handlers_of(main):
+        return replace(entry, cell=main.name)
+    return entry
+
+
 def _choose_inside(
     program: Program, spec: ProgramSpec, words: Sequence[str], signal: str | None
 ) -> Call:
     """Choose the call in a program with an interior, where any cell's handler can be named."""
-    wanted = signal if signal is not None else words[0] if words else None
+    wanted = _wanted(words, signal)
     for path, cell in _live(program):
         if wanted in handlers_of(cell):
             args = words if signal is not None else words[1:]
-            return _checked(program, spec, EntryCall(path, str(wanted), tuple(args)), words)
+            return _checked(program, spec, EntryCall(path, wanted, tuple(args)), words)
     if signal is not None:
         entry = EntryCall(spec.live[0].soma_name, signal, tuple(words))
         return _checked(program, spec, entry, words)
@@ -212,6 +238,16 @@ def _wrong_call(program: Program, error: SomaError, word: str) -> CallRejection:
 # --- lookup helpers -------------------------------------------------------------------------------
 
 
+def _wanted(words: Sequence[str], signal: str | None) -> str:
+    """Return the word of a command line that may name a handler."""
+    return signal if signal is not None else next(iter(words), "")
+
+
+def _qualified_names(program: Program) -> list[str]:
+    names = (f"{path}.{name}" for path, cell in _live(program) for name in handlers_of(cell))
+    return list(dict.fromkeys(names))
+
+
 def _starts_with_name(words: Sequence[str]) -> bool:
     """Return whether there is a first word and it is neither a number nor a Bool."""
     return bool(words) and isinstance(parse_argument(words[0]), str)
@@ -220,6 +256,8 @@ def _starts_with_name(words: Sequence[str]) -> bool:
 def _misspelt(program: Program, word: str) -> str | None:
     """Return the handler name closest to `word`, or None if there is none or `word` is one."""
     names = {name for _, cell in _live(program) for name in handlers_of(cell)}
+    if "." in word:
+        names = set(_qualified_names(program))
     return None if word in names else nearest(word, names)
 
 

@@ -160,7 +160,8 @@ def _check_request(old: Schema, new: Schema, program: Program, forced: Sequence[
                 f" `use {MIGRATIONS}`, or merge the branch that has it"
             )
     slots = (table for name, table in new.tables.items() if name in old.tables)
-    stored = {table.name for table in slots if table.kind == SLOT and table.kept}
+    kept = [table for table in slots if table.kind == SLOT and table.kept]
+    stored = {name for table in kept for name in table.spellings}
     for name in (name for name in forced if name not in stored):
         raise SomaError(f"'{name}' is not a persistent slot of both versions")
 

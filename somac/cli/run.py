@@ -116,7 +116,7 @@ def _run(
     from somart.core.errors import SomaError
     from somart.core.executor.app import configured
 
-    from .handler_selection import CallRejection, InteriorRun, choose_call, is_recorded
+    from .handler_selection import CallRejection, InteriorRun, ambiguity, choose_call, is_recorded
 
     call = choose_call(unit.program, spec, args, signal)
     if user is not None and not isinstance(call, CallRejection):
@@ -138,6 +138,8 @@ def _run(
         return 1
     if isinstance(call, InteriorRun):
         return _run_interior(spec, call)
+    if warning := ambiguity(unit.program, call, args, signal):
+        print_stderr(f"warning: {warning}")
     recorded = record or is_recorded(unit.program, call)
     return _call(unit.program, spec, call, log_path_of(path) if recorded else None, database)
 

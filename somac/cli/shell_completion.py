@@ -65,14 +65,16 @@ def explain_topics(incomplete: str) -> list[str]:
 
 
 def _handlers(path: str, incomplete: str) -> list[str]:
-    from ..frontend.program import handlers_of
+    from ..frontend.program import bare_name, handlers_of
     from ..load import load
 
     program = load(path).program
     if program is None:
         return []
     names = {name: None for cell in program.live for name in handlers_of(cell)}
-    return [name for name in names if name.startswith(incomplete) and not name.startswith("_")]
+    if incomplete:  # the whole list would have each handler twice
+        names |= {f"{c.name}.{name}": None for c in program.live for name in handlers_of(c)}
+    return [name for name in names if name.startswith(incomplete) and bare_name(name)[0] != "_"]
 
 
 def starter_names(incomplete: str) -> list[str]:

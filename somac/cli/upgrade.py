@@ -20,6 +20,7 @@ from ..check.context import CheckContext
 from ..check.contracts.policies import check_policies
 from ..check.effects.workflow_secrets import check_workflow_secrets
 from ..check.legacy.changes import silent_changes
+from ..check.names.import_order import check_import_order
 from ..check.names.visibility import check_visibility
 from ..check.storage.query_costs import check_queries
 from ..check.storage.unshared_cells import check_unshared_cells
@@ -36,6 +37,7 @@ from ..frontend.editions import CHANGED, MANIFEST, edition_of, rejected_since
 from ..frontend.program import Program
 from ..load import LoadResult, load, load_text, read_source
 from ..manifest import load_manifest
+from ..resolve.routes import served_cell
 from .atomic_write import write_in_place
 from .terminal import print_stderr, report_diagnostics
 
@@ -69,6 +71,8 @@ def upgrade(path: str, accept_changes: bool = False) -> tuple[Fix, ...]:
         print_stderr(_UNLOCATED)
     if reached == LATEST:
         fixes += _fix_private_names(Path(path), mains) + _fix_generic_helpers(mains)
+        for code in ("W434", "W432"):  # in turn, since both may add the brackets of one cell
+            fixes += _pin_names(Path(path), mains, code)
         fixes += _fix_warnings(mains)
     return tuple(fixes)
 
@@ -150,6 +154,30 @@ def _fix_private_names(main: Path, mains: list[Path]) -> list[Fix]:
         return []
     context = CheckContext(program, load_manifest(main)[0])
     return _apply_together(mains, private_name_fixes(context))
+
+
+def _pin_names(main: Path, mains: list[Path], code: str) -> list[Fix]:
+    """Pin the names that depend on the order of imports, unless another program would change."""
+    if (program := load(main).program) is None:
+        return []
+    context = CheckContext(program, load_manifest(main)[0])
+    pins = [fix_of(d) for d in check_import_order(context) if d.code == code and d.edits]
+    if not pins:
+        return []
+    own = {Path(source.path).resolve() for source in program.sources}
+    others = (load(other) for other in mains if other.resolve() not in own)
+    shared = {
+        Path(file).resolve()
+        for other in others
+        if other.program and _served_name(other.program) != _served_name(program)
+        for file in other.files
+    }
+    return _apply_together(mains, (pin for pin in pins if Path(pin[0]).resolve() not in shared))
+
+
+def _served_name(program: Program) -> str:
+    served = served_cell(program)
+    return served.name if served else ""
 
 
 def _fix_generic_helpers(mains: list[Path]) -> list[Fix]:

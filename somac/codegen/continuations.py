@@ -16,6 +16,7 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.printer import ExpressionPrinter
 from ..frontend.program import Program
+from ..frontend.slot_names import without_qualifiers
 from ..resolve.each_sources import EachSources
 from ..resolve.jobs import batched_jobs
 from ..resolve.scopes import Var
@@ -73,7 +74,8 @@ def continuation_of(
         *map(printer.expr, filters),
         *(f"{var.name}: {type_of(var)}" for var in variables),
     ]
-    digest = sha256("\n".join(content).encode("utf-8", "surrogatepass")).hexdigest()
+    text = without_qualifiers("\n".join(content), *lambdas.values(), each, *filters)
+    digest = sha256(text.encode("utf-8", "surrogatepass")).hexdigest()
     uses = (node for node in routine.nodes if isinstance(node, n.Name))
     stored: list[n.Node] = [node for node in uses if routine.scopes.var(node) in variables]
     holds = _declared_types(sources.program, stored if source else [*stored, each.iterable])

@@ -6,7 +6,8 @@ from collections.abc import Callable
 from functools import partial
 
 from ..check.http.exposure import exposure_diagnostics
-from ..frontend.cell_guards import HEADER
+from ..frontend.cell_guards import HEADER, MAIN
+from ..frontend.file_links import links_of
 from ..frontend.identity_handlers import AUTHENTICATE, FIRST_LOGIN, LOGIN, identity_handlers
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program
@@ -145,6 +146,8 @@ def _program_module(
         unique_per_handler=program.has.unique_per_handler,
         needs_start_hook=program.has.required_init,
         settings=[setting_facts(one, program) for one in program.settings.values()],
+        file_links=links_of(program),
+        main_cell=next((cell.name for cell in program.live if MAIN in cell.annotations), ""),
         state_rules=_state_rules(program, manifest),
         manifest=manifest,
         auth=_settings(manifest.auth),

@@ -9,6 +9,7 @@ from somart.core.model.migration_spec import BackfillSlotSpec, ConversionSpec
 from somart.core.model.stored_types import parse_type
 
 from ..frontend import nodes as n
+from ..frontend.backfills import local_name
 from ..frontend.migrations import next_conversion, signature_name, steps_of, type_after
 from ..frontend.printer import type_text
 from ..frontend.program import LIVE_KINDS, Program, handlers_of, sections, slots_of
@@ -83,7 +84,8 @@ def _backfill_slots(
     for slot in backfills_of(program).slots_of(cell, migration):
         owner = stored_names(program).path(slot.cell)
         declared = runtime_type(slot.use.type)
-        yield BackfillSlotSpec(slot.use.name, owner, slot.name, declared, slot.is_written)
+        local = local_name(migration, slot.use)
+        yield BackfillSlotSpec(local, owner, slot.name, declared, slot.is_written)
 
 
 def drops_workflow(cell: n.Cell) -> bool:
@@ -113,7 +115,7 @@ class _Conversions:
 
     def _backfills(self) -> Iterator[ConversionSpec]:
         slots = backfills_of(self._routines.program).slots_of(self._cell, self._migration)
-        current = {slot.use.name: slot.name for slot in slots}
+        current = {local_name(self._migration, slot.use): slot.name for slot in slots}
         for step in self._migration.backfills:
             method = self._routines.names.of(self._cell).handlers[step.handler]
             yield ConversionSpec(current[step.source], current[step.source], method)

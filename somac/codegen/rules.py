@@ -18,6 +18,7 @@ from ..frontend.foreign_keys import CASCADE, REFERENCES, SET_NULL
 from ..frontend.printer import expr_text
 from ..frontend.program import sections
 from ..frontend.row_rules import change_of
+from ..frontend.slot_names import without_qualifiers
 from ..frontend.source import Span
 from ..plan.pipelines import pipelines_of
 from ..plan.program_plans import plans_of
@@ -74,7 +75,8 @@ class RuleLowering:
             for expr, number in zip(memory.invariants, numbers, strict=False):
                 if routine := self._routine(expr):
                     parts = tuple(self._invariant_parts(routine, f"_invariant_{number}", tables))
-                    spec = RuleSpec(INVARIANT, expr_text(expr), self._digest(routine), parts)
+                    title = without_qualifiers(expr_text(expr), expr)
+                    spec = RuleSpec(INVARIANT, title, self._digest(routine), parts)
                     yield spec._replace(
                         slots=tables, lenient=not self._program.has.failing_invariants
                     )

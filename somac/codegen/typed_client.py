@@ -22,7 +22,14 @@ from ..frontend.printer import params_text, type_text
 from ..frontend.program import Program, handlers_of
 from ..resolve.access_control import SIGNED, key_header, names_of
 from ..resolve.constant_values import param_default
-from ..resolve.routes import EMBED, START_HOOKS, route_of, routed_handlers, status_of
+from ..resolve.routes import (
+    EMBED,
+    START_HOOKS,
+    cells_with_handlers,
+    route_of,
+    routed_cells,
+    status_of,
+)
 from ..resolve.wire_options import (
     declared_source,
     fits_query,
@@ -101,7 +108,11 @@ def client_module(
     records = list(types.records())
     builder = _ClientBuilder(types, routines, responses)
     clients = [builder.build(cell, at == 0) for at, cell in enumerate(reachable_cells(program))]
-    classes = [f"{prefix}{client.class_name}" for client in clients for prefix in ("", "Async")]
+    aliases = [builder.class_name_of(client.cell) for client in clients[:1]]
+    names = (*aliases, *(client.class_name for client in clients))
+    classes = [f"{prefix}{name}" for name in names for prefix in ("", "Async")]
+    if clients:
+        types.modules.add("builtins")  # a handler may be named `property`
     return render(
         "client.py.j2",
         source=program.source.path.rsplit("/", 1)[-1],
@@ -117,7 +128,17 @@ def client_module(
         exported=sorted(["ServiceError", *classes, *types.names.values()]),
         records=records,
         clients=clients,
+        aliases=aliases,
+        attributes=_cell_attributes(clients),
     )
+
+
+def _cell_attributes(clients: list[ClientClass]) -> dict[str, ClientClass]:
+    """Return the attribute of `Client` for each cell, as in `client.Tickets.save(1)`."""
+    methods = (method.name for client in clients[:1] for method in client.methods)
+    classes = (f"{prefix}{client.class_name}" for client in clients for prefix in ("", "Async"))
+    namer = NameAllocator(("close", *keyword.kwlist, *methods, *classes))
+    return {namer.fresh(client.cell): client for client in clients}
 
 
 def reachable_cells(program: Program) -> list[n.Cell]:
@@ -126,9 +147,9 @@ def reachable_cells(program: Program) -> list[n.Cell]:
     The served cell is the one with `on request`, which then handles all other paths, or else the
     first that has a handler. In a program with routes, only the cells that have one are reachable.
     """
-    if routed := routed_handlers(program):
-        return list({cell.name: cell for cell, _ in routed}.values())
-    cells = [cell for cell in program.live if handlers_of(cell)]
+    if routed := routed_cells(program):
+        return list({cell.name: cell for cell in routed}.values())
+    cells = cells_with_handlers(program)
     for cell in cells:
         if CATCH_ALL in handlers_of(cell):
             return [cell]
@@ -150,7 +171,7 @@ class _ClientBuilder:
 
     def build(self, cell: n.Cell, served: bool) -> ClientClass:
         """Build a cell's client. Paths start with the cell's name unless it is `served`."""
-        name = "Client" if served else self._namer.fresh(f"{class_name((cell.name,))}Client")
+        name = "Client" if served else self.class_name_of(cell.name)
         prefix = "" if served else f"{cell.name}/"
         names = NameAllocator(("close",))
         methods = []
@@ -158,6 +179,10 @@ class _ClientBuilder:
             wanted = "close_" if handler.name == "close" else attribute_name(handler.name)
             methods.append(self._method(handler, prefix, names.fresh(wanted)))
         return ClientClass(name, cell.name, methods)
+
+    def class_name_of(self, cell: str) -> str:
+        """Allocate the name that a cell's client has whichever cell is served."""
+        return self._namer.fresh(f"{class_name((cell,))}Client")
 
     def _handlers(self, cell: n.Cell, served: bool) -> Iterator[n.Handler]:
         """Yield the handlers that a client can call, excluding streams and signed webhooks."""

@@ -27,11 +27,7 @@ class BackfillDrafts:
 
     def find(self, written: str) -> str:
         """Return the slot that the user calls `name` or `Cell.name`. Raises SomaError."""
-        matches = [
-            name
-            for name, table in self.slots.items()
-            if written in (table.name, f"{table.cell_name}.{table.name}")
-        ]
+        matches = [name for name, table in self.slots.items() if written in table.spellings]
         if not matches:
             raise SomaError(f"'{written}' is not a persistent Map with declared types")
         if len(matches) > 1:

@@ -296,7 +296,7 @@ class MissingMigrations:
         changes = misreadings(self._changes, old, new, is_complete=is_complete)
         fields = FieldChanges(self._types, self._new.types).of_value(old, new)
         self._gains += ((name, member) for member in fields.gained)
-        if changes or after.name in self._forced:
+        if changes or any(name in self._forced for name in after.spellings):
             file = self._file(after.cell, name, self._reasons(f"'{slot}'", changes))
             self._converted.add(name)
             heirs = self._split(file, name, old)

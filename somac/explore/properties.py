@@ -22,7 +22,7 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
 from ..frontend.builtins import Effect, builtins_with
 from ..frontend.lazy_dataclass import Frozen
-from ..frontend.program import Program
+from ..frontend.program import Program, bare_name
 from ..frontend.row_rules import change_of
 from ..frontend.source import Span
 from ..frontend.spelling import nearest
@@ -209,7 +209,7 @@ class StateProperties:
             return frozenset({change_of(rule.value).slot})
         nodes = list(walk(rule.value))
         called = {call.name.rpartition(".")[2] for call in calls(nodes)}
-        names = {node.name for node in nodes if isinstance(node, n.Name | n.Field)}
+        names = {bare_name(node.name) for node in nodes if isinstance(node, n.Name | n.Field)}
         handlers = {name for cell in self._world.app.cells.values() for name in cell.soma_handlers}
         if "delegate" in called or called & handlers:
             return None

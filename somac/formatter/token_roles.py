@@ -227,8 +227,9 @@ class _RoleAssigner:
         if node.value is not None:
             self.head(node)
         if node.slot:
-            self.marks.words.add(self.after[node.span.end] - 2)
-            self.marks.joined.add(self.after[node.span.end] - 2)
+            word_of = self.at[node.span.end - len(node.slot)] - 1
+            self.marks.words.add(word_of)
+            self.marks.joined.add(word_of)
         self.marks.joined.add(self.tokens.parent[self.at[node.span.start]])
 
     def option(self, node: n.Option) -> None:

@@ -24,7 +24,7 @@ WRITES = ("set", "delete")
 
 def with_backfill_helpers(migration: n.Migration) -> tuple[n.Migration, list[Diagnostic]]:
     """Return a parsed migration whose backfills have moved into helpers, and the errors."""
-    uses = {use.name: use for use in migration.uses}
+    uses = {local_name(migration, use): use for use in migration.uses}
     errors = list(_declaration_errors(migration, uses))
     if errors or not uses:
         return migration, errors
@@ -41,9 +41,23 @@ def with_backfill_helpers(migration: n.Migration) -> tuple[n.Migration, list[Dia
         params = n.Param(step.row, row, span=step.span), n.Param(step.key, key, span=step.span)
         helpers.append(n.Handler(name, params, (), step.body, span=step.span))
         backfills.append(replace(step, body=None, handler=name))
-    lowered = [rewrite(helper, lambda node: _lowered(node, uses)) for helper in helpers]
+    qualified = {(use.cell or migration.cell, use.name): name for name, use in uses.items()}
+
+    def lower(node: n.Node) -> n.Node:
+        match node:
+            case n.Field(n.Name(cell), slot) if (cell, slot) in qualified:
+                return n.Name(qualified[cell, slot], span=node.span)
+        return _lowered(node, uses)
+
+    lowered = [rewrite(helper, lower) for helper in helpers]
     errors = [error for helper in lowered for error in _misuses(helper, uses)]
     return replace(migration, backfills=(*backfills,), helpers=(*lowered,)), errors
+
+
+def local_name(migration: n.Migration, use: n.SlotUse) -> str:
+    """Return what a migration calls a slot. That has its cell only if another has its name."""
+    has_namesake = any(x.name == use.name and x.cell != use.cell for x in migration.uses)
+    return f"{use.cell}.{use.name}" if use.cell and has_namesake else use.name
 
 
 def slot_operation(node: n.Node) -> tuple[str, str] | None:
@@ -86,24 +100,25 @@ def _declaration_errors(
     migration: n.Migration, uses: Mapping[str, n.SlotUse]
 ) -> Iterator[Diagnostic]:
     for use in migration.uses:
-        if uses[use.name] is not use:
+        if uses[local_name(migration, use)] is not use:
             yield _error(f"slot '{use.name}' is declared twice", use, "remove one `use`")
         elif use.type.name != "Map" or len(use.type.args) != 2:
             fix = f"write `{use.name}: Map<Key, Row>`"
             yield _error("a backfill can use only Maps with declared types", use, fix)
-        elif use.cell == migration.cell or (not use.cell and use.after is not None):
-            fix = f"write `use {use.name}: …`, without a cell and `[after]`"
+        elif not use.cell and use.after is not None:
+            fix = f"write `use {use.name}: …`, without `[after]`"
             yield _error(f"'{use.name}' belongs to the migration's own cell", use, fix)
         elif use.cell and use.after is None:
             fix = f"add `[after N]`, where N is the last migration of {use.cell}, or 0"
             yield _error(f"the backfill must say which version of '{use.name}' it uses", use, fix)
     for step in migration.backfills:
-        if step.source not in uses:
-            fix = f"add `use {step.source}: Map<Key, Row>`"
-            yield _error(f"the migration does not declare '{step.source}'", step, fix)
-        elif owner := uses[step.source].cell:
+        owner = uses[step.source].cell if step.source in uses else step.source.rpartition(".")[0]
+        if owner:
             message = "a backfill goes through a slot of its own cell"
             yield _error(message, step, f"make it a migration of {owner}")
+        elif step.source not in uses:
+            fix = f"add `use {step.source}: Map<Key, Row>`"
+            yield _error(f"the migration does not declare '{step.source}'", step, fix)
 
 
 def _misuses(helper: n.Handler, uses: Mapping[str, n.SlotUse]) -> Iterator[Diagnostic]:

@@ -11,6 +11,8 @@ from .program import LIVE_KINDS, Program, sections
 from .program_scale import LOCAL
 
 RATE_LIMIT, HEADER = "rate_limit", "header"
+MAIN = n.Annotation("main", ())
+"""Marks the cell that gets the names without a prefix, whatever the order of the cells."""
 
 _TAKES_NAMES = {"user": False, "public": False, "role": True, "signed": True}
 _HOOKS = frozenset(("error_handler", "authenticate", "login", "first_login"))
@@ -24,7 +26,7 @@ def with_cell_guards(program: Program) -> tuple[Program, list[Diagnostic]]:
         return program, []
     fix = (
         "a top-level cell takes `prefix: …`, `tag: …`, `user`, `role(…)`, `signed(…)`, `public`,"
-        " `rate_limit(…)`, `header(…)` or `local`"
+        " `rate_limit(…)`, `header(…)`, `main`, `exported_as(…)` or `local`"
     )
     errors = [
         Diagnostic("E400", Severity.ERROR, f"invalid option of '{cell.name}'", note.span, fix=fix)
@@ -57,6 +59,8 @@ def _rules(cell: n.Cell) -> tuple[n.Annotation, ...]:
 def _is_valid(note: n.Annotation, cell: n.Cell, program: Program) -> bool:
     if note == LOCAL:
         return cell.kind in LIVE_KINDS
+    if note == MAIN:
+        return program.has.file_scopes and cell in program.live
     takes_names = note.word in (RATE_LIMIT, HEADER) or _TAKES_NAMES.get(note.word)
     return takes_names == bool(note.names) and cell in program.live
 

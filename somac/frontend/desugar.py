@@ -25,6 +25,7 @@ from .policies import with_policy_handlers
 from .program import Program
 from .row_rules import with_row_rules
 from .settings import with_setting_calls, with_settings_cell
+from .slot_names import with_slot_names
 from .source import Span
 from .type_forms import with_plain_types
 
@@ -57,6 +58,7 @@ def _passes(modules: Sequence[n.Module]) -> Sequence[Sequence[Pass]]:
             lambda program: with_settings_cell(program, modules),
             with_plain_types,
             with_cell_guards,
+            with_slot_names,
         ),
         (
             with_identity_handlers,

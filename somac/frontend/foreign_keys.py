@@ -11,7 +11,7 @@ from .ast_walk import rewrite
 from .builtin_types import formatted_types, tuple_key
 from .diagnostics import Diagnostic, Severity
 from .printer import type_text
-from .program import Program, per_program, slots_of
+from .program import Program, bare_name, per_program, slots_of
 from .slot_operations import HIDDEN_FIELDS
 from .spelling import nearest
 
@@ -67,7 +67,7 @@ def foreign_keys(cell: n.Cell) -> Iterator[ForeignKey]:
                 case n.Property("references", (n.Str(text), *_)) if ARROW in text:
                     path, _, target = text.partition(ARROW)
                     target, _, target_field = target.partition(".")
-                    yield ForeignKey(cell, slot, path, target, one, target_field)
+                    yield ForeignKey(cell, slot, path, one.target or target, one, target_field)
 
 
 def cascades_from(program: Program, slot: n.Slot) -> list[ForeignKey]:
@@ -122,7 +122,7 @@ def _checked_type(program: Program, key: ForeignKey) -> n.TypeRef:
     if key.actions not in ([], ["restrict"], [CASCADE], [SET_NULL]):
         raise _Invalid("unknown action", "write `restrict` (the default), `cascade` or `set_null`")
     if (parent := key.parent(program)) is None:
-        near = nearest(key.target, program.slots)
+        near = nearest(key.target, program.slot_spellings)
         raise _Invalid(
             f"there is no slot '{key.target}'", f"write `{near}`" if near else "name one"
         )
@@ -204,7 +204,8 @@ def _referring_type(program: Program, key: ForeignKey) -> n.TypeRef:
 
 def _rule(key: ForeignKey, is_optional: bool) -> n.DataRule:
     """Return `slot.values |> all(row => row.field == () || target.has(row.field))`."""
-    row, fields = f"{key.target}_referrer", key.fields
+    target = bare_name(key.target)  # the rule's name is stored
+    row, fields = f"{target}_referrer", key.fields
 
     def value(depth: int) -> n.Expr:
         found: n.Expr = n.Name(row)
@@ -215,7 +216,6 @@ def _rule(key: ForeignKey, is_optional: bool) -> n.DataRule:
 
     depth = len(fields or ())
     test: n.Expr = n.Method(n.Name(key.target), "has", (value(depth),))
-    target = key.target
     if key.target_field:
         other, target = f"{target}_target", f"{target}.{key.target_field}"
         is_same = n.Binary("==", n.Field(n.Name(other), key.target_field), value(depth))

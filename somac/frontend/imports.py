@@ -22,6 +22,14 @@ class Reference(NamedTuple):
     in_test: bool
 
 
+class ContestedName(NamedTuple):
+    """A cell or type that has got `name`, while a declaration in `rival` wants the same one."""
+
+    cell: n.Cell
+    name: str
+    rival: Source
+
+
 @dataclass
 class Imports:
     """The imports of a program. An edition without file scopes has an empty one."""
@@ -32,6 +40,10 @@ class Imports:
     """The name of the library of each file that is part of one."""
     references: list[Reference] = field(default_factory=list)
     """The uses of top-level names, if the program has several files."""
+    names: dict[Source, dict[str, str]] = field(default_factory=dict)
+    """For each file, the unique names of its namesakes, by keys such as "type Draft"."""
+    contested: list[ContestedName] = field(default_factory=list)
+    """The namesakes that the names of their files do not tell apart."""
 
     def distance(self, user: Source, owner: Source) -> int:
         """Return 0 for the same file, 1 for one that `user` imports, and 2 for any other."""

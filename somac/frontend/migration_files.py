@@ -23,6 +23,7 @@ from .diagnostics import Diagnostic, Severity
 from .migration_results import with_result_types
 from .program import LIVE_KINDS, Program, handlers_of, sections, slots_of, stored_name
 from .shorthands import type_value
+from .slot_names import with_own_slots
 
 HOLE = "todo"
 _HOST = "_Migration"
@@ -139,7 +140,7 @@ def _desugared(file: n.Module, program: Program) -> Outcome:
         return node
 
     migration = rewrite(file.migrations[0], without_hole)
-    migration, errors = with_backfill_helpers(migration)
+    migration, errors = with_backfill_helpers(with_own_slots(migration, migration.cell or ""))
     if errors:
         return program, errors
     ordered = sorted((*migration.holes, *holes), key=lambda hole: hole.span.start)

@@ -11,18 +11,34 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from operator import attrgetter
 
+from somart.core.values.scalars import SPELLINGS
+
 from . import nodes as n
 from .ast_walk import N, bound_names, rewrite, walk
 from .constants import constant_in_property
 from .diagnostics import Diagnostic, Severity
-from .imports import Imports, Reference, module_name
+from .imports import ContestedName, Imports, Reference, module_name
 from .program import LIVE_KINDS, REQUEST, sections
 from .route_paths import PLACEHOLDER, PREFIX
 from .shorthands import type_value
 from .spelling import nearest
 
 TYPE, CELL, VALUE, VARIANT, TEST = "type", "cell", "value", "variant", "test"
+EXPORTED_AS = "exported_as"
+"""The option with which a type or a cell chooses its unique name."""
 _PROGRAM_WIDE = (REQUEST, "Claims", "Caller")  # these types mean something by their name
+_RESERVED = (
+    *_PROGRAM_WIDE,
+    *SPELLINGS,
+    "Any",
+    "List",
+    "Map",
+    "File",
+    "Form",
+    "Html",
+    "Patch",
+    "Response",
+)
 
 
 @dataclass(eq=False)
@@ -41,13 +57,72 @@ def with_unique_names(
     for module in modules:
         for declaration in _declarations(module):
             declared.setdefault(declaration.name, []).append(declaration)
-    taken = set(declared)
-    for namesakes in declared.values():
-        for declaration in namesakes:
-            if _needs_another_name(declaration, namesakes, modules, imports):
-                declaration.unique = _unused_name(declaration, taken)
+    declarations = [declaration for namesakes in declared.values() for declaration in namesakes]
+    prefixed = [
+        declaration
+        for declaration in declarations
+        if not _export_options(declaration.node)
+        and _needs_another_name(declaration, declared[declaration.name], modules, imports)
+    ]
+    errors = list(_apply_export_options([x for x in declarations if x not in prefixed], modules))
+    taken = {*declared, *(declaration.unique for declaration in declarations)}
+    for declaration in prefixed:
+        names = imports.names.setdefault(declaration.node.span.source, {})
+        key = f"{declaration.space} {declaration.name}"
+        # `soma eval` supplies the names, since the paths in a package differ.
+        declaration.unique = names[key] = names.get(key) or _unused_name(declaration, taken)
+    imports.contested += _contested(prefixed, declared)
     linker = _Linker(declared, imports)
-    return [linker.module(module) for module in modules], linker.errors
+    return [linker.module(module) for module in modules], errors + linker.errors
+
+
+def needs_unique_names(modules: Sequence[n.Module]) -> bool:
+    """Return whether `with_unique_names` has anything to do."""
+    cells = (cell for module in modules for cell in module.cells)
+    return len(modules) > 1 or any(map(_export_options, cells))
+
+
+def _export_options(node: n.Node) -> list[n.Annotation]:
+    notes = node.annotations if isinstance(node, n.Cell) else ()
+    return [note for note in notes if note.word == EXPORTED_AS]
+
+
+def _apply_export_options(
+    unprefixed: list[_Declaration], modules: Sequence[n.Module]
+) -> Iterator[Diagnostic]:
+    """Give the declarations the names that they have chosen, and yield the errors."""
+    taken = {(x.space, x.name) for x in unprefixed if not _export_options(x.node)}
+    for declaration in unprefixed:
+        for option in _export_options(cell := declaration.node):
+            assert isinstance(cell, n.Cell)
+            name = " ".join(option.names)
+            is_stored = declaration.space != TYPE and _is_stored_by_name(cell, modules)
+            if declaration.unique or not re.fullmatch("[A-Z][A-Za-z0-9_]*", name):
+                problem, fix = "it takes one capitalized name", f'write `{EXPORTED_AS}("Name")`'
+            elif is_stored or cell.name in _PROGRAM_WIDE:
+                problem, fix = f"'{cell.name}' always keeps its name", "remove the option"
+            elif (declaration.space, name) in taken or name in _RESERVED:
+                problem, fix = f"the name '{name}' is already in use", "choose another"
+            else:
+                declaration.unique = name
+                taken.add((declaration.space, name))
+                continue
+            message = f"invalid `{EXPORTED_AS}`: {problem}"
+            yield Diagnostic("E435", Severity.ERROR, message, option.span, fix=fix)
+
+
+def _contested(
+    prefixed: list[_Declaration], declared: dict[str, list[_Declaration]]
+) -> Iterator[ContestedName]:
+    """Yield the cells and types whose name with the prefix of their file is also another's."""
+    claims: dict[str, list[_Declaration]] = {}
+    for declaration in prefixed:
+        claims.setdefault(_unused_name(declaration, {declaration.name}), []).append(declaration)
+    for name, claimants in claims.items():
+        for claimant in claimants:
+            rivals = [x for x in (*claimants, *declared.get(name, ())) if x is not claimant]
+            if rivals and isinstance(claimant.node, n.Cell):
+                yield ContestedName(claimant.node, claimant.unique, rivals[0].node.span.source)
 
 
 def _declarations(module: n.Module) -> Iterator[_Declaration]:
@@ -140,6 +215,8 @@ class _Linker:
         name, was = self._unique.get(cell.span, cell.name), cell.was
         if name != cell.name and cell.kind == TYPE:  # stored values do not depend on the file
             was = was or n.Was(cell.name, span=cell.name_span)
+        notes = tuple(note for note in cell.annotations if note.word != EXPORTED_AS)
+        cell = replace(cell, annotations=notes)
         return replace(cell, name=name, sections=linked, agent_options=options, was=was)
 
     def _item(self, item: N, local: Sequence[str] = (), in_test: bool = False) -> N:

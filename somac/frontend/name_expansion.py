@@ -27,7 +27,7 @@ from .diagnostics import Diagnostic
 from .editions import bind_tightly
 from .form_records import BUILT_IN_FORM, NEW_FORM
 from .named_arguments import InvalidArguments, in_position, named_arguments
-from .program import Program, handlers_of, sections, slots_of
+from .program import Program, bare_name, handlers_of, sections, slots_of
 from .regex_patterns import with_literal_pattern
 from .request_arguments import omits_request
 from .route_paths import with_full_paths
@@ -215,7 +215,8 @@ class _CellRewriter:
             return False
         return not any(
             isinstance(use, n.Method)
-            and use.target == node.target
+            and isinstance(use.target, n.Name)
+            and bare_name(use.target.name) == slot.name
             and canonical_name(use.name) == "set"
             for cell in self.program.cells
             for use in walk(cell)

@@ -82,7 +82,10 @@ SCALAR_LITERAL_TYPES: dict[type[Node], str] = {
 
 
 class Name(Node):
-    """An identifier or contextual keyword used as a value. A capitalized one is a unit variant."""
+    """An identifier or contextual keyword used as a value. A capitalized one is a unit variant.
+
+    In a loaded program, a slot may be qualified with its cell: "Shop.items".
+    """
 
     name: str
 
@@ -686,6 +689,8 @@ class Property(Node):
 
     name: str
     args: tuple[Int | Float | Str | Bool | Percent | Duration, ...] = ()
+    target: str = field(default="", repr=False)
+    """The slot of `references(a -> Cell.slot)`, whose cell loading has taken out of `args`."""
 
 
 class Workflow(Handler):

@@ -81,7 +81,8 @@ def _inherited(scale: n.Scale, cell: n.Cell) -> n.Scale:
     entries: list[n.ScaleEntry] = []
     for entry in scale.entries:
         if entry.key == "shard":
-            own = [name for name in (str(entry.value), *entry.others) if name in slots_of(cell)]
+            names = (x.removeprefix(f"{cell.name}.") for x in (str(entry.value), *entry.others))
+            own = [name for name in names if name in slots_of(cell)]
             entries += [replace(entry, value=own[0], others=tuple(own[1:]))] if own else []
         elif entry.key not in _SIZES:
             entries.append(replace(entry))

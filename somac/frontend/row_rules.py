@@ -17,7 +17,7 @@ from .ast_walk import rewrite, walk
 from .builtin_types import has_int_keys
 from .diagnostics import Diagnostic, Severity
 from .printer import type_text
-from .program import Program, slots_of
+from .program import Program, bare_name, slots_of
 from .source import NOWHERE, Span
 from .spelling import nearest
 
@@ -44,7 +44,7 @@ def change_of(value: n.Node) -> Change:
     test = next(one for one in walk(value) if isinstance(one, n.Lambda))
     old = next(one for one in walk(test) if isinstance(one, n.Method))
     assert isinstance(old.target, n.Name)
-    return Change(old.target.name, test, old)
+    return Change(bare_name(old.target.name), test, old)
 
 
 def with_row_rules(program: Program) -> tuple[Program, list[Diagnostic]]:
@@ -117,7 +117,7 @@ def _check(program: Program, rows: n.ForRows) -> None:
 def _slot(program: Program, cell: n.Cell, rows: n.RowRange) -> n.Slot:
     name = rows.slot.name
     if not program.slots_for(cell, name):
-        near = nearest(name, program.slots)
+        near = nearest(name, program.slot_spellings)
         fix = f"write `{near}`" if near else "name a Map or List slot"
         raise _Invalid(rows.slot, f"there is no slot '{name}'", fix)
     slot = slots_of(cell).get(name) or program.slots_for(cell, name)[0][1]

@@ -61,6 +61,7 @@ HANDLER_ANNOTATIONS = {
 CELL_ANNOTATIONS = {
     **{word: HANDLER_ANNOTATIONS[word] for word in ("user", "role", "public", "rate_limit")},
     "header": 'a header of all its responses: `header("X-Frame-Options", "DENY")`',
+    "main": "its handlers get the operation ids and client methods without a prefix",
 }
 STATEMENTS = (
     "let",
@@ -80,7 +81,7 @@ _STEP = re.compile(r"\bstep\s+\w+\s*:\s*\w*$")
 _STATE = re.compile(
     r'transition\((?:[^()"]|"[^"]*"|\([^()]*\))*,\s*"(\w*)$|get_status\([^()]*\)\s*[=!]=\s*"(\w*)$'
 )
-_MEMBER = re.compile(r"(?<![\w.])(\w+)\??\.(\w*)$")
+_MEMBER = re.compile(r"(?<![\w.])([A-Z]\w*\.)?(\w+)\??\.\w*$")
 _CONSTRAINT = re.compile(r"[:<,]\s*[A-Z]\w*>*\??\s+\[(?:[^\]\n]*,)?\s*\w*$")
 _PATTERN = re.compile(r"\b(?:let|for)\s*([(\[{][^=]*?[)\]}])\s*(?:[=:]|in\b)")
 _PROPERTY = re.compile(r"^\s*\w+\s*:[^\[\n]*\[(?:[^\]\n]*,)?\s*(\w*)$")
@@ -124,8 +125,9 @@ def complete_at(document: Document, offset: int) -> list[CompletionCandidate]:
     if fields := form_members(program, document.text[start:offset]):
         return [CompletionCandidate(field.name, "field", type_text(field.type)) for field in fields]
     if member := _MEMBER.search(line):
-        members = _members(program, symbol_index, document.text[start:offset], member[1])
-        return _imported(program, symbol_index, member[1]) + members
+        qualifier, name = member.groups()
+        scope = "" if qualifier else document.text[start:offset]  # no variable hides `Cell.slot`
+        return _imported(program, symbol_index, name) + _members(program, symbol_index, scope, name)
     for pattern, words in _ANNOTATIONS:
         if pattern.search(line):
             return [CompletionCandidate(word, "property", what) for word, what in words.items()]
@@ -205,7 +207,7 @@ def _members(
             )
             for word, operation in operations.items()
         ]
-    kinds = (SymbolKind.HANDLER, SymbolKind.VARIANT)
+    kinds = (SymbolKind.HANDLER, SymbolKind.SLOT, SymbolKind.VARIANT)
     owned = [one for one in symbol_index.mentions if one.owner == name and one.kind in kinds]
     cells = () if program is None else program.declared_cells
     if named := [one for one in cells if one.name == name]:
@@ -236,7 +238,7 @@ def _variables(cell: str) -> list[str]:
     """Return the names bound so far by the handler or rule in which `cell` ends, latest first."""
     handlers = list(_HANDLER.finditer(cell))
     if ranges := _RULE_RANGES.findall(cell, handlers[-1].end() if handlers else 0):
-        return re.findall(r"\w+", re.sub(r"\bin\s+\w+", "", ranges[-1]))[::-1]
+        return re.findall(r"\w+", re.sub(r"\bin\s+[\w.]+", "", ranges[-1]))[::-1]
     if not handlers:
         return []
     head = handlers[-1]

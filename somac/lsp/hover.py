@@ -84,7 +84,7 @@ def _effects(program: Program, symbol: Symbol) -> list[str]:
 def _promises(program: Program, symbol: Symbol) -> list[str]:
     """Describe the guarantees of a slot's properties."""
     infos = {info.name: info.promise for info in (*BUILT_IN, *ADDED)}
-    slots = [slot for _, slot in program.slots.get(symbol.name, ())]
+    slots = [x for cell, x in program.slots.get(symbol.name, ()) if cell.name == symbol.owner]
     return [
         f"- `{prop.name}`: {infos[prop.name]}"
         for slot in slots[:1]

@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from ..frontend import nodes as n
 from ..frontend.absent_callers import written_name
 from ..frontend.ast_walk import walk
+from ..frontend.foreign_keys import foreign_keys
+from ..frontend.identity_handlers import FIRST_LOGIN
 from ..frontend.migrations import conversions_of
 from ..frontend.named_arguments import named_arguments
 from ..frontend.printer import signature_text
@@ -16,7 +18,9 @@ from ..frontend.source import Source, Span
 from ..resolve import Resolution, resolve
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import calls, literal_string
-from ..resolve.name_resolution import HandlerCall
+from ..resolve.name_resolution import FoundSlot, HandlerCall
+from ..resolve.policies import ROWS
+from ..resolve.scale_settings import scale_entries, shards_of
 from ..resolve.scopes import Var
 from ..workflows.sequential import without_generated_code
 from .symbol_index import Occurrence, Symbol, SymbolIndex, SymbolKind
@@ -75,8 +79,12 @@ class _SymbolIndexer:
                 for node in walk(cell):
                     self._use_variant(node)
             self._use_signals(cell)
+            self._use_slots(cell)
+        # The rule of a foreign key has no text of its own.
+        generated = {x.declaration.span for c in self.program.all_cells for x in foreign_keys(c)}
         for body in self.resolution.bodies():
-            self._index_body(body)
+            if body.root.span not in generated:
+                self._index_body(body)
         for module in self.program.modules:
             self._use_argument_names(module)
         return self.symbol_index
@@ -108,7 +116,7 @@ class _SymbolIndexer:
             after_params = Span(step.span.source, handler.params[-1].span.end, step.span.end)
             for name, span in {step.target: after_params, step.source: step.span}.items():
                 if name in slots_of(cell):
-                    self._record_word(self.slots[id(slots_of(cell)[name])], span, name)
+                    self._record_slot((cell, slots_of(cell)[name]), span)
         for machine in sections(cell, n.Machine):
             self._declare_states(cell, machine)
         for flow in (flow for flow in self.program.workflows if flow.cell == cell.name):
@@ -188,6 +196,25 @@ class _SymbolIndexer:
                 symbol = self.variants[info.type_name, info.decl.name]
                 self._record_word(symbol, node.site, symbol.name)
 
+    def _use_slots(self, cell: n.Cell) -> None:
+        """Index the slots that a cell's declarations name."""
+        named = [(key.target, _last_word(key.declaration.args[0])) for key in foreign_keys(cell)]
+        for policy in sections(cell, n.Policy):
+            row = handlers_of(cell)[policy.handler].params[-1].span
+            named.append((policy.slot, Span(row.source, row.end, policy.span.end)))
+        for handler in handlers_of(cell).values():
+            notes = (note for note in handler.named if note.word == FIRST_LOGIN)
+            named += ((name, note.span) for note in notes for name in note.names)
+        if shard := scale_entries(cell).get("shard"):
+            named += ((name, shard.span) for name in shards_of(cell))
+        properties = [prop for machine in sections(cell, n.Machine) for prop in machine.properties]
+        for flow in (flow for flow in self.program.workflows if flow.cell == cell.name):
+            properties += flow.node.properties
+        for prop in (prop for prop in properties if prop.name == ROWS):
+            named += ((arg.value, arg.span) for arg in prop.args if isinstance(arg, n.Str))
+        for name, span in named:
+            self._record_slot(self.resolution.find_slot(cell, name), span)
+
     def _use_signals(self, cell: n.Cell) -> None:
         own = handlers_of(cell)
         for face in sections(cell, n.Face):
@@ -221,9 +248,7 @@ class _SymbolIndexer:
             if known is not None and node.span.start < node.span.end:
                 self._record_variable(known, body, node.site)
             if isinstance(node, n.Method | n.Field):
-                slot = self.resolution.slot(body, node.target)
-                if slot is not None and id(slot[1]) in self.slots:
-                    self._record_word(self.slots[id(slot[1])], node.target.span, slot[1].name)
+                self._record_slot(self.resolution.slot(body, node.target), node.target.span)
             self._index_call(body, node)
         for node in calls(nodes):
             self._record_callee(body, node)
@@ -234,10 +259,7 @@ class _SymbolIndexer:
             if found is not None and found.handler is not None:
                 self._record_handler(found.handler, node.span, node.name)
         elif isinstance(node, n.Audience) and node.slot:
-            slot = self.resolution.find_slot(body.cell, node.slot)
-            if slot is not None and id(slot[1]) in self.slots:
-                last = Span(node.span.source, node.span.end - len(node.slot), node.span.end)
-                self._record_word(self.slots[id(slot[1])], last, node.slot)
+            self._record_slot(self.resolution.find_slot(body.cell, node.slot), _last_word(node))
         elif isinstance(node, n.Emit):
             for receiver in self.resolution.receivers(body.cell, node.name):
                 if receiver.handler is not None:
@@ -270,6 +292,16 @@ class _SymbolIndexer:
             for found in self.resolution.delegates(body.cell, args):
                 if found.handler is not None and found.name == literal_string(args[1]):
                     self._record_word(self.handlers[id(found.handler)], args[1].span, found.name)
+
+    def _record_slot(self, slot: FoundSlot | None, span: Span) -> None:
+        """Record the first `slot` or `Cell.slot` in `span`."""
+        if slot is None or id(slot[1]) not in self.slots:
+            return
+        cell, name = slot[0].name, slot[1].name
+        if written := re.search(rf"(?:\b({cell})\s*\.|(?<![\w.]))({name})\b", span.text):
+            if written[1]:
+                self._record_occurrence(self.cells[cell], span, written.start(), len(cell))
+            self._record_occurrence(self.slots[id(slot[1])], span, written.start(2), len(name))
 
     def _record_handler(self, handler: n.Handler, span: Span, called: str) -> None:
         cell, _, name = called.rpartition(".")
@@ -314,6 +346,12 @@ class _SymbolIndexer:
         if (span.source, start) not in self.recorded:  # expansions copy nodes
             self.recorded.add((span.source, start))
             self.symbol_index.note(found)
+
+
+def _last_word(node: n.Node) -> Span:
+    """Return the span of the name at the end of a node, with its qualifiers."""
+    word = re.split(r"[^\w.]", node.span.text)[-1]
+    return Span(node.span.source, node.span.end - len(word), node.span.end)
 
 
 def _keys(node: n.Node) -> Iterator[n.Node]:

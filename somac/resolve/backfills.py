@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.backfills import WRITES, slot_operation
+from ..frontend.backfills import WRITES, local_name, slot_operation
 from ..frontend.program import Program, handlers_of, per_program, sections, slots_of, stored_name
 from .bodies import Body, handler_body
 from .callgraph import call_graph
@@ -97,11 +97,12 @@ class Backfills:
         written = {slot for slot, operation in operations if operation in WRITES}
         for use in migration.uses:
             home = self._names.cells.get(use.cell) if use.cell else cell
-            if home is not None and use.name in used:
+            local = local_name(migration, use)
+            if home is not None and local in used:
                 owner, name = self._current(home, use.name)
                 after = migration.number - 1 if use.after is None else use.after
                 # A slot moves to another cell without its migrations, so all of those are later.
-                yield UsedSlot(use, owner, name, after if owner is home else 0, use.name in written)
+                yield UsedSlot(use, owner, name, after if owner is home else 0, local in written)
 
     def _current(self, home: n.Cell, stored: str) -> tuple[n.Cell, str]:
         """Return the cell and name that a slot has now. A dropped one keeps those that it had."""

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children
 from ..frontend.policies import READ
-from ..frontend.program import Program
+from ..frontend.program import Program, bare_name
 from .absence_checks import REQUEST_TEXT, USER_TEXT, AbsenceCheck, HiddenRead
 from .access_control import ROLE, names_of
 from .bodies import Body
@@ -149,14 +149,14 @@ def _path(node: n.Node, names: Mapping[str, str]) -> str:
 def _words(program: Program, node: n.Node) -> Iterator[str]:
     """Yield the slots, functions and constants of a test, which identify its kind."""
     match node:
-        case n.Name(name) if name in program.slots or name in program.variants:
+        case n.Name(name) if name in program.variants:
             yield name
         case n.Str(text):
             yield text
         case n.Bool(False):
             yield "false"
-        case n.Method(n.Name(name)) if name in program.slots:
-            yield name
+        case n.Name(name) | n.Method(n.Name(name)) if name in program.slot_spellings:
+            yield bare_name(name)
         case _:
             yield from (call.name for call in calls([node]))
             yield from (word for child in children(node) for word in _words(program, child))

@@ -15,12 +15,13 @@ from ..frontend.ast_walk import bound_names, walk
 from ..frontend.constant_defaults import digested_default
 from ..frontend.printer import expr_text
 from ..frontend.program import Program, handlers_of, per_program, sections, slots_of
+from ..frontend.slot_names import has_namesake
 from .backfills import backfill_bodies
 from .bodies import Body, handler_body
 from .call_syntax import literal_string
 from .callgraph import call_graph
 from .name_resolution import HandlerCall, LocalCall, resolve
-from .stored_names import stored_name
+from .stored_names import stored_name, stored_names
 
 _SPELLING = frozenset(
     {"span", "text", "digits", "error", "is_tuple", "is_operand", "sugar", "type_name"}
@@ -170,8 +171,13 @@ def _stored_field_names(program: Program) -> dict[str, set[str]]:
 class _ConditionForm(NormalForm):
     """A body that reads slots. Renaming them, or the fields of their rows, does not change it."""
 
+    def _names(self) -> set[str]:
+        return {node.name for node in walk(self._body.root) if isinstance(node, n.Name)}
+
     def _of(self, node: object) -> object:
         if isinstance(node, n.Name) and (slot := resolve(self._program).slot(self._body, node)):
+            if "." in node.name and has_namesake(node.name, self._names()):
+                return "slot", stored_names(self._program).of(*slot)
             return "slot", stored_name(slot[1])
         if isinstance(node, n.Field):
             names = _stored_field_names(self._program).get(node.name, set())

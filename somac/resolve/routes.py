@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from somart.core.base.byte_sizes import bytes_of
 
 from ..frontend import nodes as n
-from ..frontend.cell_guards import RATE_LIMIT
+from ..frontend.cell_guards import MAIN, RATE_LIMIT
 from ..frontend.identity_handlers import AUTHENTICATE, identity_kind
 from ..frontend.program import Program, handlers_of
 from .access_control import PUBLIC, access_of, names_of
@@ -103,14 +103,30 @@ def is_published(handler: n.Handler) -> bool:
 
 def served_cell(program: Program) -> n.Cell | None:
     """Return the cell that a node serves, as `somart.core.txn.program.served_cell` chooses it."""
-    cells = [cell for cell in program.live if handlers_of(cell)]
-    with_request = (
+    return next(iter(serving_candidates(program)), None)
+
+
+def serving_candidates(program: Program) -> list[n.Cell]:
+    """Return the cells with `on request`, or else those with a route, or else with any handler."""
+    cells = cells_with_handlers(program)
+    with_request = [
         cell
         for cell in cells
         if (handler := handlers_of(cell).get("request")) and not _is_library(program, cell, handler)
-    )
-    routed = (cell for cell in cells if any(one.routes for one in handlers_of(cell).values()))
-    return next(iter((*with_request, *routed, *cells)), None)
+    ]
+    return with_request or routed_cells(program) or cells
+
+
+def routed_cells(program: Program) -> list[n.Cell]:
+    """Return the `cells_with_handlers` that have a route."""
+    cells = cells_with_handlers(program)
+    return [cell for cell in cells if any(x.routes for x in handlers_of(cell).values())]
+
+
+def cells_with_handlers(program: Program) -> list[n.Cell]:
+    """Return the live cells that have a handler: the `[main]` one, then in source order."""
+    cells = (cell for cell in program.live if handlers_of(cell))
+    return sorted(cells, key=lambda cell: MAIN not in cell.annotations)
 
 
 def _top_level(program: Program) -> Iterator[tuple[n.Cell, n.Handler]]:

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.program import Program, per_program, sections
+from ..frontend.slot_names import without_qualifiers
 from .bodies import Body
 from .call_syntax import literal_string
 from .callgraph import call_graph
@@ -65,7 +66,7 @@ def _bodies_of(program: Program, block: n.Block) -> list[Body]:
 def timeout_identity(program: Program, block: n.Block) -> tuple[str, bool]:
     """Return the digest of a timeout's code, and whether it may make a transition."""
     reached = call_graph(program).reachable(_bodies_of(program, block))
-    code = "".join(block.span.text.split())
+    code = "".join(without_qualifiers(block.span.text, block).split())
     return sha256(ascii(code).encode()).hexdigest()[:8], bool(_targets(program, reached))
 
 

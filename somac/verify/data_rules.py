@@ -17,6 +17,7 @@ from ..frontend.parser import parse
 from ..frontend.program import Program, sections, slots_of
 from ..frontend.row_rules import expanded
 from ..frontend.shorthands import optional_chain
+from ..frontend.slot_names import resolve_slot_names
 from ..frontend.source import Source, Span
 from ..manifest import DATA_KEYS, Manifest, span_of_key
 from ..resolve.rule_reads import RULE_HANDLER
@@ -52,6 +53,7 @@ def with_rules(program: Program, manifest: Manifest) -> tuple[Program, list[Diag
             continue
         rule = rewrite(rule, optional_chain) if program.has.optional_chaining else rule
         cell = _owner(program, rule)
+        rule = rule if cell is None else resolve_slot_names(program, cell, rule)
         if cell is not None and isinstance(rule := expanded(program, cell, rule), Diagnostic):
             wrong.append(rule)
         elif cell is not None and rule not in cell.sections:
@@ -108,7 +110,8 @@ def _owner(program: Program, rule: n.DataRule) -> n.Cell | None:
 
     def fit(cell: n.Cell) -> tuple[bool, int]:
         sites = bool(sections(cell, n.Machine))
-        return reads_state and sites, len(names & slots_of(cell).keys())
+        qualified = (name for name in names if name.partition(".")[0] == cell.name)
+        return reads_state and sites, len(names & {*slots_of(cell), *qualified})
 
     return max(program.live, key=fit, default=None)
 

@@ -21,6 +21,7 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import children, rewrite, walk
 from ..frontend.builtins import BUILTINS, Effect
 from ..frontend.printer import ExpressionPrinter, expr_text
+from ..frontend.slot_names import is_qualified_slot, without_qualifiers
 from ..frontend.slot_operations import WRITES
 from ..frontend.source import Span
 from .control_flow import Code, free_names, has_boundary, steps_in, stored_name, with_explicit_ends
@@ -34,6 +35,10 @@ Branches = tuple[tuple[Span, str], ...]
 
 def digest(*parts: object) -> str:
     return sha256(ascii(parts).encode()).hexdigest()[:8]
+
+
+def _text(code: n.Expr) -> str:
+    return without_qualifiers(expr_text(code), code)
 
 
 def without_defaults(call: n.Call, params: Sequence[n.Param]) -> n.Call:
@@ -98,11 +103,11 @@ class Fingerprints:
         """Return the digest of a statement. A call has the same one as a step and as plain code."""
         value = statement.value if isinstance(statement, n.Let | n.ExprStmt | n.Step) else statement
         if isinstance(value, n.Call) and (callee := self._stored_callee(value.name)):
-            return digest(callee, [*map(expr_text, value.args)])
+            return digest(callee, [*map(_text, value.args)])
         if isinstance(value, n.Expr):
-            return digest(expr_text(value))
+            return digest(_text(value))
         assert isinstance(statement, n.Stmt)
-        return digest(ExpressionPrinter(None).stmt(statement))
+        return digest(without_qualifiers(ExpressionPrinter(None).stmt(statement), statement))
 
     def _digests(
         self, code: Code, is_wanted: Callable[[int], bool], step: Point | None = None
@@ -155,11 +160,13 @@ class Fingerprints:
         roles = {self._flow.params[0].name: "_id"} | ({step.item.name: "_"} if step.item else {})
 
         def by_role(node: n.Node) -> n.Node:
-            return n.Name(roles.get(node.name, node.name)) if isinstance(node, n.Name) else node
+            if isinstance(node, n.Name) and not is_qualified_slot(node):
+                return n.Name(roles.get(node.name, node.name))
+            return node
 
         passed = dict(zip((x.name for x in params), getattr(step.value, "args", ()), strict=False))
         passed[""] = step.items or n.Unit()
-        return digest(sorted((name, expr_text(rewrite(x, by_role))) for name, x in passed.items()))
+        return digest(sorted((name, _text(rewrite(x, by_role))) for name, x in passed.items()))
 
     def equivalents(
         self,
@@ -208,7 +215,7 @@ class Fingerprints:
                     sources = [value, *filter(None, [getattr(node, "items", None)])]
                     operator = node.op if isinstance(node, n.Assign) else ""
                     conditions = self._own_conditions(node.span, step)
-                    values.append((name, operator, *map(expr_text, sources), conditions))
+                    values.append((name, operator, *map(_text, sources), conditions))
                     needed |= free_names(sources)
         return digest(values)
 
@@ -216,7 +223,7 @@ class Fingerprints:
 def _values_in(undo: n.Node) -> str:
     values = (node.value for node in walk(undo) if isinstance(node, n.Let))
     items = (step.items for step in steps_in(undo) if step.items)
-    return digest(*map(expr_text, (*values, *items)))
+    return digest(*map(_text, (*values, *items)))
 
 
 def _with_former_names(former: Mapping[str, str], node: n.Node) -> n.Node:
@@ -254,7 +261,7 @@ def _test_of(node: n.Node) -> n.Expr | None:
 
 def _parts(node: n.Node) -> Iterator[tuple[str, n.Node]]:
     """Yield the code inside a compound node, with what leads into it, or "" if it always runs."""
-    test = expr_text(_test_of(node) or n.Unit())
+    test = _text(_test_of(node) or n.Unit())
     match node:
         case n.If(_, then, otherwise):
             yield f"if {test}", then
@@ -265,7 +272,7 @@ def _parts(node: n.Node) -> Iterator[tuple[str, n.Node]]:
         case n.Match(_, arms):
             for arm in arms:
                 patterns = ["".join(pattern.span.text.split()) for pattern in arm.patterns]
-                yield f"{test} is {patterns} if {expr_text(arm.guard or n.Unit())}", arm.body
+                yield f"{test} is {patterns} if {_text(arm.guard or n.Unit())}", arm.body
         case n.Step(otherwise=otherwise):
             if otherwise:
                 yield f"else of {stored_name(node)}", otherwise

@@ -132,7 +132,8 @@ async def _run(app: App, request: EvalRequest, author: Author) -> dict[str, Any]
     if not isinstance(variables, dict):
         raise SomaError("invalid request: the variables are not a Map")
     clock, stated = _Deadline(), _stated_request(app, request.by)
-    cell, method = _bind(app, await _compile(app, request, list(variables)), clock, stated)
+    compiled = await _compile(app, request, list(variables))
+    cell, method = _bind(app, compiled["python"], clock, stated)
     end = app.new_key()
 
     async def body() -> dict[str, Any]:
@@ -149,7 +150,10 @@ async def _run(app: App, request: EvalRequest, author: Author) -> dict[str, Any]
         ended = isinstance(value, list) and value[:1] == [end]
         return {
             "rows": rows,
-            "warnings": missing_job_warnings(app, transaction),
+            "warnings": [
+                *compiled["warnings"].splitlines(),
+                *missing_job_warnings(app, transaction),
+            ],
             **_shown(request, app.spec.to_wire, *(value[1:] if ended else (value, variables))),
         }
 
@@ -175,8 +179,11 @@ def _shown(
     return {"result": shown, "variables": encoded}
 
 
-async def _compile(app: App, request: EvalRequest, variables: list[str]) -> str:
-    """Return the generated module. A process keeps the compiler off the event loop and the heap."""
+async def _compile(app: App, request: EvalRequest, variables: list[str]) -> dict[str, str]:
+    """Return the generated module, `python`, and the lines of its `warnings`.
+
+    A process keeps the compiler off the event loop and the heap.
+    """
     spec = app.spec
     job = {
         "code": request.code,
@@ -184,6 +191,7 @@ async def _compile(app: App, request: EvalRequest, variables: list[str]) -> str:
         "write": request.write,
         "variables": variables,
         "sources": dict(spec.source_map.sources),
+        "links": spec.file_links,
         "cells": [cell.soma_name for cell in spec.cells],
         "edition": getattr(spec, "edition", None),
         "runtime": RUNTIME,
@@ -206,7 +214,7 @@ async def _compile(app: App, request: EvalRequest, variables: list[str]) -> str:
         response: dict[str, str] = json.loads(done.stdout)
         if "error" in response:
             raise SomaError(response["error"])
-        return response["python"]
+        return response
     raise SomaError(f"compiling took more than {limits.EVAL_COMPILE_SECONDS:g} s")
 
 

@@ -66,11 +66,13 @@ SAMPLES = {
     "BRACE_HERE": ["\b{"],
     "TOUCHING_BRACKET": ["\b["],  # see `derive`
     "inner_assertion": ["ensure a"],  # `assert` is valid only in a test
+    "qualified_slot": ["Shop.items"],
     "former_name": ["old", "Old", "Old.Inner"],
     "WAS_AHEAD": [""],
     "FIELD_AHEAD": [""],
     "RECORD_HERE": [""],
     "PYTHON_AHEAD": [""],
+    "TEST_AHEAD": [""],
     "STMT_WORD": [""],
     "MINUS_ON_NEW_LINE": [""],
     "END": [""],

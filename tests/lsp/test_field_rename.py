@@ -93,13 +93,20 @@ cell A {
     assert re.search(r'migrate 1 \[same\("\w+", "\w+"\)\] .* subject: old', found)
 
 
-def test_a_cell_completes_to_its_handlers_and_constants(tmp_path):
+def test_a_qualified_slot_completes_to_its_operations(tmp_path):
+    text = "cell A { memory { tags: Map<Int, Int> } }\n"
+    document = Document(str(tmp_path / "main.cell"), text + "cell B { on f(tags: Int) { A.tags.")
+    document.take(analyze_document(document.path, text, {}))
+    assert "delete" in [item.word for item in complete_at(document, len(document.text))]
+
+
+def test_a_cell_completes_to_its_handlers_slots_and_constants(tmp_path):
     (tmp_path / "types.cell").write_text(before(TYPES))
     (tmp_path / "soma.toml").write_text('[package]\nname = "a"\nedition = "2028"\n')
     document = Document(str(tmp_path / "main.cell"), before(MAIN) + "cell B { on f() { Desk.")
     document.take(analyze_document(document.path, before(MAIN), {}))
     words = [one.word for one in complete_at(document, len(document.text))]
-    assert words == ["made", "add", "parts", "_page", "brief", "LIMIT"]
+    assert words == ["made", "add", "parts", "_page", "brief", "tickets", "LIMIT"]
 
 
 @pytest.mark.parametrize(

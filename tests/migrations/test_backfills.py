@@ -83,6 +83,16 @@ def test_a_backfill_fills_a_field_from_another_cell(shop, capsys):
     assert "migration 1 of Shop: backfilling" in log
 
 
+def test_a_backfill_copies_between_slots_of_one_name(shop):
+    changes = {
+        "memory { users:": "memory { orders: Map<Int, String> [persistent]\nusers:",
+        "users.values]": "Users.orders.values]",
+    }
+    code = 'Users.orders.set(key, Shop.orders[key]?.voucher ?? "none")'
+    backfill(shop, changes, "Shop.orders,Users.orders", code)
+    assert migrated(shop)[1] == ["A", "none", "A"]
+
+
 def test_each_row_counts_once_across_restarts(shop):
     backfill(shop, {}, "orders,users", COUNT)
     spec = shop.spec()

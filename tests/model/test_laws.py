@@ -19,7 +19,7 @@ from somart.core.values.scalars import SCALARS
 pytestmark = pytest.mark.slow
 
 SEEDS = range(14)
-REWRITES = ["moved_cell", "helper", "let"]
+REWRITES = ["moved_cell", "helper", "let", "qualified_slots"]
 INTERRUPTIONS = [name for name, law in LAWS.items() if law.interrupts]
 RARE_LAWS = [name for name, law in LAWS.items() if law.share < 0.2]
 

@@ -33,9 +33,12 @@ class Project:
     def codes(self):
         return [diagnostic.code for diagnostic in self.diagnostics()]
 
+    def attempt(self, *words):
+        """Return the exit code, the output and the errors of a command."""
+        return invoke(list(words)), *self.capfd.readouterr()
+
     def soma(self, *words):
-        code = invoke(list(words))
-        out, err = self.capfd.readouterr()
+        code, out, err = self.attempt(*words)
         assert code == 0, out + err
         return out
 

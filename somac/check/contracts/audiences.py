@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
@@ -11,6 +12,7 @@ from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.policies import CALLER
 from ...frontend.program import Program
+from ...frontend.slot_names import spelling_of
 from ...frontend.text_edits import Edit
 from ...resolve.access_control import PUBLIC
 from ...resolve.audiences import audience_of, named_slot
@@ -110,10 +112,10 @@ def _default(context: CheckContext, body: Body) -> str:
     return PUBLIC if is_open else CALLER
 
 
-def _keyed(slot: n.Slot, key: n.Node) -> str:
+def _keyed(slot: str, key: n.Node) -> str:
     """Return the audience for a row, or "" if its key cannot be repeated as written."""
     is_plain = all(isinstance(node, _PLAIN) for node in walk(key))
-    return f"row {slot.name}[{key.span.text}]" if is_plain else ""
+    return f"row {slot}[{key.span.text}]" if is_plain else ""
 
 
 # --- jobs -----------------------------------------------------------------------------------------
@@ -157,7 +159,7 @@ def _job_audience(context: CheckContext, call: JobCall) -> str:
     )
     if (reads_more and _is_observed(context, call)) or any(key not in walk(x) for x in keys):
         return ""
-    return _keyed(slot, key)
+    return _keyed(spelling_of(context.program, call.caller.cell, slot), key)
 
 
 # --- events ---------------------------------------------------------------------------------------
@@ -177,12 +179,13 @@ class _EventRows:
             if use.node.span.end <= event.node.span.start
         ]
         self._seen: set[str] = set()
+        self._spelling = partial(spelling_of, context.program, event.body.cell)
 
     def audience(self) -> str:
         """Return the rows as an audience, or "" if a part of the payload cannot be traced."""
         rows = [row for arg in event_arguments(self._event) for row in self._rows(arg)]
         if not rows and len(self._writes) == 1 and self._writes[0][0].type.name == "Map":
-            rows = [_keyed(self._writes[0][0], self._writes[0][1][0])]
+            rows = [_keyed(self._spelling(self._writes[0][0]), self._writes[0][1][0])]
         return ", ".join(dict.fromkeys(rows)) if all(rows) else ""
 
     def _rows(self, node: n.Node) -> list[str]:
@@ -192,18 +195,20 @@ class _EventRows:
             return [row for child in children(node) for row in self._rows(child)]
         use = self._effects.at(self._body, node)
         slots = self._flow.hiding_slots([use]) if use and use.args else []
-        return [_keyed(slots[0], use.args[0]) if use and slots else ""]
+        return [_keyed(self._spelling(slots[0]), use.args[0]) if use and slots else ""]
 
     def _rows_of_variable(self, name: n.Name) -> list[str]:
         flow, body = self._flow, self._body
         for slot, args in self._writes:
             if args[-1] == name and (args[1:] or slot.type.name == "List"):
-                by_value = f"row {name.name} of {slot.name}" if flow.judges_values(slot) else ""
-                return [(_keyed(slot, args[0]) if args[1:] else "") or by_value]
+                by_value = (
+                    f"row {name.name} of {self._spelling(slot)}" if flow.judges_values(slot) else ""
+                )
+                return [(_keyed(self._spelling(slot), args[0]) if args[1:] else "") or by_value]
         if typed := flow.slot_of_parameter(body, name):
-            return [f"row {name.name} of {typed.name}"]
+            return [f"row {name.name} of {self._spelling(typed)}"]
         if keyed := [slot for slot, key in flow.rows_of(body) if key == name and flow.hides(slot)]:
-            return [_keyed(keyed[0], name)]
+            return [_keyed(self._spelling(keyed[0]), name)]
         if name.name in self._seen or name.name[0].isupper():
             return []
         self._seen.add(name.name)

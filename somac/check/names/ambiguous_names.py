@@ -25,11 +25,13 @@ def check_ambiguous_names(context: CheckContext) -> Iterator[Diagnostic]:
         for node in context.resolution.nodes(body):
             target = node.target if isinstance(node, n.Field | n.Method) else None
             found = None if target is None else context.resolution.slot(body, target)
-            if found is None or found[0] is body.cell:
+            if not isinstance(target, n.Name) or found is None or found[0] is body.cell:
                 continue
-            cells = [cell for cell, _ in program.slots_for(body.cell, found[1].name)]
+            cells = [cell for cell, _ in program.slots_for(body.cell, target.name)]
             if len(cells) > 1:
                 fix = "rename one of the slots, or call a handler of its cell"
+                if program.has.file_scopes:
+                    fix = "write " + " or ".join(f"`{cell.name}.{target.name}`" for cell in cells)
                 yield _ambiguous("slot", found[1].name, cells, node, fix)
 
 

@@ -16,7 +16,7 @@ from ...frontend.ast_walk import walk
 from ...frontend.builtins import BUILTINS, IN_TESTS, NATIVE, Builtin, Effect
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.foreign_syntax import Hint, library_hint, syntax_hint
-from ...frontend.program import handlers_of
+from ...frontend.program import bare_name, handlers_of, slots_of
 from ...frontend.slot_operations import OPERATIONS
 from ...frontend.source import Span
 from ...frontend.spelling import misspelt, nearest
@@ -151,7 +151,7 @@ class NameChecker:
         foreign = None
         bound = {var.name for var in self.resolution.scopes(self.body).all_variables}
         known = bound | self.program.variants.keys() | self.context.slot_names
-        if name in self.context.slot_names:
+        if bare_name(name) in self.context.slot_names:
             hint = f"a slot is not a value: use `{name}.values` or `{name}.get(key)`"
             fix = f"call a method of slot '{name}'"
         elif name in BUILTINS or name in self.handlers_below:
@@ -325,7 +325,8 @@ class NameChecker:
     def member(self, node: n.Field | n.Method) -> Iterator[Diagnostic]:
         found = self.resolution.slot(self.body, node.target)
         if found is None:
-            yield from self._method(node)
+            unknown = self._unknown_slot(node)
+            yield from [unknown] if unknown else self._method(node)
             return
         slot = found[1]
         self.settled.add(id(node.target))
@@ -353,6 +354,26 @@ class NameChecker:
                 slot.name, node.name, operation, got, node
             )
             yield _with_hint(found_here, library_hint(f"slot.{node.name}"))
+
+    def _unknown_slot(self, node: n.Field | n.Method) -> Diagnostic | None:
+        """Return the error for `Cell.name`, which loading leaves only if it names nothing."""
+        owner = node.target
+        if not (isinstance(owner, n.Name) and self.program.has.file_scopes):
+            return None
+        cell = self.program.cells_by_name.get(owner.name)
+        is_value = (
+            self.resolution.is_variable(self.body, owner) or owner.name in self.program.variants
+        )
+        if cell is None or is_value or node.name[0].isupper() or self._is_in_migration_file():
+            return None
+        if isinstance(node, n.Method) or node.name in handlers_of(cell):
+            return None
+        self.settled.add(id(owner))
+        near = nearest(node.name, slots_of(cell))
+        fix = f"write `{cell.name}.{near}`" if near else "declare it in the `memory` of that cell"
+        unknown = self._error("E201", f"cell '{cell.name}' has no slot '{node.name}'", node, fix)
+        self.unresolved.append(UnresolvedName(node.name, slots_of(cell).keys(), unknown))
+        return unknown
 
     def _method(self, node: n.Field | n.Method) -> Iterator[Diagnostic]:
         """Check a method call on an ordinary value. Fields pass, as any may be a Map entry."""

@@ -9,6 +9,7 @@ from somart.core.model.stored_types import parse_type
 from somart.core.schema.type_changes import TypeChanges
 
 from ...frontend import nodes as n
+from ...frontend.backfills import local_name
 from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.migrations import type_after
@@ -81,7 +82,7 @@ def _slot_problem(
             fix = "move the other step for that slot into a migration of its own"
             return "it writes the slot, which the same migration converts or drops", fix
         return None
-    if any(step.source == slot.use.name for step in migration.backfills):
+    if any(step.source == local_name(migration, slot.use) for step in migration.backfills):
         fix = "empty this migration and the earlier ones, once they have run everywhere"
         return f"it has moved to cell '{slot.cell.name}'", fix
     placements = {(consistency_of(x), is_shared(context.program, x)) for x in (cell, slot.cell)}

@@ -162,7 +162,10 @@ def _slots(cell: n.Cell, migration: n.Migration, context: CheckContext) -> Itera
                     fix = f"write `was {name}` if it was renamed, or run `soma migrate --write`"
                 yield _error("E392", f"cannot convert '{name}': {problem}", step, fix)
     for drop in migration.steps:
-        if isinstance(drop, n.Drop) and (user := _user_of(drop, cell, context.program)):
+        if isinstance(drop, n.Drop) and "." in drop.name:
+            message = f"cannot drop '{drop.name}': it is not a slot of cell '{cell.name}'"
+            yield _error("E392", message, drop, "drop it in a migration of its own cell")
+        elif isinstance(drop, n.Drop) and (user := _user_of(drop, cell, context.program)):
             message = f"cannot drop '{drop.name}': {user}"
             fix = "remove the slot from `memory`, or the `drop`"
             if migration.cell or drop.kind != "slot":

@@ -46,6 +46,7 @@ def check_program_scale(context: CheckContext) -> Iterator[Diagnostic]:
         return
     heirs = [cell for cell in program.all_cells if inherits_scale(program, cell)]
     slots = [name for cell in heirs for name in slots_of(cell)]
+    slots += (f"{cell.name}.{name}" for cell in heirs for name in slots_of(cell))
     for name in (name for name in (str(entry.value), *entry.others) if name not in slots):
         near = nearest(name, slots)
         yield error(

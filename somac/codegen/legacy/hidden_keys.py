@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.program import Program
+from ...frontend.program import Program, bare_name
 from ...frontend.slot_operations import OPERATIONS
 from ...manifest import Manifest
 from ...resolve.rule_reads import RULE_HANDLER, enforced_rules, rule_reads
@@ -70,11 +70,11 @@ def _keyed_operations(nodes: Sequence[n.Node]) -> Iterator[tuple[str, n.Node]]:
         if isinstance(node, n.Method) and isinstance(node.target, n.Name) and node.args:
             operation = OPERATIONS.get(node.name)
             if operation is not None and operation.arguments:
-                yield node.target.name, node.args[0]
+                yield bare_name(node.target.name), node.args[0]
 
 
 def _scanned(nodes: Sequence[n.Node], slots: Sequence[n.Slot]) -> Iterator[str]:
-    uses = Counter(node.name for node in nodes if isinstance(node, n.Name))
+    uses = Counter(bare_name(node.name) for node in nodes if isinstance(node, n.Name))
     uses.subtract(name for name, _ in _keyed_operations(nodes))
     for slot in slots:
         if uses[slot.name] or uses["_slot_len"] or _has_capacity(slot):

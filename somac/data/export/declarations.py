@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
+from somart.core.model.rule_spec import FOREIGN_KEY
 from somart.core.model.stored_types import TypeName, parse_type
 from somart.core.schema.model import SLOT, Schema, Table
 
@@ -88,9 +89,8 @@ def with_constraints(table: DeclaredTable, schema: Schema, stored: str) -> Decla
                 path, _, target = first.partition(ARROW)
                 target, _, field = target.partition(".")
                 action = _ACTIONS.get("".join(rest), "")
-                references.append(
-                    Reference((path,), _table_of(schema, slot, target), field, action)
-                )
+                parent = _table_of(schema, slot, target, f"{FOREIGN_KEY} {slot.name}.{first}")
+                references.append(Reference((path,), parent, field, action))
     titles = (_RULE.fullmatch(title) for title, _ in slot.constraints)
     for title in (x for x in titles if x and _table_of(schema, slot, x[1]) == export_name(slot)):
         if match := _TUPLE_REFERENCE.fullmatch(title[2]):
@@ -132,14 +132,20 @@ def _fields(schema: Schema, slot: Table, listed: str) -> tuple[str, ...]:
     return tuple(current_field(schema.types, row, name) for name in listed.split(", "))
 
 
-def _table_of(schema: Schema, referrer: Table, name: str) -> str:
-    """Return the table of the slot that has or had a name in the cell of another, or ""."""
+def _table_of(schema: Schema, referrer: Table, name: str, title: str = "") -> str:
+    """Return the table of the slot that has or had a name in the cell of another, or "".
+
+    Among slots of one name, the parent of a foreign key is the one that also records its `title`.
+    """
     slots = [
         table
         for stored, table in schema.tables.items()
         if table.kind == SLOT and name in (table.name, stored.rpartition(".")[2])
     ]
-    nearest = min(slots, key=lambda x: (x.cell != referrer.cell, x.name != name), default=None)
+    parents = [x for x in slots if x is not referrer and title in dict(x.constraints)]
+    nearest = min(
+        parents or slots, key=lambda x: (x.cell != referrer.cell, x.name != name), default=None
+    )
     return export_name(nearest) if nearest else ""
 
 

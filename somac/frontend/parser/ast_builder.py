@@ -188,6 +188,10 @@ class AstBuilder:
     def visit_annotation(self, tree: ParseTree) -> n.Annotation:
         name, *rest = tree.kids
         args = rest[0].kids if rest else ()
+        for arg in args:
+            if arg.name == "qualified_slot" and word(name) != "first_login":
+                message = f"expected a name without a dot or a string, found '{word(arg)}'"
+                raise self.reject("E010", message, arg)
         names = tuple(self.plain_string(t) if t.name == "string" else word(t) for t in args)
         return n.Annotation(word(name), names, span=self.span(tree))
 

@@ -90,6 +90,7 @@ _NAMES = {
     "param": ("E010", "identifier"),
     "params": ("E010", "identifier"),
     "field": ("E010", "identifier"),
+    "qualified_slot": ("E010", "identifier"),
     "row_range": ("E010", "identifier"),
     "row_names": ("E010", "identifier"),
     "binder": ("E010", "identifier"),

@@ -154,6 +154,11 @@ class Table:
     workflow: StoredWorkflow | None = None
     has_secrets: bool = False
 
+    @property
+    def spellings(self) -> tuple[str, str]:
+        """The names by which a command refers to it: `slot` and `Cell.slot`."""
+        return self.name, f"{self.cell_name}.{self.name}"
+
     def gained(self, old: Table) -> list[str]:
         """Return the titles of the constraints that an earlier version lacks."""
         known = {digest for _, digest in old.constraints}

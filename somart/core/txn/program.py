@@ -91,6 +91,10 @@ class ProgramSpec:
     """The fields of each `StateRule`."""
     settings: tuple[SettingSpec, ...] = ()
     setting_values: Mapping[str, Any] | None = field(default=None, repr=False)
+    file_links: Sequence[Sequence[Any]] = ()
+    """What `soma eval` needs to link the sources of `source_map` again, in their order."""
+    main_cell: str = ""
+    """The name of the cell with the option `main`, if there is one."""
 
     @property
     def has(self) -> Behaviours:
@@ -226,8 +230,12 @@ def per_spec(derive: Callable[[ProgramSpec, *Args], R]) -> Callable[[ProgramSpec
 
 
 def served_cell(spec: ProgramSpec) -> type[Cell] | None:
-    """Return the first cell with `on request`, else with a route, else with any handler."""
+    """Return the first cell with `on request`, else with a route, else with any handler.
+
+    The cell with the option `main` counts as the first of the program.
+    """
     with_handlers = [cell for cell in spec.live if cell.soma_handlers]
+    with_handlers.sort(key=lambda cell: cell.soma_name != spec.main_cell)
     with_request = (
         cell
         for cell in with_handlers

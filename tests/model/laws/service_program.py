@@ -102,6 +102,9 @@ class ServiceProgram:
         self.library = ""
         """A file that only the main one reaches, through another one."""
         self.slot_separator = ""
+        self.main_cell = ""
+        """The cell with the option `main`, if any."""
+        self.qualifies_slots = False
         self.excluded_laws = set()
         """The laws that do not hold for the variant of a construct that it has drawn."""
         self.samples = {
@@ -163,7 +166,24 @@ class ServiceProgram:
         slots = [f"{slot}: {kind} [{', '.join(rest)}]" for slot, (kind, rest) in cell.slots.items()]
         memory = ["memory {", *(slot + self.slot_separator for slot in slots), "}"] if slots else []
         routes = [route.source() for route in self.routes if route.cell == name]
-        return "\n".join([f"cell {name} {cell.options}{{", *memory, *cell.sections, *routes, "}"])
+        options = cell.options
+        if name == self.main_cell:
+            options = options.replace("[", "[main, ", 1) or "[main] "
+        return "\n".join([f"cell {name} {options}{{", *memory, *cell.sections, *routes, "}"])
+
+    def _with_qualified_slots(self, parts):
+        """Return the declarations by file with `Cell.slot`, and with a namesake of each slot."""
+        owners = {slot: name for name, cell in self.cells.items() for slot in cell.slots}
+        names = "|".join(owners)
+        slot = rf'(?<![\w."])(?:{names})\b'  # not "items.csv"
+        use = re.compile(rf"{slot}(?=\.\w|\[)|(?:(?<= in | of | -> )|(?<=rows\()){slot}")
+        qualified = {
+            path: [use.sub(lambda name: f"{owners[name[0]]}.{name[0]}", x) for x in sources]
+            for path, sources in parts.items()
+        }
+        slots = "".join(f"{name}: Map<Int, Bool> [ephemeral, public]\n" for name in owners)
+        qualified["app.cell"].append(f"cell Twins [local] {{\nmemory {{\n{slots}}}\n}}")
+        return qualified
 
     def files(self):
         """Return the text of each source file, by its path."""
@@ -178,6 +198,8 @@ class ServiceProgram:
         for position, source in enumerate(self.top_level()):
             path = f"lib/{self.moved[position]}.cell" if position in self.moved else "app.cell"
             parts.setdefault(path, []).append(re.sub("[«»]", "", source))
+        if self.qualifies_slots:
+            parts = self._with_qualified_slots(parts)
         return {path: indented("\n".join(sources)) for path, sources in parts.items()}
 
     def draw_calls(self):

@@ -42,6 +42,8 @@ def moved_cell(deployment, rng):
     program = deployment.program
     positions = range(len(program.top_level()))
     moved = rng.sample(positions, rng.randint(len(positions) // 2, len(positions)))
+    routed = {route.cell for route in program.routes}
+    program.main_cell = next(name for name in program.cells if name in routed)
     program.moved = {position: rng.choice(["first", "second"]) for position in moved}
 
 
@@ -180,3 +182,9 @@ def namesakes(deployment, rng):
     cell type Item { other: Draft }
     cell type Level { variants { Low, Circle } }
     cell Batches { on batch() { RATE } }"""
+
+
+@law(0.4)
+def qualified_slots(deployment, rng):
+    """Slots are written as `Cell.slot`, beside a cell that has slots of the same names."""
+    deployment.program.qualifies_slots = True

@@ -197,8 +197,7 @@ def _kinds(diagnostics):
 
 def _openapi_lines(text):
     """Return the lines of each path and schema, with its name."""
-    # Only the first cell with routes has unqualified ids, and a moved cell changes the order.
-    document = json.loads(re.sub(r'("operationId": ?")\w+\.', r"\1", text))
+    document = json.loads(text)
     parts = sorted((document["paths"] | document["components"]["schemas"]).items())
     parts = [part for part in parts if not part[0].startswith("Other")]  # added by `namesakes`
     return [(name, line) for name, part in parts for line in json.dumps(part, indent=0).split("\n")]

@@ -2,11 +2,22 @@
 
 from __future__ import annotations
 
+import builtins as _builtins
 from typing import TypedDict
 
 from ._somart.client import BaseAsyncClient, BaseClient, ServiceError
 
-__all__ = ["AsyncClient", "Client", "Draft", "Message", "MessageView", "Room", "ServiceError"]
+__all__ = [
+    "AsyncChatClient",
+    "AsyncClient",
+    "ChatClient",
+    "Client",
+    "Draft",
+    "Message",
+    "MessageView",
+    "Room",
+    "ServiceError",
+]
 
 _OBJECT_TYPES = ("Date", "DateTime", "UUID", "Bytes")
 _FIELD_TYPES: dict[str, dict[str, str]] = {
@@ -106,6 +117,11 @@ class Client(BaseClient):
         result: list[str] = self._request("GET /people", {}, "List<String>")
         return result
 
+    @_builtins.property
+    def Chat(self) -> Client:
+        """The handlers of cell Chat."""
+        return self._as(Client)
+
 
 class AsyncClient(BaseAsyncClient):
     """`Client` for asyncio and trio."""
@@ -150,3 +166,12 @@ class AsyncClient(BaseAsyncClient):
         """on people()"""
         result: list[str] = await self._request_async("GET /people", {}, "List<String>")
         return result
+
+    @_builtins.property
+    def Chat(self) -> AsyncClient:
+        """The handlers of cell Chat."""
+        return self._as(AsyncClient)
+
+
+ChatClient = Client
+AsyncChatClient = AsyncClient

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import builtins as _builtins
+
 from ._somart.client import BaseAsyncClient, BaseClient, ServiceError, Value
 
-__all__ = ["AsyncClient", "Client", "ServiceError"]
+__all__ = ["AsyncClient", "AsyncInventoryClient", "Client", "InventoryClient", "ServiceError"]
 
 
 class Client(BaseClient):
@@ -49,6 +51,11 @@ class Client(BaseClient):
         result: list[Value] = self._request("report", {}, "List")
         return result
 
+    @_builtins.property
+    def Inventory(self) -> Client:
+        """The handlers of cell Inventory."""
+        return self._as(Client)
+
 
 class AsyncClient(BaseAsyncClient):
     """`Client` for asyncio and trio."""
@@ -91,3 +98,12 @@ class AsyncClient(BaseAsyncClient):
         """on report()"""
         result: list[Value] = await self._request_async("report", {}, "List")
         return result
+
+    @_builtins.property
+    def Inventory(self) -> AsyncClient:
+        """The handlers of cell Inventory."""
+        return self._as(AsyncClient)
+
+
+InventoryClient = Client
+AsyncInventoryClient = AsyncClient

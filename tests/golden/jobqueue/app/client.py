@@ -2,11 +2,22 @@
 
 from __future__ import annotations
 
+import builtins as _builtins
 from typing import NotRequired, TypedDict
 
 from ._somart.client import BaseAsyncClient, BaseClient, ServiceError
 
-__all__ = ["AsyncClient", "Client", "Job", "JobView", "NewJob", "ServiceError", "Stats"]
+__all__ = [
+    "AsyncClient",
+    "AsyncJobQueueClient",
+    "Client",
+    "Job",
+    "JobQueueClient",
+    "JobView",
+    "NewJob",
+    "ServiceError",
+    "Stats",
+]
 
 _OBJECT_TYPES = ("Date", "DateTime", "UUID", "Bytes")
 _FIELD_TYPES: dict[str, dict[str, str]] = {
@@ -121,6 +132,11 @@ class Client(BaseClient):
         result: Stats = self._request("GET /stats", {}, "Stats")
         return result
 
+    @_builtins.property
+    def JobQueue(self) -> Client:
+        """The handlers of cell JobQueue."""
+        return self._as(Client)
+
 
 class AsyncClient(BaseAsyncClient):
     """`Client` for asyncio and trio."""
@@ -170,3 +186,12 @@ class AsyncClient(BaseAsyncClient):
         """on stats()"""
         result: Stats = await self._request_async("GET /stats", {}, "Stats")
         return result
+
+    @_builtins.property
+    def JobQueue(self) -> AsyncClient:
+        """The handlers of cell JobQueue."""
+        return self._as(AsyncClient)
+
+
+JobQueueClient = Client
+AsyncJobQueueClient = AsyncClient

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import builtins as _builtins
+
 from ._somart.client import BaseAsyncClient, BaseClient, ServiceError, Value
 
-__all__ = ["AsyncClient", "Client", "ServiceError"]
+__all__ = ["AsyncClient", "AsyncKeyValueClient", "Client", "KeyValueClient", "ServiceError"]
 
 
 class Client(BaseClient):
@@ -36,6 +38,11 @@ class Client(BaseClient):
         result: dict[str, Value] = self._request("erase", {"key": key}, "Map")
         return result
 
+    @_builtins.property
+    def KeyValue(self) -> Client:
+        """The handlers of cell KeyValue."""
+        return self._as(Client)
+
 
 class AsyncClient(BaseAsyncClient):
     """`Client` for asyncio and trio."""
@@ -65,3 +72,12 @@ class AsyncClient(BaseAsyncClient):
         """on erase(key: String)"""
         result: dict[str, Value] = await self._request_async("erase", {"key": key}, "Map")
         return result
+
+    @_builtins.property
+    def KeyValue(self) -> AsyncClient:
+        """The handlers of cell KeyValue."""
+        return self._as(AsyncClient)
+
+
+KeyValueClient = Client
+AsyncKeyValueClient = AsyncClient

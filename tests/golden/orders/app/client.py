@@ -2,11 +2,22 @@
 
 from __future__ import annotations
 
+import builtins as _builtins
 from typing import TypedDict
 
 from ._somart.client import BaseAsyncClient, BaseClient, ServiceError, Value
 
-__all__ = ["AsyncClient", "Client", "Customer", "Order", "OrderView", "Profile", "ServiceError"]
+__all__ = [
+    "AsyncClient",
+    "AsyncOrdersClient",
+    "Client",
+    "Customer",
+    "Order",
+    "OrderView",
+    "OrdersClient",
+    "Profile",
+    "ServiceError",
+]
 
 _OBJECT_TYPES = ("Date", "DateTime", "UUID", "Bytes")
 _FIELD_TYPES: dict[str, dict[str, str]] = {
@@ -108,6 +119,11 @@ class Client(BaseClient):
         result: OrderView = self._request("POST /refund/{id}", {"id": id_}, "OrderView")
         return result
 
+    @_builtins.property
+    def Orders(self) -> Client:
+        """The handlers of cell Orders."""
+        return self._as(Client)
+
 
 class AsyncClient(BaseAsyncClient):
     """`Client` for asyncio and trio."""
@@ -162,3 +178,12 @@ class AsyncClient(BaseAsyncClient):
         """on refund(id: String)"""
         result: OrderView = await self._request_async("POST /refund/{id}", {"id": id_}, "OrderView")
         return result
+
+    @_builtins.property
+    def Orders(self) -> AsyncClient:
+        """The handlers of cell Orders."""
+        return self._as(AsyncClient)
+
+
+OrdersClient = Client
+AsyncOrdersClient = AsyncClient

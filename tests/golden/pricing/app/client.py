@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import builtins as _builtins
 from typing import TypedDict
 
 from ._somart.client import BaseAsyncClient, BaseClient, ServiceError
 
 __all__ = [
     "AsyncClient",
+    "AsyncPricingEngineClient",
     "Client",
     "NewTrade",
     "Position",
+    "PricingEngineClient",
     "Quote",
     "ServiceError",
     "Trade",
@@ -159,6 +162,11 @@ class Client(BaseClient):
         result: int = self._request("POST /freeze", {}, "Int")
         return result
 
+    @_builtins.property
+    def PricingEngine(self) -> Client:
+        """The handlers of cell PricingEngine."""
+        return self._as(Client)
+
 
 class AsyncClient(BaseAsyncClient):
     """`Client` for asyncio and trio."""
@@ -233,3 +241,12 @@ class AsyncClient(BaseAsyncClient):
         """on freeze()"""
         result: int = await self._request_async("POST /freeze", {}, "Int")
         return result
+
+    @_builtins.property
+    def PricingEngine(self) -> AsyncClient:
+        """The handlers of cell PricingEngine."""
+        return self._as(AsyncClient)
+
+
+PricingEngineClient = Client
+AsyncPricingEngineClient = AsyncClient
