@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 from somart.core.model.program_spec import FRONTEND_FOLDER, PYTHON_FOLDER
 
 from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.gc_pause import gc_paused
 from ..frontend.program import Program
 from ..resolve.python_modules import folder_of, own_files
 from ..resolve.scenario_helpers import without_helpers
@@ -50,7 +51,7 @@ def build_package(
         if backend and (conflict := backend_conflict(unit.program, unit.manifest, backend)):
             print_error(f"cannot build with `--backend {backend}`: {conflict}")
             return 1
-        with progress("building: verifying"):
+        with progress("building: verifying"), gc_paused():
             verified = verification_of(unit, verify)
         if report_verification(unit.program, verified):
             return 1

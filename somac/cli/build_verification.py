@@ -13,18 +13,19 @@ from somart.core.protocols.capabilities import delivers
 
 from ..frontend import nodes as n
 from ..frontend.diagnostics import Severity
-from ..frontend.program import Program, sections
+from ..frontend.program import Program
 from ..manifest import REQUIRE_PROOF
 from ..reports.liveness_verdicts import with_liveness
 from ..reports.verdicts import with_verdicts
 from ..resolve.policies import policies_of
 from ..resolve.python_modules import python_calls
 from ..verify import verify
-from ..verify.data_rules import has_properties, with_rules
+from ..verify.data_rules import as_verified, has_properties
 from ..verify.findings import TIMED_OUT
 from ..verify.json_report import summary
 from ..verify.model_cache import ModelCache
 from ..verify.report import PropertyVerdict, VerifyReport
+from ..verify.selection import required_selection
 from ..verify.waiting_states import LIVENESS
 from .certificate_cache import cached_verdicts, store_verdicts
 from .compile_pipeline import CompilationUnit
@@ -51,14 +52,9 @@ def verification_of(unit: CompilationUnit, everything: bool) -> Summary:
     with model_cache(path) as cache:
         report = verify([program], manifest, delivers, cache)
         if not any(d.severity is Severity.ERROR for d in report.diagnostics):
-            if not (everything or report.passed):
-                report = with_liveness(report, program, manifest, cache)
-            if not everything and not _unproved(required := _required_only(unit, report, cache)):
-                return required
-            # A required proof may rest on the other rules.
-            report = with_verdicts(
-                report, program, manifest, cache=cache, decides_liveness=everything
-            )
+            if not everything:
+                return _required_only(unit, report, cache)
+            report = with_verdicts(report, program, manifest, cache=cache, decides_liveness=True)
     complete = summary(report)
     if TIMED_OUT not in report.advice:
         store_verdicts(path, program, manifest, complete)
@@ -69,29 +65,30 @@ def _required_only(
     unit: CompilationUnit, report: VerifyReport, cache: ModelCache | None
 ) -> Summary:
     program, manifest = unit.program, unit.manifest
+    if not report.passed:
+        report = with_liveness(report, program, manifest, cache)
     is_partial = has_properties(program, manifest) or bool(policies_of(program))
     is_partial = is_partial or any(map(_needs_search, report.verdicts))
     temporal = tuple(
         replace(machine, verdicts=tuple(x for x in machine.verdicts if not _needs_search(x)))
         for machine in report.temporal
     )
-    mistakes = (*report.diagnostics, *with_rules(program, manifest)[1])
-    report = replace(report, temporal=temporal, diagnostics=mistakes)
+    ruled, mistakes = as_verified(program, manifest)
+    report = replace(report, temporal=temporal, diagnostics=(*report.diagnostics, *mistakes))
     parts = (part for cell in program.all_cells for part in cell.sections)
     if any(isinstance(x, n.DataRule | n.Policy) and _PROVED in x.annotations for x in parts):
-        reduced = program.with_cells(tuple(map(_without_optional_rules, program.cells)))
-        manifest = replace(manifest, verify={})
-        report = with_verdicts(report, reduced, manifest, cache=cache, required_only=True)
+        if mistakes:  # They must not excuse a missing proof.
+            manifest = replace(manifest, verify={})
+            ruled = as_verified(program, manifest)[0]
+        selection = required_selection(ruled, manifest)
+        report = with_verdicts(
+            report, program, manifest, cache=cache, selection=selection, trusts_proofs=True
+        )
     return summary(report) | ({"partial": True} if is_partial else {})
 
 
 def _needs_search(verdict: PropertyVerdict) -> bool:
     return verdict.passed and verdict.prop is not None and verdict.prop.kind in LIVENESS
-
-
-def _without_optional_rules(cell: n.Cell) -> n.Cell:
-    optional = {id(rule) for rule in sections(cell, n.DataRule) if not rule.annotations}
-    return replace(cell, sections=tuple(part for part in cell.sections if id(part) not in optional))
 
 
 def _unproved(verified: Summary) -> list[str]:

@@ -42,7 +42,14 @@ from .shell_completion import (
     handlers,
     starter_names,
 )
-from .source_discovery import entry_of, program_path, program_paths, split_words, unchecked_entry
+from .source_discovery import (
+    entry_of,
+    importing_entry,
+    program_path,
+    program_paths,
+    split_words,
+    unchecked_entry,
+)
 
 if TYPE_CHECKING:
     from somart.core.node.database_url import DatabaseUrl
@@ -232,12 +239,28 @@ def verify(
         str | None, typer.Option(metavar="DIR", help="Write a test per counterexample.")
     ] = None,
     deep: Annotated[bool, typer.Option("--deep", help="Search for up to 8 hours.")] = False,
+    only_files: Annotated[
+        list[str] | None,
+        typer.Option("--file", metavar="PATH", help="Verify only this module or folder."),
+    ] = None,
+    only_cells: Annotated[
+        list[str] | None, typer.Option("--cell", metavar="NAME", help="Verify only this cell.")
+    ] = None,
+    only_rules: Annotated[
+        list[str] | None,
+        typer.Option("--rule", metavar="TITLE", help="Verify only this rule, policy or key."),
+    ] = None,
 ) -> None:
     """Verify properties, or find counterexamples."""
     from .verify import Wanted, verify_files
 
+    paths, modules = program_paths(files), list(only_files or ())
+    if files and (entry := importing_entry(paths)):
+        modules += paths
+        paths = [entry]
     options = Wanted(json, strict, full, explain, emit_tests, deep, thorough)
-    _done(verify_files(program_paths(files), options))
+    options = options._replace(files=modules, cells=only_cells or (), rules=only_rules or ())
+    _done(verify_files(paths, options))
 
 
 @app.command()

@@ -29,7 +29,7 @@ from ..input_files import changed_paths
 if TYPE_CHECKING:
     from ..verify.model_cache import ModelCache
 
-ENTRY_BYTES_MAX = 4 * 1024 * 1024  # of model results, which accumulate over edits
+ENTRY_BYTES_MAX = 64 * 1024 * 1024  # of model results, which accumulate over edits
 CACHE_BYTES_MAX = 1024**3
 ENTRIES_MAX = 1000
 _OTHERS_WRITE = 0o022

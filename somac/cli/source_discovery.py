@@ -6,6 +6,8 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
+from somart.core.base.editions import behaviours_of
+
 from .process_setup import CliUsageError
 from .terminal import print_error, report_diagnostics
 
@@ -37,6 +39,31 @@ def unchecked_entry() -> str:
 def program_paths(files: Sequence[str] | None) -> list[str]:
     """Return `files`, or the project's entry file if there are none."""
     return [program_path(file) for file in files] if files else [program_path(None)]
+
+
+def importing_entry(files: Sequence[str]) -> str | None:
+    """Return the entry of the enclosing project if all these files or folders are its modules."""
+    folders = Path(os.path.abspath(files[0])).parents
+    project = next((folder for folder in folders if (folder / MANIFEST).is_file()), None)
+    if project is None:
+        return None
+    from ..frontend.editions import edition_of
+    from ..manifest import load_manifest
+
+    if not behaviours_of(edition_of(str(project / MANIFEST))).verify_summary:
+        return None  # The files of an older project may be programs of their own.
+    entry = project / load_manifest(project / MANIFEST)[0].package.entry
+    paths = [Path(file).resolve() for file in files]
+    if not entry.is_file() or paths == [entry.resolve()]:
+        return None
+    from ..load import load
+
+    loaded = load(os.path.relpath(entry))
+    if loaded.program is None:  # Its errors are the answer for a file that is not beside it.
+        return None if paths[0].parent == project.resolve() else os.path.relpath(entry)
+    sources = [Path(source.path).resolve() for source in loaded.program.sources]
+    are_imported = all(any(source.is_relative_to(path) for source in sources) for path in paths)
+    return os.path.relpath(entry) if are_imported else None
 
 
 def stored_program(file: str | None) -> str:

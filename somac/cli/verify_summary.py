@@ -19,12 +19,14 @@ if TYPE_CHECKING:
 
 MARKS = {"pass": ("✓", "32"), "warning": ("⚠", "33"), "fail": ("✗", "31")}
 MARKS["tested"] = "~", "36"
+WORST_FIRST = ("fail", "warning", "tested", "pass")
 WIDEST = 120  # columns: longer lines are hard to read
 NARROWEST = 40
 PROPERTIES_MAX = 8  # limit on passing properties listed; the others are always listed
 WARNING_CALLS_MAX = 5
 WARNINGS_MAX = 7  # failures have no such limits
 LINES_MAX = 25
+LARGE = 30  # with more properties in several files, those that pass are counted by module
 MACHINES_MAX = 3
 HINTS = ("bug", "hint", "add", "fix", "needs", "assumes")  # the remarks that say what to do next
 BRIEF_REMARKS = ("enforcement", "replicas")  # `--full` also has lemmas and the like
@@ -52,6 +54,7 @@ class SummaryEntry(NamedTuple):
     verdict: str = ""
     remarks: Sequence[Sequence[str]] = ()
     scope: str = ""
+    module: str = ""  # the file that declares the property
 
     @property
     def mark(self) -> str:
@@ -71,11 +74,20 @@ class VerifySummary(NamedTuple):
     hints: Sequence[str]
     fine: Sequence[str]
     mistakes: Sequence[str] = ()
-    search_note: Sequence[str] = ()  # Unlike the other notes, it is never left out.
+    scope_notes: Sequence[str] = ()  # Unlike the other notes, it is never left out.
 
     @property
     def problems(self) -> list[SummaryEntry]:
         return [entry for entry in self.entries if entry.number]
+
+    @property
+    def modules(self) -> dict[str, list[SummaryEntry]]:
+        """The properties of each file if the report is large, and otherwise none."""
+        properties = [entry for entry in self.entries if entry.prop]
+        modules: dict[str, list[SummaryEntry]] = {}
+        for entry in properties:
+            modules.setdefault(entry.module, []).append(entry)
+        return modules if len(properties) > LARGE and len(modules) > 1 else {}
 
     @property
     def has_failures(self) -> bool:
@@ -102,6 +114,9 @@ class Detail(NamedTuple):
 
 def _shorter_details(page: VerifySummary) -> Iterator[Detail]:
     """Yield ever shorter ways to show a page. What needs no action is left out first."""
+    if page.modules:  # It fits no screen.
+        yield Detail(passes=0, notes=3, has_brief_remarks=False)
+        return
     detail = Detail()
     yield detail
     yield (detail := detail._replace(has_brief_remarks=False))
@@ -124,7 +139,7 @@ def summary_from_json(data: list[Any]) -> VerifySummary:
 
 
 def summary_from_report(
-    summary: ReportSummary, mistakes: Sequence[str] = (), search_note: Sequence[str] = ()
+    summary: ReportSummary, mistakes: Sequence[str] = (), scope_notes: Sequence[str] = ()
 ) -> VerifySummary:
     """Build the summary of a report.
 
@@ -149,7 +164,7 @@ def summary_from_report(
         for entry in entries
     ]
     return VerifySummary(
-        summary.machines, entries, summary.hints, summary.fine, mistakes, search_note
+        summary.machines, entries, summary.hints, summary.fine, mistakes, scope_notes
     )
 
 
@@ -171,6 +186,7 @@ def _entry(finding: Finding) -> SummaryEntry:
         verdict=finding.verdict,
         remarks=[(label, printable(text)) for label, text in finding.remarks],
         scope=finding.scope,
+        module=printable(finding.declared.source.path) if finding.declared else "",
     )
 
 
@@ -200,19 +216,26 @@ class SummaryRenderer:
         """Yield the lines of a page: its problems, properties, notes and verdict."""
         for text in page.mistakes:
             yield from self.marked("fail", text, "")
-        yield from self.machines(page.machines)
-        if not page.machines and not page.entries:
+        if not page.modules:
+            yield from self.machines(page.machines)
+        if not (page.machines or page.entries or page.scope_notes):
             yield "Nothing to verify: the program has no state machines or rules."
             return
         if page.problems:
             yield from ("", self.paint("Problems", "1"))
             yield from self.problems(page.problems, detail)
         properties = [entry for entry in page.entries if entry.prop]
-        if properties:
+        listed = properties
+        if page.modules:
+            listed = [entry for entry in properties if entry.mark != "pass"]
+        if listed:
             yield from ("", self.paint("Properties", "1"))
-            yield from self.properties(properties, detail)
+            yield from self.properties(listed, detail)
+        if page.modules:
+            yield from ("", self.paint("Modules", "1"))
+            yield from self.modules(page.modules)
         yield from self.notes(page.hints, detail)
-        for text in page.search_note:
+        for text in page.scope_notes:
             yield from self.wrapped(text, "  → ")
         yield ""
         if page.fine:
@@ -267,6 +290,14 @@ class SummaryRenderer:
             text = f"and {len(hidden)} more" if detail.passes else f"{len(hidden)} passed"
             yield from self.marked("pass", text, "")
 
+    def modules(self, modules: dict[str, list[SummaryEntry]]) -> Iterator[str]:
+        """Yield a line with the verdicts of each module, the worst first."""
+        width = max(map(len, modules))
+        ranks = {path: min(WORST_FIRST.index(x.mark) for x in own) for path, own in modules.items()}
+        for path in sorted(modules, key=lambda path: (ranks[path], path)):
+            text = f"{path:{width}}  {_verdict_counts(modules[path])}"
+            yield from self.marked(WORST_FIRST[ranks[path]], text, "")
+
     def remark(self, label: str, text: str) -> list[str]:
         """Return the lines of a remark. A rule to add is not wrapped, so that it can be pasted."""
         line = f"{label}: {text}"
@@ -320,13 +351,13 @@ class SummaryRenderer:
         """Yield the final line, with the full counts and the options that show more."""
         states = [entry.status for entry in page.entries if entry.prop or entry.number]
         failures = states.count("fail") + len(page.mistakes)
-        found = [entry.verdict for entry in properties]
-        verdicts = ", ".join(f"{found.count(word)} {word}" for word in VERDICTS if word in found)
+        verdicts = _verdict_counts(properties)
         warnings = [entry.status for entry in page.problems].count("warning")
         problems = f"{pluralize(warnings, 'warning')}, {pluralize(failures, 'failure')}"
         text = f"{verdicts}; {problems}" if verdicts else problems
         worst = "fail" if failures else "warning" if warnings else "pass"
-        worst = "tested" if worst == "pass" and "tested" in found else worst
+        if worst == "pass" and any(entry.verdict == "tested" for entry in properties):
+            worst = "tested"
         more = "--explain 1, --full" if page.problems else "--full"
         yield from self.marked(worst, text, f" (more: {more})", indent="")
 
@@ -354,6 +385,11 @@ class SummaryRenderer:
 
     def paint(self, text: str, code: str) -> str:
         return f"\x1b[{code}m{text}\x1b[0m" if self.colour else text
+
+
+def _verdict_counts(properties: Sequence[SummaryEntry]) -> str:
+    verdicts = [entry.verdict for entry in properties]
+    return ", ".join(f"{verdicts.count(word)} {word}" for word in VERDICTS if word in verdicts)
 
 
 def print_summary(page: VerifySummary, explain: int | None) -> bool:

@@ -28,7 +28,14 @@ from ..frontend.source import Span
 from ..frontend.spelling import nearest
 from ..manifest import DATA_KEYS, Manifest
 from ..resolve.call_syntax import calls, literal_string
-from ..verify.data_rules import TRANSITION, id_is_only_a_key, manifest_line, named_states, uses_id
+from ..verify.data_rules import (
+    TRANSITION,
+    id_is_only_a_key,
+    manifest_line,
+    named_states,
+    possible_title,
+    uses_id,
+)
 from .external_stubs import COMPARED
 from .input_values import TEXTS
 from .rule_memo import RuleMemo
@@ -195,7 +202,7 @@ class StateProperties:
         machines = (cell.soma_bound or self._world.app.only_machine)[:1]
         if not machines:
             return ""
-        for state in _statuses(rule):
+        for state in compared_statuses(rule):
             if state not in machines[0].decl.states:
                 return self._unknown_state_error(state) or (
                     f"`get_status` reads state machine '{machines[0].decl.name}', which has no"
@@ -241,7 +248,7 @@ class StateProperties:
         for edge in wanted.get("once") or ():
             yield self._once_property(edge)
         for state in wanted.get("possible") or ():
-            title = f"{state} is possible"
+            title = possible_title(state)
             yield self._make_property(
                 "possible", title, self._reachability_test(state), self._unknown_state_error(state)
             )
@@ -371,7 +378,7 @@ def count_transitions(machine: Machine, source: str, target: str, taken: TableHa
     vars(machine).update(transition=transition, transition_async=transition_async)
 
 
-def _statuses(rule: n.DataRule) -> Iterator[str]:
+def compared_statuses(rule: n.DataRule) -> Iterator[str]:
     """Yield the string literals that a rule compares `get_status` with."""
     for node in walk(rule.value):
         match node:

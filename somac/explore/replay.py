@@ -9,7 +9,7 @@ from pathlib import Path
 from ..frontend.program import Program
 from ..load import load
 from ..manifest import Manifest, load_manifest
-from ..verify.data_rules import with_rules
+from ..verify.data_rules import as_verified
 from .explorer import ProgramExplorer
 from .liveness_search import LivenessTarget, liveness_search
 from .replicas import NODE_NAMES
@@ -29,7 +29,7 @@ def broken_after(source: Path, prop: str, steps: Sequence[str]) -> str:
     Raises ValueError if the program cannot be loaded, or the property or a step is unknown.
     """
     program, manifest = _loaded(source)
-    program, _ = with_rules(program, manifest)
+    program, _ = as_verified(program, manifest)
     explorer = ProgramExplorer(program, manifest)
     wanted = next((candidate for candidate in explorer.props.all if candidate.name == prop), None)
     if wanted is None:

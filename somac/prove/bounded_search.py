@@ -26,7 +26,7 @@ from .properties import KEY, Property
 from .queries import GOAL, script_of
 from .solver import Script, Solver, SolverError
 from .state import BEFORE, Layer, State, either
-from .steps import Step, cone_of
+from .steps import Step
 from .terms import ITEM, Path, Symbol, Term
 from .type_paths import validated_types
 
@@ -36,7 +36,7 @@ _DEFAULTS = {"int": 1, "real": Fraction(1), "atom": "x", "size": 0, v.MAP: True}
 def find_calls(model: ProgramModel, solver: Solver, wanted: Property) -> list[ClientCall] | None:
     """Return the client calls of a shortest sequence of steps that may violate the property."""
     tables = model.context.tables.by_name
-    cone = cone_of(model.steps, t.tables_of(wanted.holds), len(tables))
+    cone = model.cones.near(t.tables_of(wanted.holds))
     first, *others = model.steps
     steps = [
         step

@@ -68,13 +68,17 @@ class Obligation:
 
 @dataclass(frozen=True)
 class Write:
-    """A write, or a deletion if `value` is None. `key` is None if it may affect any row."""
+    """A write, or a deletion if `value` is None. `key` is None if it may affect any row.
+
+    One that `is_skipped` stands for the writes of earlier iterations or of other transactions.
+    """
 
     table: Table
     key: Term | None
     value: Value | None
     guard: Term
     node: n.Node | None = None
+    is_skipped: bool = False
 
 
 @dataclass(frozen=True)
@@ -223,10 +227,17 @@ class Execution:
         tables = tuple(tables)
         changed = self.now.state.arbitrary((table.name for table in tables), version)
         self.now.state = changed.unless(t.not_(self.now.path), self.now.state)
-        self.now.writes += tuple(Write(table, None, None, self.now.path) for table in tables)
+        self.now.writes += tuple(
+            Write(x, None, None, self.now.path, is_skipped=True) for x in tables
+        )
         return changed
 
     # --- Tables -----------------------------------------------------------------------------------
+
+    @property
+    def tables_written(self) -> set[str]:
+        """The tables that this code itself may change."""
+        return {write.table.name for write in self.now.writes if not write.is_skipped}
 
     def has(self, table: Table, key: Term) -> Term:
         self.tables_read[table.name] = None

@@ -83,6 +83,16 @@ def _assumption(instances: Iterable[Instance], lemmas: Sequence[Lemma]) -> str:
     return f"(and true {' '.join(parts)})"
 
 
+def _concerning(duties: Iterable[Duty], facts: Sequence[Fact]) -> Iterator[Duty]:
+    """Yield the obligations of the steps and loops that can change a fact which is not given."""
+    unproved = [fact for fact in facts if not fact.is_given]
+    tables = {name for fact in unproved if not fact.loop for name in fact.tables}
+    loops = {fact.loop for fact in unproved if fact.loop}
+    for step, obligation in duties:
+        if not step.is_transaction or obligation.goal.loop in loops or step.may_write(tables):
+            yield step, obligation
+
+
 class Induction:
     """The obligations of a program for one list of facts, of which the first is the goal."""
 
@@ -94,7 +104,10 @@ class Induction:
         tables: Mapping[str, Table],
     ) -> None:
         self._solver, self._facts = solver, facts
-        queries = ((step, Query(one, facts, tables, step.is_transaction)) for step, one in duties)
+        queries = (
+            (step, Query(obligation, facts, tables, step.is_transaction))
+            for step, obligation in _concerning(duties, facts)
+        )
         self._steps = {query: step for step, query in queries if query.changed}
         self._checked: dict[Query, int] = {}  # the facts that occur in each
         self._spent: Counter[Query] = Counter()

@@ -6,13 +6,15 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
+from .cones import Cones, merged
 from .context import Context
 from .induction import Duty, Induction
+from .limits import CONE_TABLES
 from .loop_facts import across_loops, loop_facts
 from .queries import Fact, Statement
 from .row_facts import row_facts
 from .solver import Solver
-from .steps import Step, cone_of
+from .steps import Step
 from .workflow_facts import workflow_facts
 
 NewSolver = Callable[[], Solver]
@@ -38,6 +40,8 @@ class Lemmas:
         self.proved: dict[Statement, Fact] = {}
         self.refuted: dict[Statement, Fact] = {}
         self.rules = RuleResults()
+        self._cones = Cones(context, self.steps)
+        self._established: list[frozenset[str]] = []
         self._inductions: dict[Statement, Induction] = {}
         self._premises: dict[Statement, list[Fact]] = {}
 
@@ -46,42 +50,65 @@ class Lemmas:
         lemmas = Lemmas(self._context, self.duties, self.usable)
         lemmas.proved, lemmas.refuted = dict(self.proved), dict(self.refuted)
         lemmas.rules = self.rules
+        lemmas._established = list(self._established)
         return lemmas
 
-    def cone(self, tables: Iterable[str], depth: int | None = None) -> list[str]:
-        """Return the usable tables that can influence these, within `depth` steps."""
-        rounds = len(self._context.tables.by_name) if depth is None else depth
-        return [name for name in cone_of(self.steps, tables, rounds) if name in self.usable]
+    def cone(self, tables: Iterable[str], depth: int = CONE_TABLES) -> list[str]:
+        """Return the nearest usable tables that can influence these, within `depth` steps."""
+        return [name for name in self._cones.near(tables, depth) if name in self.usable]
 
-    def establish(self, names: Collection[str], new_solver: NewSolver) -> None:
-        """Guess the cheap facts about a cone of tables, and try those that are new."""
-        try:
-            guesses = row_facts(self._context, self.steps, names)
-            guesses += workflow_facts(self._context, self.steps, names)
-            writers = _writers(self.steps, names)
-            guesses = [variant for guess in guesses for variant in across_loops(guess, writers)]
-            guesses += loop_facts(self._context.types, writers)
-            self._filter([x for x in guesses if x.statement not in self.refuted], new_solver)
-        except RecursionError:
-            return  # The properties are then attempted without them.
+    def establish(self, cones: Iterable[Collection[str]], new_solver: NewSolver) -> None:
+        """Guess the cheap facts about each cone of tables, and try those that are new."""
+        for names in merged(cones):
+            # The properties are then attempted without them.
+            with suppress(RecursionError):
+                self._filter(self._untried(self._cheap_guesses(names), names), names, new_solver)
+                self._established.append(names)
 
-    def add(self, guesses: Sequence[Fact], new_solver: NewSolver) -> list[Fact]:
+    def _cheap_guesses(self, names: Collection[str]) -> list[Fact]:
+        guesses = row_facts(self._context, self.steps, names)
+        guesses += workflow_facts(self._context, self.steps, names)
+        writers = _writers(self.steps, names)
+        guesses = [variant for guess in guesses for variant in across_loops(guess, writers)]
+        return [*guesses, *loop_facts(self._context.types, writers)]
+
+    def _untried(self, guesses: list[Fact], names: frozenset[str]) -> list[Fact]:
+        """Omit the refuted guesses, unless their table was only at the edge of earlier cones."""
+        inner = set()
+        for home in names:
+            sources = set(self.cone([home], 1))
+            if sources <= names and not any(sources <= earlier for earlier in self._established):
+                inner.add(home)
+        return [x for x in guesses if x.home in inner or x.statement not in self.refuted]
+
+    def add(
+        self, guesses: Sequence[Fact], cone: Collection[str], new_solver: NewSolver
+    ) -> list[Fact]:
         """Try further guesses with the refuted ones that they may help. Return those that hold."""
         homes = {guess.home for guess in guesses}
         writers = _writers(self.steps, homes)
-        retried = [fact for fact in self.refuted.values() if not fact.tables.isdisjoint(homes)]
+        refuted = self._within(self.refuted.values(), cone)
+        retried = [fact for fact in refuted if not fact.tables.isdisjoint(homes)]
         try:
             variants = [variant for guess in guesses for variant in across_loops(guess, writers)]
-            return self._filter([*variants, *retried], new_solver)
+            return self._filter([*variants, *retried], cone, new_solver)
         except RecursionError:
             return []
 
-    def _filter(self, guesses: Iterable[Fact], new_solver: NewSolver) -> list[Fact]:
-        """Record which guesses hold, given what is proved, and return those."""
+    def _within(self, facts: Iterable[Fact], cone: Collection[str]) -> list[Fact]:
+        """Return the facts about the tables of a cone, or about the loops of their writers."""
+        names = set(cone)
+        loops = {head.name for step in _writers(self.steps, names) for head in step.run.now.loops}
+        return [x for x in facts if (x.loop in loops if x.loop else x.tables <= names)]
+
+    def _filter(
+        self, guesses: Iterable[Fact], cone: Collection[str], new_solver: NewSolver
+    ) -> list[Fact]:
+        """Record which guesses hold, given what is proved about their cone, and return those."""
         new = {fact.statement: fact for fact in guesses if fact.statement not in self.proved}
         if not new:
             return []
-        facts = [*new.values(), *self.proved.values()]
+        facts = [*new.values(), *self._within(self.proved.values(), cone)]
         induction = Induction(new_solver(), self.duties, facts, self._context.tables.by_name)
         survivors = [replace(x, is_given=True) for x in induction.survivors() if not x.is_given]
         self.refuted |= new
@@ -119,8 +146,8 @@ class LemmasWithCopies(Lemmas):
     def _outside_loops(self, fact: Fact) -> Fact:
         return replace(fact, waived=fact.waived | self._loops)
 
-    def establish(self, names: Collection[str], new_solver: NewSolver) -> None:
-        self._original.establish(names, new_solver)
+    def establish(self, cones: Iterable[Collection[str]], new_solver: NewSolver) -> None:
+        self._original.establish(cones, new_solver)
         self.refuted = dict(self._original.refuted)
         self.proved = {key: self._outside_loops(x) for key, x in self._original.proved.items()}
         if not self._loops:
@@ -141,4 +168,4 @@ class LemmasWithCopies(Lemmas):
 
 
 def _writers(steps: Sequence[Step], names: Collection[str]) -> list[Step]:
-    return [step for step in steps if not set(names).isdisjoint(step.run.now.state.layers)]
+    return [step for step in steps if step.may_write(names)]

@@ -14,6 +14,10 @@ WITNESSES = 24
 """The keys that one query introduces to relate sums to each other."""
 FACTS = 90
 """The facts from which the lemmas for one property are built."""
+CONE_TABLES = 20
+"""The tables about which lemmas are guessed for one property."""
+HELPERS = 24
+"""The other properties that one attempt assumes, the closest first."""
 QUERY_RESOURCES = 1_000_000
 """The `rlimit` of z3 for one query."""
 STEP_RESOURCES = 3_000_000
@@ -71,8 +75,8 @@ LIST_CHOICES = 4
 """The nested choices between Lists that are moved out of one sum."""
 RULE_RESOURCES = 4_000_000
 """The resources after which a property gets no further attempt, unless its proof is required."""
-CACHED_REPLY_BYTES = 1_000_000
-"""The size up to which the replies of z3 are kept for the next run."""
+CACHED_REPLY_BYTES = 8_000_000
+"""The size up to which replies of z3 are kept that the latest run, or selection, did not use."""
 INNER_SUMS = 4
 """The sums inside other sums that one query compares with zero, or beyond its `WITNESSES`."""
 STEP_FACTS = 40

@@ -51,8 +51,9 @@ class Differences(NamedTuple):
 def differences_of(context: Context, step: Step, slots: Sequence[n.Slot]) -> Iterator[Differences]:
     """Yield for each slot what its hidden rows may change in a call."""
     code = _Recorder(context, _Execution("compared", context.types))
+    tables = context.tables
     flags = code.memory.revealed = {
-        id(slot): t.pure(f"reveals slot {at}", "Bool") for at, slot in enumerate(slots)
+        id(slot): t.pure(f"reveals slot {tables.of('slot', slot).name}", "Bool") for slot in slots
     }
     try:
         step.action(code)
@@ -62,7 +63,10 @@ def differences_of(context: Context, step: Step, slots: Sequence[n.Slot]) -> Ite
     hidden = dict.fromkeys((_REVEALS_ANY, *flags.values()), FALSE)
     actual = _setting(hidden)
     passed = [(handover, code.leaves_behind(handover.values)) for handover in code.handovers]
-    for flag in flags.values():
+    for slot_id, flag in flags.items():
+        if slot_id not in code.memory.filtered:
+            yield Differences(FALSE, [])
+            continue
         other = _setting(hidden | {_REVEALS_ANY: TRUE, flag: TRUE})
         changes = [
             (x.node, code.change(x.condition, leaves, actual, other)) for x, leaves in passed

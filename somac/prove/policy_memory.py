@@ -33,13 +33,15 @@ class PolicyMemory(Memory):
     """The memory that the caller of an execution sees. Without one, it is that of the system.
 
     `hidden` is the condition that the latest read has missed a row. `revealed` has, by the id of a
-    slot, a condition under which its read policies hide nothing.
+    slot, a condition under which its read policies hide nothing. `filtered` has the ids of the
+    slots whose read policies have been applied.
     """
 
     def __init__(self, code: Evaluator) -> None:
         super().__init__(code)
         self.hidden = FALSE
         self.revealed: dict[int, Term] = {}
+        self.filtered: set[int] = set()
 
     @contextmanager
     def as_system(self) -> Iterator[None]:
@@ -67,8 +69,11 @@ class PolicyMemory(Memory):
             else:
                 rows = dict.fromkeys(filter(None, (old, new)))
                 conditions += (self._holds(policy, table, key, row) for row in rows)
-        is_revealed = self.revealed.get(id(self._tables.owners[table.name]), FALSE)
-        return t.or_(t.and_(*conditions), is_revealed if operation == READ else FALSE)
+        if operation != READ:
+            return t.and_(*conditions)
+        slot_id = id(self._tables.owners[table.name])
+        self.filtered.add(slot_id)
+        return t.or_(t.and_(*conditions), self.revealed.get(slot_id, FALSE))
 
     def _holds(self, policy: RowPolicy, table: Table, key: Term, *rows: Value) -> Term:
         run, caller, before = self._run, self._run.caller, self._run.now

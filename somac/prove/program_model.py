@@ -6,6 +6,7 @@ from ..frontend.program import Program
 from ..manifest import Manifest
 from ..resolve.scale_settings import consistency_of
 from ..verify.per_manifest import per_manifest
+from .cones import Cones
 from .context import Context
 from .lemmas import Lemmas
 from .properties import properties_of
@@ -25,6 +26,7 @@ class ProgramModel:
         self.properties = properties_of(self.context, manifest)
         self.validates = manifest.serve.types != "loose"
         self.steps = translate_steps(self.context, self.validates, self._read)
+        self.cones = Cones(self.context, self.steps)
         self._lemmas: dict[str | None, Lemmas] = {}
 
     def level_of(self, table: Table) -> str | None:

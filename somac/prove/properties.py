@@ -54,11 +54,17 @@ class Property:
     bodies: tuple[Body, ...] = ()  # of a rule
     number: int = 0
     violation: Term = t.FALSE
+    tables: frozenset[str] = frozenset()  # that `violation` reads
     uses_id: bool = False
     is_checked: bool = False
     holds: Term = TRUE
     gap: Gap | None = None
     run: Execution = field(init=False)
+
+    @property
+    def is_foreign_key(self) -> bool:
+        """Whether it is a foreign key on whose check at commit other proofs can rely."""
+        return self.is_reference and self.is_checked
 
     def translate(self, context: Context, number: int) -> None:
         self.number, self.gap = number, None
@@ -72,6 +78,7 @@ class Property:
                 self.violation = t.and_(_differs(self.change, self.violation), self.violation)
         except (Unmodelled, RecursionError) as error:
             self.gap = gap_of(error)
+        self.tables = frozenset(t.tables_of(self.violation))
         self.is_checked = self.covers_all_ids
         # The check sees one value of an unknown, but a lemma has to hold for all.
         self.is_checked &= not any(t.has_role(term, "unknown") for term in t.subterms([self.holds]))

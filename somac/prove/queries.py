@@ -61,7 +61,10 @@ class Fact:
 
     @cached_property
     def digest(self) -> str:
-        return fields_digest(self, term=term_digest(self.term), waived=sorted(self.waived))
+        # A new rule in another module changes the number, on which no formula depends.
+        is_rule = self.rule is not None
+        term = term_digest(self.term)
+        return fields_digest(self, term=term, rule=is_rule, waived=sorted(self.waived))
 
     def concerns(self, point: Checkpoint) -> bool:
         """Return whether the lemma of this fact is required and assumed at a checkpoint."""
@@ -202,7 +205,9 @@ class Query:
             (self._concerned(x), [*terms], *map(term_digest, (x.condition, *terms.values())))
             for x, terms in points
         ]
-        declared = [x.digest for x in self._facts], [x.digest for x in self._tables.values()]
+        terms = [point.condition for point in (*self._points, self._goal)]
+        terms += (term for facts in (*self._before, self.after) for term in facts.values())
+        declared = [x.digest for x in self._facts], _table_digests(terms, self._tables)
         return digest_of(formulas, declared, self.changed, self._rejected)
 
     def restrict(self, live: int) -> None:
@@ -288,6 +293,11 @@ class Query:
         return rows
 
 
+def _table_digests(terms: Iterable[Term], tables: Mapping[str, Table]) -> list[str]:
+    """Return the digests of the tables that the terms read, whose declarations add axioms."""
+    return [tables[name].digest for name in t.tables_of(*terms)]
+
+
 def _fields(terms: Iterable[Term]) -> set[tuple[str, Path]]:
     columns = (term.data for term in t.subterms(terms) if t.has_role(term, "column"))
     return {(one.name, one.path) for one in columns if one.part != HAS}
@@ -350,7 +360,7 @@ def may_hold(solver: Solver, formula: Term, tables: Mapping[str, Table]) -> bool
     """Return False only if a closed formula is certain never to hold."""
 
     def inputs() -> object:
-        return term_digest(formula), [table.digest for table in tables.values()]
+        return term_digest(formula), _table_digests([formula], tables)
 
     def check() -> bool:
         solver.load(script_of(formula, tables), [])

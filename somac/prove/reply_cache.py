@@ -35,6 +35,11 @@ class ReplyCache:
         self.used: Replies = {}
         self._saved = 0
 
+    def save_progress(self) -> None:
+        """Save once the replies have grown by a quarter, since each save writes all of them."""
+        if len(self.used) >= 1.25 * self._saved:
+            self.save()
+
     def save(self) -> None:
         """Store the replies that were used, and as many of the most recent others as fit."""
         if self.used.keys() <= self.earlier.keys() or len(self.used) == self._saved:
@@ -42,7 +47,7 @@ class ReplyCache:
         self._saved = len(self.used)
         replies = self.used | self.earlier
         sizes = accumulate(len(key) + len(text) for key, (text, _) in replies.items())
-        count = sum(size <= CACHED_REPLY_BYTES for size in sizes)
+        count = max(len(self.used), sum(size <= CACHED_REPLY_BYTES for size in sizes))
         self._cache.store(self._key, dict(islice(replies.items(), count)))
         self._cache.flush()
 

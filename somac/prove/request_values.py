@@ -9,7 +9,7 @@ conditions are sufficient, so they may exclude values that would arrive.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 
 from somart.core.http.routing import DOCS, DOCUMENT
@@ -17,7 +17,7 @@ from somart.core.model.parameter_sources import COOKIE, HEADER, OUTSIDE_BODY
 from somart.core.model.path_template import ANY_TEXT, REMAINDER, VARIABLE, Segment, segments_of
 
 from ..frontend import nodes as n
-from ..frontend.program import Program
+from ..frontend.program import Program, per_program
 from ..resolve.routes import routed_handlers
 from ..resolve.wire_options import parameter_sources
 from . import terms as t
@@ -139,13 +139,20 @@ def _rival_segments(program: Program, route: n.Route, at: int) -> Iterator[Segme
     own = segments_of(route.path)
     if at == 0:
         yield from segments_of(f"/__soma/static/{DOCS}/{DOCUMENT}")  # the runtime's own paths
-    for other in (handler.routes[0] for _, handler in routed_handlers(program)):
-        theirs = segments_of(other.path)
-        # A plain remainder is one segment, and so matches no longer route.
-        if other.method != route.method or len(theirs) != len(own):
-            continue
+    # A plain remainder is one segment, and so matches no longer route.
+    for theirs in _paths(program).get((route.method, len(own)), ()):
         if all(map(Segment.covers, own, theirs)) and not theirs[at].covers(own[at]):
             yield theirs[at]
+
+
+@per_program
+def _paths(program: Program) -> dict[tuple[str, int], list[Sequence[Segment]]]:
+    """Return the paths of all routes, by their method and their number of segments."""
+    paths: dict[tuple[str, int], list[Sequence[Segment]]] = {}
+    for route in (handler.routes[0] for _, handler in routed_handlers(program)):
+        segments = segments_of(route.path)
+        paths.setdefault((route.method, len(segments)), []).append(segments)
+    return paths
 
 
 def _avoids(text: Term, own: Segment, rival: Segment) -> Term:

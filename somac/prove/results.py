@@ -109,3 +109,7 @@ class Proof(Frozen):
     @property
     def proved(self) -> bool:
         return self.obstacle is None
+
+    @property
+    def is_cut_short(self) -> bool:
+        return self.obstacle is not None and self.obstacle.is_cut_short

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -58,6 +59,14 @@ class Step:
     @property
     def is_transaction(self) -> bool:
         return self.body is not None or self.fills is not None
+
+    def may_write(self, tables: Iterable[str]) -> bool:
+        """Return whether the step itself may change one of the tables.
+
+        Between the batches of an `each`, its state also has the changes of all other steps.
+        """
+        written = self.run.tables_written if self.is_transaction else self.run.now.state.layers
+        return any(name in written for name in tables)
 
     @property
     def result(self) -> Checkpoint:
@@ -136,7 +145,8 @@ def translate_steps(context: Context, validates: bool, read: Callable[[], None])
         else:
             break
     context.types.freeze()
-    local = context.tables.per_process()
+    changing = {name for step in steps for name in step.run.tables_written}
+    local = tuple(name for name in context.tables.per_process() if name in changing)
     for step in steps[2:]:  # The first start and the restart are those of all processes.
         step.local = local
     return steps
@@ -147,12 +157,21 @@ def _infer_types(context: Context, steps: list[Step], stale: set[Step]) -> None:
     queries = {x for x in steps if x.body and not context.written_slots([x.body])}  # can wait
     while stale:
         waiting = queries if stale - queries else set()
-        for at, step in enumerate(steps):
+        for step, name in zip(steps, _symbol_prefixes(steps), strict=True):
             if step in stale and step not in waiting:
-                step.translate(context, f"step {at}")
+                step.translate(context, name)
                 stale.remove(step)
                 stores = [(x.table, x.value) for x in step.run.now.writes if x.value]
                 stale |= _readers(steps, context.types.set_writes(step, stores))
+
+
+def _symbol_prefixes(steps: list[Step]) -> Iterator[str]:
+    """Yield a distinct name for each step. It is no position, which any new handler would shift."""
+    counts: Counter[str] = Counter()
+    for step in steps:
+        name = f"{step.body.cell.name}.{step.name}" if step.body else step.name
+        counts[name] += 1
+        yield f"step {name}#{counts[name]}"
 
 
 def _note_key_fields(context: Context, steps: list[Step]) -> None:
@@ -187,16 +206,6 @@ def _filling(table: Table) -> Step:
 
     name = f"a migration or an import into `{table.name.removesuffix('.list')}`"
     return Step(name, action, fills=table)
-
-
-def cone_of(steps: Sequence[Step], tables: Iterable[str], depth: int) -> list[str]:
-    """Return these tables, those that their writers read, and so on for `depth` rounds."""
-    found = dict.fromkeys(tables)
-    for _ in range(depth):
-        runs = (step.run for step in steps)
-        writers = [run for run in runs if any(w.table.name in found for w in run.now.writes)]
-        found |= {name: None for run in writers for name in run.tables_read}
-    return list(found)
 
 
 # --- Transactions ---------------------------------------------------------------------------------

@@ -16,7 +16,7 @@ from ..frontend.program import Program
 from ..manifest import Manifest
 from ..resolve.bodies import Body
 from ..resolve.policies import policies_of
-from ..verify.data_rules import with_rules
+from ..verify.data_rules import as_verified
 from ..verify.finding_messages import describe_property, entity_noun, with_article
 from ..verify.handler_graph import EffectiveMachine
 from ..verify.model_cache import ModelCache
@@ -72,7 +72,7 @@ def with_liveness(
     from ..prove.reply_cache import ReplyCache
 
     replies = ReplyCache(cache, "liveness")
-    model = LivenessModel(model_of(with_rules(program, manifest)[0], manifest), replies())
+    model = LivenessModel(model_of(as_verified(program, manifest)[0], manifest), replies())
     for at, machine in machines.items():
         judge = _Judge(model, manifest, machine, temporal[at])
         verdicts = tuple(map(judge.decide, temporal[at].verdicts))

@@ -11,7 +11,7 @@ from ..frontend.program import Program
 from ..frontend.source import Span
 from ..manifest import Manifest
 from ..resolve.callgraph import call_graph
-from ..verify.data_rules import has_properties, with_rules
+from ..verify.data_rules import as_verified, has_properties
 from ..verify.findings import INCONCLUSIVE, Finding
 from ..verify.report import VerifyReport
 
@@ -28,7 +28,7 @@ def with_unknown_names(
     """
     if not has_properties(program, manifest):
         return report
-    ruled = with_rules(program, manifest)[0]
+    ruled = as_verified(program, manifest)[0]
     errors = dict(_errors(ruled, checked if ruled is program else check(ruled, manifest)))
 
     def judged(found: Finding) -> Finding:

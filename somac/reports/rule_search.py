@@ -34,7 +34,9 @@ class RuleSearch:
         budget: SearchBudget,
         prover: ProgramProofs,
         on_violation: Callable[[str], None],
+        skipped: Collection[str] = (),
     ) -> None:
+        self._skipped = skipped
         self._program, self._manifest, self._budget = program, manifest, budget
         self._prover, self._on_violation = prover, on_violation
         rules = (rule for cell in program.all_cells for rule in sections(cell, n.DataRule))
@@ -55,7 +57,7 @@ class RuleSearch:
     def first_rounds(self) -> set[str]:
         """Search briefly for all properties, and return the violated ones."""
         with self._running() as explorer:
-            return explorer.search_before_proofs(self._budget, self._on_violation)
+            return explorer.search_before_proofs(self._budget, self._on_violation, self._skipped)
 
     def rejecting_rules(self) -> set[str]:
         return self._explorer.world.rejecting_rules.copy()
@@ -69,12 +71,13 @@ class RuleSearch:
         """Go on for the other properties. A node guards the enforced ones, so those can wait."""
         skipped = {*proved, *self._enforced} if self._budget.is_short else proved
         with self._running() as explorer:
-            explorer.search_before_lemmas(self._budget, skipped)
+            explorer.search_before_lemmas(self._budget, {*skipped, *self._skipped})
 
     def last_rounds(self, known: PriorResults, unproved: Collection[str]) -> ExplorationResult:
         """Search for what is not `known`, and return all findings."""
         prior = replace(
             known,
+            proved={*known.proved, *self._skipped},
             solve=lambda names, idle: self._candidates(set(unproved).intersection(names), idle),
             on_violation=self._on_violation,
         )

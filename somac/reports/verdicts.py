@@ -17,14 +17,15 @@ from ..resolve.policies import policies_of
 from ..resolve.rule_reads import rule_reads
 from ..resolve.scale_settings import consistency_of
 from ..verify.data_rules import (
+    as_verified,
     final_states_of,
     has_properties,
     manifest_line,
-    with_rules,
 )
 from ..verify.findings import ENFORCED, INCONCLUSIVE, PROVED, TESTED, TIMED_OUT, VIOLATED, Finding
 from ..verify.model_cache import ModelCache
 from ..verify.report import PropertyVerdict, VerifyReport
+from ..verify.selection import EVERYTHING, Selection
 from ..verify.waiting_states import LIVENESS
 from .liveness_verdicts import with_liveness
 
@@ -40,6 +41,7 @@ Listener = Callable[[str, str], None]
 
 _WEAK = ("eventual", "causal")
 _BY_STATUS = {"pass": TESTED, "warning": INCONCLUSIVE, "fail": VIOLATED}
+_ON_REQUEST = "`--thorough` or `--rule` tries to prove that no handler relies on the rejection"
 _PROVER_BUG = "the prover accepted this property, which is a bug in Soma: please report it"
 
 
@@ -51,19 +53,20 @@ def with_verdicts(
     failing_calls: bool = False,
     cache: ModelCache | None = None,
     on_verdict: Listener | None = None,
-    required_only: bool = False,
+    selection: Selection = EVERYTHING,
     is_short: bool = False,
     lists_lemmas: bool = True,
     decides_liveness: bool = False,
+    trusts_proofs: bool = False,
 ) -> VerifyReport:
     """Return the model checker's report with the verdicts on the data of a program that compiles.
 
     A program without data properties gets findings about its calls only with `failing_calls`, so
     that its piped output stays the same. A deep `budget` also searches what is proved.
     If there are several rules, `on_verdict` gets each result as it comes.
-    With `required_only`, policies get verdicts only if one of them is `[proved]`.
     Only a report that `lists_lemmas` can be shown in full, or be used for a certificate.
     With `decides_liveness`, that comes last, and uses the lemmas of the rules.
+    If it `trusts_proofs`, the search runs only for a selected rule that has none.
     """
 
     def with_machines(report: VerifyReport) -> VerifyReport:
@@ -73,7 +76,7 @@ def with_verdicts(
 
     has_rules = has_properties(program, manifest)
     is_complete = failing_calls or has_rules or bool(policies_of(program))
-    ruled, errors = with_rules(program, manifest)
+    ruled, errors = as_verified(program, manifest)
     on_verdict = on_verdict if _rules(ruled)[1:] else None
     if not (is_complete or _has_liveness(report, manifest)):
         return with_machines(report)
@@ -81,20 +84,23 @@ def with_verdicts(
         return replace(report, diagnostics=(*report.diagnostics, *errors))
     from ..explore import PriorResults, SearchBudget, explore  # imports the runtime
 
-    policies = policies_of(ruled)
+    policies = selection.policies_in(ruled)
     budget = budget or SearchBudget(is_short=is_short)
-    is_wanted = not required_only or any("proved" in x.node.annotations for x in policies)
     with ExitStack() as work:
         of_rules = of_policies = None
         if has_rules:
             from .rule_verification import rule_verification  # imports the prover
 
-            rules = rule_verification(ruled, manifest, budget, cache, on_verdict)
-            of_rules = work.enter_context(rules).prove(lists_lemmas)
-        if policies and is_wanted:
+            rules = rule_verification(
+                ruled, manifest, budget, cache, on_verdict, selection, trusts_proofs
+            )
+            of_rules = work.enter_context(rules).prove(lists_lemmas, trusts_proofs)
+        if policies:
             from .policy_verification import policy_verification  # imports the prover
 
-            verification = policy_verification(ruled, manifest, budget, cache, lists_lemmas)
+            verification = policy_verification(
+                ruled, manifest, budget, cache, lists_lemmas, selection
+            )
             of_policies = work.enter_context(verification)
         report = with_machines(report)
         if of_policies is not None:
@@ -106,22 +112,34 @@ def with_verdicts(
             searched, proofs = explore(program, manifest, long_budget, PriorResults()), {}
     if budget.is_short and (has_rules or policies):
         report = replace(report, is_short=True)
-    return _with_findings(report, searched, _Judge(ruled, manifest, proofs), is_complete)
+    return _with_findings(report, searched, _Judge(ruled, manifest, proofs), is_complete, selection)
+
+
+def _is_selected(finding: TracedFinding, selection: Selection) -> bool:
+    if finding.prop:
+        return finding.prop not in selection.skipped_rules
+    return not (finding.trace and finding.trace[-1].cell in selection.skipped_cells)
 
 
 def _with_findings(
-    report: VerifyReport, searched: ExplorationResult, judge: _Judge, is_complete: bool
+    report: VerifyReport,
+    searched: ExplorationResult,
+    judge: _Judge,
+    is_complete: bool,
+    selection: Selection,
 ) -> VerifyReport:
     """Add the verdicts on what was searched: on all of it, or else only on stuck entities."""
     if searched.timed_out and TIMED_OUT not in report.advice:
         report = replace(report, advice=(*report.advice, TIMED_OUT))
-    findings = [judge.decide(item) for item in searched.findings if is_complete or item.stuck]
+    selected = (item for item in searched.findings if _is_selected(item, selection))
+    findings = [judge.decide(item) for item in selected if is_complete or item.stuck]
+    if not selection.skipped_rules:  # The advice is about all rules of a cell.
+        report = replace(report, advice=(*report.advice, *judge.weaker_levels(findings)))
     return with_blocked_entities(
         replace(
             report,
             findings=(*report.findings, *findings),
             notes=(*report.notes, *(searched.notes if is_complete else ())),
-            advice=(*report.advice, *judge.weaker_levels(findings)),
         )
     )
 
@@ -177,7 +195,7 @@ def with_blocked_entities(report: VerifyReport) -> VerifyReport:
 
 def without_verdicts(report: VerifyReport, program: Program, manifest: Manifest) -> VerifyReport:
     """Return the report with each data property inconclusive, for a program with `check` errors."""
-    ruled = with_rules(program, manifest)[0]
+    ruled = as_verified(program, manifest)[0]
     machines = {m.name for cell in program.all_cells for m in sections(cell, n.Machine)}
     named = [(rule.name, rule.span) for _, rule in _rules(ruled)]
     named += ((f'policy "{one.node.name}"', one.node.span) for one in policies_of(ruled))
@@ -239,6 +257,8 @@ class _Judge:
         if is_enforced:
             sentence = "holds by rejection: a transaction that would violate it is rolled back"
             plain = replace(holding, sentence=sentence, verdict=ENFORCED)
+            if proof is None:
+                return replace(plain, remarks=(("budget", _ON_REQUEST),))
         if proof is None or proof.obstacle is None:
             return plain
         return replace(plain, remarks=tuple(_hints(proof.obstacle, is_enforced)))
@@ -296,8 +316,12 @@ class _Judge:
     def weaker_levels(self, findings: Sequence[Finding]) -> Iterator[str]:
         """Yield a note for each `strong` cell whose properties all survive concurrent writers."""
         safety = [one for one in findings if one.prop and one.kind != "possible"]
+        readers: dict[int, list[Finding]] = {}
+        for finding in safety:
+            for cell in self._cells(finding):
+                readers.setdefault(id(cell), []).append(finding)
         for cell in self._program.all_cells:
-            own = [one for one in safety if any(read is cell for read in self._cells(one))]
+            own = readers.get(id(cell), [])
             if consistency_of(cell) == "strong" and own and all(map(self._is_confluent, own)):
                 yield (
                     f"the rules of {cell.name} would also survive `consistency: causal` or"

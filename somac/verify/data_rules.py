@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from itertools import chain
 from typing import Any, NamedTuple
 
-from somart.core.model.rule_spec import AT_MOST_ONE, ONCE, TOGETHER, StateRule
+from somart.core.model.rule_spec import AT_MOST_ONE, ONCE, TOGETHER, StateRule, qualified_title
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
@@ -64,6 +66,36 @@ def with_rules(program: Program, manifest: Manifest) -> tuple[Program, list[Diag
         replace(cell, sections=(*cell.sections, *added.get(id(cell), ()))) for cell in program.cells
     )
     return program.with_cells(cells), wrong
+
+
+@per_manifest
+def as_verified(program: Program, manifest: Manifest) -> tuple[Program, list[Diagnostic]]:
+    """Return the result of `with_rules`, with the names that the rules have in a report."""
+    return with_rules(_with_distinct_titles(program), manifest)
+
+
+def _with_distinct_titles(program: Program) -> Program:
+    """Put its cell before each title that several cells use, since verdicts go by the title."""
+    titles = ({rule.name for rule in sections(cell, n.DataRule)} for cell in program.all_cells)
+    shared = {title for title, count in Counter(chain.from_iterable(titles)).items() if count > 1}
+
+    def qualified(cell: n.Cell) -> n.Cell:
+        parts: list[n.Section] = []
+        for part in cell.sections:
+            if isinstance(part, n.DataRule) and part.name in shared:
+                parts.append(replace(part, name=qualified_title(cell.name, part.name)))
+            elif isinstance(part, n.Interior):
+                parts.append(replace(part, cells=tuple(map(qualified, part.cells))))
+            else:
+                parts.append(part)
+        return replace(cell, sections=tuple(parts))
+
+    return program.with_cells(tuple(map(qualified, program.cells))) if shared else program
+
+
+def possible_title(state: str) -> str:
+    """Return the name of the property `possible = [state]`."""
+    return f"{state} is possible"
 
 
 def _string_entries(table: object) -> dict[str, str]:

@@ -189,6 +189,7 @@ def _of_verdict(machine: TemporalResults, verdict: PropertyVerdict, reported: se
         location,
         () if verdict.calls else steps,
         verdict.calls,
+        declared=machine.effective.declared.machine.span if machine.effective else None,
         verdict=verdict_of(verdict),
         remarks=() if verdict.inconclusive else verdict.remarks,
         scope="" if verdict.inconclusive else scope,

@@ -50,13 +50,15 @@ def json_report(report: VerifyReport) -> str:
             replicas=[
                 _replication_report(found) for found in report.survivals if not found.of_cluster
             ],
-            notes=[*report.notes, *report.advice, *report.unguarded, *report.search_note],
+            notes=[*report.notes, *report.advice, *report.unguarded, *report.scope_notes],
             costs=[found.as_json() for found in report.costs],
             shards=[found.as_json() for found in report.routings],
             rules=[_finding(found) for found in report.findings],
             warnings=[_diagnostic(found) for found in report.diagnostics],
         ),
     }
+    if report.left_out:
+        data["left_out"] = dict(report.left_out)
     if report.cells > 1:
         data["note"] = PER_CELL
     return json.dumps(data, indent=2, sort_keys=True, ensure_ascii=False) + "\n"

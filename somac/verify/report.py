@@ -152,6 +152,11 @@ class ReplicationReport(Frozen):
     headline: str = ""
 
 
+def _counted(noun: str, count: int) -> str:
+    plural = "policies" if noun == "policy" else f"{noun}s"
+    return f"{count} {noun if count == 1 else plural}"
+
+
 class VerifyReport(Frozen):
     """The complete result of verifying some programs.
 
@@ -159,6 +164,7 @@ class VerifyReport(Frozen):
     verified. `notes` are additional remarks on the cells, and `advice` those that the summary shows
     too. `findings` concern data: rules and failing calls. `routings` say which shards each handler
     and timer uses, and `costs` what it reads. If it `is_short`, longer searches may find more.
+    `left_out` counts the properties of each kind that a selection has skipped.
     """
 
     blocks: tuple[ReportBlock, ...] = ()
@@ -174,11 +180,16 @@ class VerifyReport(Frozen):
     advice: tuple[str, ...] = ()
     compiles: bool = True
     is_short: bool = False
+    left_out: tuple[tuple[str, int], ...] = ()
 
     @property
-    def search_note(self) -> list[str]:
-        """A note that the searches were short, if they were."""
-        return [SHORT_SEARCHES] if self.is_short else []
+    def scope_notes(self) -> list[str]:
+        """The notes on what this run has not done."""
+        notes = [SHORT_SEARCHES] if self.is_short else []
+        if self.left_out:
+            counts = ", ".join(_counted(kind, count) for kind, count in self.left_out)
+            notes.append(f"left out by the selection: {counts}")
+        return notes
 
     @property
     def unguarded(self) -> list[str]:
@@ -191,7 +202,9 @@ class VerifyReport(Frozen):
     @property
     def is_empty(self) -> bool:
         """Whether there was nothing to verify."""
-        return self.compiles and not self.blocks and not self.temporal and not self.findings
+        return self.compiles and not (
+            self.blocks or self.temporal or self.findings or self.left_out
+        )
 
     @property
     def checks(self) -> list[CheckResult]:

@@ -144,7 +144,7 @@ def note_lines(report: VerifyReport) -> list[str]:
         for found in report.temporal
         if found.declared
     ]
-    notes = [*report.notes, *report.advice, *report.unguarded, *declared, *report.search_note]
+    notes = [*report.notes, *report.advice, *report.unguarded, *declared, *report.scope_notes]
     owners = (machine.effective.owner for machine in report.temporal if machine.effective)
     has_full_reports = any(owner.program.has.full_reports for owner in owners)
     is_about_graph = any(verdict.prop and verdict.is_about_graph for verdict in report.verdicts)

@@ -88,6 +88,11 @@ class RuleSpec(NamedTuple):
         return f"{self.kind} {quote}{self.name}{quote}"
 
 
+def qualified_title(cell: str, title: str) -> str:
+    """Return the name that a rule has in a certificate if another cell uses the same title."""
+    return f"{cell}: {title}"
+
+
 class StateRule(NamedTuple):
     """A property of soma.toml. `others` go `together` with `state`, or lead to it only `once`."""
 

@@ -8,7 +8,6 @@ from hashlib import sha256
 from typing import TYPE_CHECKING, Any, Protocol
 
 from ..model.rule_spec import (
-    FOREIGN_KEY,
     INVARIANT,
     ONCE,
     RULE,
@@ -16,6 +15,7 @@ from ..model.rule_spec import (
     RuleRead,
     RuleSpec,
     StateRule,
+    qualified_title,
 )
 from ..model.stored_types import TypeName
 from ..model.workflow_spec import is_generated
@@ -64,6 +64,8 @@ class Rules(LoopExtension):
         self.at_commit: list[tuple[Constraint, Condition]] = []
         self._unenforced: list[tuple[Constraint, Condition]] = []
         self.declared: dict[Constraint, RuleSpec] = {}
+        self._named: dict[str, list[Constraint]] = {}
+        """The rules and foreign keys, by each name that they can have in a certificate."""
         self.invariants: dict[TableHandle, list[tuple[Constraint, Condition]]] = {}
         """The parts of the invariants that apply to each slot."""
         self._unique: list[Constraint] = []
@@ -108,6 +110,9 @@ class Rules(LoopExtension):
         layout = [[source.table.name for source in part.sources] for part in parts]
         constraint = self._add(rule.title, (rule.digest, rule.enforced, layout), parts, read)
         constraint.enforced, self.declared[constraint] = rule.enforced, rule
+        if rule.kind != INVARIANT:
+            for name in (rule.name, qualified_title(cell.soma_name, rule.name)):
+                self._named.setdefault(name, []).append(constraint)
         for name in rule.slots:
             source = self.sources[name][0]
             assert source.slot is not None
@@ -129,6 +134,7 @@ class Rules(LoopExtension):
         if rule.kind != ONCE:  # that is about changes, so stored entities cannot violate it
             constraint = self._add(spec.title, rule.name, [check], check.sources)
             constraint.enforced, self.declared[constraint] = False, spec
+            self._named.setdefault(rule.name, []).append(constraint)
         return spec.title, check
 
     def _add_slots(self, cell: Cell) -> None:
@@ -171,10 +177,10 @@ class Rules(LoopExtension):
         from .assumptions import checks_of
 
         for name, assumed in proofs.items():
-            titles = [f'{RULE} "{one}"' for one in (*assumed["rules"], name)]
-            titles += [f"{FOREIGN_KEY} {one}" for one in assumed["rules"]]
-            rules = [one for one in self.constraints if one.title in titles]
-            if any(one.title == f'{RULE} "{name}"' for one in rules):
+            used = {x for other in (*assumed["rules"], name) for x in self._named.get(other, ())}
+            rules = [constraint for constraint in self.constraints if constraint in used]
+            own = [x for x in self._named.get(name, ()) if self.declared[x].kind == RULE]
+            if own:
                 # The rules come last: a row that breaks a lemma can break them until it is gone.
                 checks = checks_of(self._app, self.sources, assumed)
                 checks += [check for one in rules for check in one.checks]
@@ -185,7 +191,7 @@ class Rules(LoopExtension):
                 checks += [JobCheck(self._app)] if self.types else []
                 meaning = assumed, [constraint.digest for constraint in (*rules, *self.types)]
                 found = self._add(f'the proof of rule "{name}"', meaning, checks, read)
-                found.enforced, found.proves = False, f'{RULE} "{name}"'
+                found.enforced, found.proves = False, own[0].title
                 found.needs = [one for x in found.tables for one, _ in self.invariants.get(x, ())]
                 found.needs += self.types
                 if assumed.get("unique"):

@@ -1,0 +1,50 @@
+"""Decides how much work each data property gets."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from ..explore import SearchBudget
+from ..frontend.program import Program
+from ..manifest import REQUIRE_PROOF, Manifest
+from ..prove.properties import Property
+from ..verify.selection import Selection, required_rules
+
+
+class ProofPlan(NamedTuple):
+    """The names of the properties that get more or less than the usual budget.
+
+    A `required` proof has no budget. A `skipped` property only serves as a lemma. A rule in
+    `tried_once` is enforced anyway, and is proved only if that needs no lemma.
+    """
+
+    required: frozenset[str]
+    skipped: frozenset[str]
+    tried_once: frozenset[str]
+
+    @property
+    def unsearched(self) -> frozenset[str]:
+        """The properties for which no counterexample is looked for."""
+        return self.skipped | self.tried_once
+
+
+def proof_plan(
+    properties: Sequence[Property],
+    program: Program,
+    manifest: Manifest,
+    budget: SearchBudget,
+    selection: Selection,
+) -> ProofPlan:
+    """Return the plan for the properties of a program that includes the rules of its manifest."""
+    required = required_rules(program)
+    if budget.is_deep or manifest.verify.get(REQUIRE_PROOF) is True:
+        required = frozenset(prop.name for prop in properties)
+    enforced: set[str] = set()
+    if budget.is_short:
+        enforced = {prop.name for prop in properties if prop.is_checked}
+        enforced -= {prop.name for prop in properties if not prop.is_checked}  # of the same name
+        enforced -= required | selection.requested
+    keys = enforced.intersection(prop.name for prop in properties if prop.is_reference)
+    skipped = selection.skipped_rules | keys
+    return ProofPlan(required, skipped, frozenset(enforced - skipped))

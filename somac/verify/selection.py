@@ -1,0 +1,208 @@
+"""The properties that one run verifies.
+
+A selection leaves out properties and never code, so a verdict is always about the whole program.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Literal, NamedTuple
+
+from ..frontend import nodes as n
+from ..frontend.builtins import Effect
+from ..frontend.foreign_keys import REFERENCES
+from ..frontend.program import LIVE_KINDS, Program, sections
+from ..frontend.spelling import nearest
+from ..manifest import Manifest
+from ..resolve.callgraph import call_graph
+from ..resolve.effects import effects_of
+from ..resolve.jobs import job_targets
+from ..resolve.policies import RowPolicy, policies_of
+from ..resolve.rule_reads import rule_reads
+from .data_rules import named_states, possible_title, state_rules
+from .state_graph import state_names
+
+Kind = Literal["rule", "foreign key", "policy", "state machine"]
+
+
+class SelectionError(Exception):
+    """An option names nothing in the program. The message says what to write instead."""
+
+
+class Selection(NamedTuple):
+    """What a run skips: data properties by name, policies by the id of their node, and cells.
+
+    Of a skipped cell, the state machines, costs and failing calls are not reported. The `requested`
+    rules were named, and get a proof even if they are enforced. `left_out` counts by kind.
+    """
+
+    skipped_rules: frozenset[str] = frozenset()
+    skipped_policies: frozenset[int] = frozenset()
+    skipped_cells: frozenset[str] = frozenset()
+    requested: frozenset[str] = frozenset()
+    left_out: tuple[tuple[str, int], ...] = ()
+
+    def policies_in(self, program: Program) -> list[RowPolicy]:
+        return [x for x in policies_of(program) if id(x.node) not in self.skipped_policies]
+
+    def size_in(self, program: Program) -> int:
+        """Return the number of selected rules, foreign keys and policies."""
+        rules = _rule_names(list(_in_cells(program))) - self.skipped_rules
+        return len(rules) + len(self.policies_in(program))
+
+
+EVERYTHING = Selection()
+
+
+class _Declared(NamedTuple):
+    """A property, the `titles` that select it, and the `cells` that it belongs to."""
+
+    kind: Kind
+    name: str
+    titles: tuple[str, ...]
+    cells: tuple[str, ...]
+    node: n.DataRule | n.Policy | None = None
+
+    @property
+    def is_required(self) -> bool:
+        return self.node is not None and "proved" in self.node.annotations
+
+
+def required_rules(program: Program) -> frozenset[str]:
+    """Return the names of the rules that are marked `[proved]`."""
+    return frozenset(x.name for x in _in_cells(program) if x.kind == "rule" and x.is_required)
+
+
+def required_selection(program: Program, manifest: Manifest) -> Selection:
+    """Select the rules and policies that are marked `[proved]`."""
+    declared = [*_in_cells(program), *_in_manifest(program, manifest)]
+    return _selection(program, declared, [x for x in declared if x.is_required], set())
+
+
+def select(
+    program: Program,
+    manifest: Manifest,
+    files: Sequence[str],
+    cells: Sequence[str],
+    titles: Sequence[str],
+) -> Selection:
+    """Select what any of the files, folders, cells or titles names. Raises SelectionError.
+
+    A cell brings its own properties, and the rules about data that it writes. The program must
+    come from `as_verified`.
+    """
+    if not (files or cells or titles):
+        return EVERYTHING
+    declared = [*_in_cells(program), *_in_manifest(program, manifest)]
+    names = {cell.name for path in files for cell in _cells_in(program, path)}
+    names.update(cell.name for name in cells for cell in _cells_named(program, name))
+    named = [prop for title in titles for prop in _with_title(declared, title)]
+    chosen = [*named, *(prop for prop in declared if not names.isdisjoint(prop.cells))]
+    exposed = set(_rules_exposed_to(program, names))
+    chosen += (prop for prop in declared if id(prop.node) in exposed)
+    selection = _selection(program, declared, chosen, names)
+    return selection._replace(requested=frozenset(prop.name for prop in named))
+
+
+def _selection(
+    program: Program, declared: list[_Declared], chosen: list[_Declared], cells: set[str]
+) -> Selection:
+    chosen_ids = set(map(id, chosen))
+    others = [prop for prop in declared if id(prop) not in chosen_ids]
+    return Selection(
+        skipped_rules=_rule_names(others) - _rule_names(chosen),
+        skipped_policies=frozenset(id(prop.node) for prop in others if prop.kind == "policy"),
+        skipped_cells=frozenset(cell.name for cell in _live_cells(program)) - cells,
+        left_out=tuple(Counter(prop.kind for prop in others).most_common()),
+    )
+
+
+def _rules_exposed_to(program: Program, cells: set[str]) -> Iterator[int]:
+    """Yield the ids of the rules that call some cells, or whose data these may write."""
+    graph, effects, jobs = call_graph(program), effects_of(program), job_targets(program)
+    own = [body for body in graph.bodies if body.cell.name in cells]
+    # A helper that writes nothing can still decide what its callers write.
+    callers = [body for body in graph.reaching(own) if body.cell.kind in LIVE_KINDS]
+    bodies = graph.reachable(callers, lambda body: graph.callees(body) + jobs[id(body.root)])
+    operations = effects.in_bodies(bodies)
+    slots = {id(x.slot[1]) for x in operations if x.slot and x.effects & Effect.WRITE_SLOT}
+    writes_states = any(operation.effects & Effect.WRITE_STATE for operation in operations)
+    roots = {id(body.root) for body in callers}
+    for cell in _live_cells(program):
+        for rule in sections(cell, n.DataRule):
+            members = [read.member for read in rule_reads(program, cell, rule).reads]
+            is_written = not slots.isdisjoint(map(id, members))
+            reads_states = any(isinstance(member, n.Machine) for member in members)
+            if is_written or (writes_states and reads_states) or id(rule.value) in roots:
+                yield id(rule)
+
+
+def _rule_names(declared: list[_Declared]) -> frozenset[str]:
+    return frozenset(prop.name for prop in declared if prop.kind in ("rule", "foreign key"))
+
+
+def _live_cells(program: Program) -> list[n.Cell]:
+    return [cell for cell in program.all_cells if cell.kind in LIVE_KINDS]
+
+
+def _in_cells(program: Program) -> Iterator[_Declared]:
+    for cell in _live_cells(program):
+        owner = (cell.name,)
+        for rule in sections(cell, n.DataRule):
+            kind: Kind = "foreign key" if REFERENCES in rule.annotations else "rule"
+            yield _Declared(kind, rule.name, (rule.name,), owner, rule)
+        for policy in sections(cell, n.Policy):
+            titles = policy.name, f'policy "{policy.name}"'
+            yield _Declared("policy", policy.name, titles, owner, policy)
+        for machine in sections(cell, n.Machine):
+            yield _Declared("state machine", machine.name, (), owner)
+
+
+def _in_manifest(program: Program, manifest: Manifest) -> Iterator[_Declared]:
+    """Yield the properties of entities in soma.toml. Each belongs to the cells with its states."""
+    states = {rule.name: {rule.state, *rule.others} for rule in state_rules(program, manifest)}
+    states |= {possible_title(x): {x} for x in named_states(manifest.verify.get("possible"))}
+    machines = [(cell, x) for cell in _live_cells(program) for x in sections(cell, n.Machine)]
+    for name, own in states.items():
+        cells = (cell.name for cell, x in machines if not own.isdisjoint(state_names(x)))
+        yield _Declared("rule", name, (name,), tuple(cells))
+
+
+def _cells_in(program: Program, path: str) -> list[n.Cell]:
+    """Return the cells that a file declares, or the files below a folder."""
+    wanted = Path(path).resolve()
+    paths = {x.path for x in program.sources if Path(x.path).resolve().is_relative_to(wanted)}
+    if not paths:
+        reason = f"{program.source.path} does not import it" if wanted.exists() else "no such file"
+        hint = _suggestion(path, [source.path for source in program.sources])
+        raise SelectionError(f"cannot select '{path}': {reason}{hint}")
+    return [cell for cell in _live_cells(program) if cell.span.source.path in paths]
+
+
+def _cells_named(program: Program, name: str) -> list[n.Cell]:
+    """Return a cell and those in its interior."""
+    cells = [cell for cell in _live_cells(program) if cell.name == name]
+    if not cells:
+        hint = _suggestion(name, [cell.name for cell in _live_cells(program)])
+        raise SelectionError(f"there is no cell '{name}'{hint}")
+    for cell in cells:  # The list grows during iteration.
+        cells += (inner for interior in sections(cell, n.Interior) for inner in interior.cells)
+    return cells
+
+
+def _with_title(declared: list[_Declared], title: str) -> list[_Declared]:
+    """Return the properties that have a title, or else those whose name contains it."""
+    titled = [prop for prop in declared if prop.titles]
+    matches = [prop for prop in titled if title in prop.titles]
+    matches = matches or [prop for prop in titled if title and title in prop.name]
+    if not matches:
+        hint = _suggestion(title, [prop.name for prop in titled]) or "; `--full` lists them all"
+        raise SelectionError(f"no rule, policy or foreign key has '{title}' in its name{hint}")
+    return matches
+
+
+def _suggestion(name: str, known: Sequence[str]) -> str:
+    near = nearest(name, known)
+    return f"; did you mean '{near}'?" if near else ""
