@@ -212,7 +212,9 @@ class Checker:
         reported = list(self._from_passes)
         if is_complete:
             reported.extend(check_queries(context))
-        lost = without_listed_names(context, lost_types(program)) if is_complete else []
+        lost = []
+        if is_complete and context.warns:
+            lost = without_listed_names(context, lost_types(program))
         reported = without_consequences(with_type_errors(reported, context, lost), context)
         reported = [under_edition(d, program.edition) for d in reported]
         traps = (under_edition(d, program.edition) for d in unreported_traps(reported, context))

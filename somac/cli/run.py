@@ -5,6 +5,7 @@ Programs are compiled in memory and run in a thread with a deep stack.
 
 from __future__ import annotations
 
+import gc
 import os
 import sys
 from collections.abc import Sequence
@@ -88,6 +89,7 @@ def watch_tests(tests: CellTestOptions) -> int:
         loaded = load_incrementally(main, also)
         files = FileWatcher(loaded)
         code = with_deep_stack(partial(_test, tests, loaded))
+        gc.collect()  # frees the previous version while nobody is waiting
         try:
             while code != INTERRUPTED and not (changed := files.changed()):
                 if added := set(with_test_files(tests.path)[1]) - set(also):

@@ -8,10 +8,12 @@ from collections.abc import Mapping
 from ..frontend import nodes as n
 from .py_expr import PyExpr
 
+_LONG_INTEGER = 10**4000
+
 
 def string(text: str) -> str:
     """Return a single-line Python string literal for `text`."""
-    body = "".join(_escaped(char) for char in text)
+    body = _escaped_text(text)
     if '"' in text and "'" not in text:
         return f"'{body}'"
     return '"' + body.replace('"', '\\"') + '"'
@@ -19,8 +21,12 @@ def string(text: str) -> str:
 
 def format_text(text: str) -> str:
     """Escape `text` for use inside a double-quoted f-string."""
-    body = "".join(_escaped(char) for char in text).replace('"', '\\"')
+    body = _escaped_text(text).replace('"', '\\"')
     return body.replace("{", "{{").replace("}", "}}")
+
+
+def _escaped_text(text: str) -> str:
+    return text.replace("\\", "\\\\") if text.isprintable() else "".join(map(_escaped, text))
 
 
 def _escaped(char: str) -> str:
@@ -48,7 +54,7 @@ def float_literal(value: float) -> str:
 
 def integer(value: int) -> str:
     """Return an integer literal, in hexadecimal if it nears Python's limit on decimal digits."""
-    return str(value) if abs(value) < 10**4000 else hex(value)
+    return str(value) if abs(value) < _LONG_INTEGER else hex(value)
 
 
 def tuple_of(items: list[str]) -> str:

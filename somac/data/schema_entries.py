@@ -159,8 +159,10 @@ def _cell_entry(schema: Schema, history: History, path: str) -> CellEntry:
     cell.dropped.update({_key(path, name): last[name] for name in last if name in history.dropped})
     outboxes = [table for table in schema.tables.values() if table.kind == JOBS and table.kept]
     for name, handler in schema.handlers.items():
+        if handler.cell != path or is_generated(name):
+            continue
         calls = sorted((x.cell, size) for x in outboxes for job, size in x.calls if job == name)
-        if calls and handler.cell == path and not is_generated(name):
+        if calls:
             kinds = handler.constrained or handler.types or ("Any",) * len(handler.params)
             cell.jobs[_key(path, name)] = _Job(
                 calls,

@@ -6,6 +6,8 @@ import gc
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+_MANY_OBJECTS = 200_000
+
 
 @contextmanager
 def gc_paused() -> Iterator[None]:
@@ -16,4 +18,12 @@ def gc_paused() -> Iterator[None]:
         yield
     finally:
         if collects:
+            _promote_survivors()
             gc.enable()
+
+
+def _promote_survivors() -> None:
+    """Move many new objects to the oldest generation, or the next allocation traverses them all."""
+    if gc.get_count()[0] > _MANY_OBJECTS and not gc.get_freeze_count():
+        gc.freeze()
+        gc.unfreeze()

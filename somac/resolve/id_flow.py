@@ -14,7 +14,7 @@ from somart.core.model.stored_types import IN_VALUES
 from ..frontend import nodes as n
 from ..frontend.ast_walk import supplied_names, walk
 from ..frontend.builtins import Effect
-from ..frontend.program import Program, sections
+from ..frontend.program import Program, per_program, sections
 from .bodies import Body
 from .call_syntax import literal_string
 from .callgraph import call_graph
@@ -47,6 +47,7 @@ def id_writes(program: Program) -> list[IdWrite]:
     return [write for write in _IdFlow(program).writes() if write.key_parts or write.value_parts]
 
 
+@per_program
 def id_sources(program: Program) -> dict[str, dict[str, str]]:
     """Return, by table, the counters of its keys, each with a handler that draws from it.
 

@@ -21,7 +21,7 @@ from ..context import CheckContext, warning
 def check_hidden_rows(context: CheckContext) -> Iterator[Diagnostic]:
     """Report each read once, for the first handler that it misleads."""
     program, reported = context.program, set()
-    if not policies_of(program):
+    if not (context.warns and policies_of(program)):
         return
     yield from _delayed_reads(context)
     for check in absence_checks(program):
