@@ -120,7 +120,7 @@ def server(
 # --- Soma nodes -----------------------------------------------------------------------------------
 
 
-def _node_port() -> int:
+def node_port() -> int:
     """Return a free port whose bus port is also free."""
     while True:
         port = free_port()
@@ -140,7 +140,7 @@ def status(port: int) -> dict[str, Any]:
 
 
 def _node(name: str, cell: Path, folder: Path, seed: int | None) -> tuple[str, list[str], int]:
-    port = _node_port()
+    port = node_port()
     words = ["-m", "somac", "serve", str(cell), "-p", str(port)]
     words += ["--data", str(folder / name), "--quiet"]
     if seed is not None:
