@@ -7,11 +7,13 @@ import re
 import subprocess
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from migration_project import HOLE, Project
 from test_migration_writing import NESTED, ROWS
 
+from somac.cli import compile_pipeline
 from somac.cli.migrate_baseline import read_version
 from somac.data.schema_entries import schema_from
 from somac.data.schema_file import read_schema_file
@@ -118,6 +120,18 @@ def repository(tmp_path, capsys, monkeypatch):
 
 
 # --- the schema file ------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(("edit", "versions"), [({}, 1), (GIFT, 2)])
+def test_a_check_compiles_each_version_once(repository, monkeypatch, edit, versions):
+    shop = repository()
+    shop.change(NO_FAX)
+    shop.edit(edit)
+    shop.migrate("--write")
+    compilations = Mock(wraps=compile_pipeline.compile_modules)
+    monkeypatch.setattr(compile_pipeline, "compile_modules", compilations)
+    shop.migrate("--check")
+    assert compilations.call_count == versions
 
 
 def test_the_file_gives_back_the_types_and_tables(repository):
