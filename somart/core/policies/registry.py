@@ -43,6 +43,12 @@ class Policies(LoopExtension):
         self.slots: dict[str, SlotPolicy] = {}
         self._all_slots: dict[str, Slot] = {}
         self.log = DenialLog()
+        self.read_only_handlers = {
+            (cell.soma_path, info.name)
+            for cell in app.top_level
+            for info in cell.soma_handlers.values()
+            if not info.changes
+        }
         specs = [spec for cell in self._cells for spec in cell.soma_policies]
         self.claims = ClaimDigests(self._callers, specs)
         self.owners = JobOwners(self.slots, self.claims, self.log)

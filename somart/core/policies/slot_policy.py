@@ -16,7 +16,6 @@ from ..storage.readers import header_of
 from ..storage.rows import Item, Key, TableEntry
 from ..storage.value_codec import encode
 from ..txn.cell import Cell
-from ..txn.program import ProgramSpec, per_spec
 from ..txn.slot import Slot
 from ..txn.transaction import CURRENT, Transaction
 from ..values import Value
@@ -45,6 +44,7 @@ class Observers(Protocol):
 
     observer: Callable[[Denial], None] | None
     log: DenialLog
+    read_only_handlers: set[tuple[str, str]]
 
 
 class Forbidden(SomaError):
@@ -53,16 +53,6 @@ class Forbidden(SomaError):
     def __init__(self, slot: str) -> None:
         super().__init__(f"forbidden: a policy of '{slot}' rejects this write", REQUIRE_FAILED)
         self.status, self.client_message = 403, "forbidden"
-
-
-@per_spec
-def _read_only_handlers(spec: ProgramSpec) -> frozenset[tuple[str, str]]:
-    return frozenset(
-        (cell.soma_path, info.name)
-        for cell in spec.cells
-        for info in cell.soma_handlers.values()
-        if not info.changes
-    )
 
 
 class SlotPolicy:
@@ -84,7 +74,7 @@ class SlotPolicy:
         self._reads_by_value = _use_values(self._readers)
         self._deletes_by_value = _use_values([*self._readers, *self._predicates.get(DELETE, ())])
         self._has_events = specs[0].events
-        self._read_only = _read_only_handlers(cell.app.spec)
+        self._read_only = observers.read_only_handlers
         self._all_rows = slot.view
         slot.protect(self)
         if self._readers:
