@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from somart.core.protocols.capabilities import delivers
@@ -14,14 +15,14 @@ from somart.core.protocols.capabilities import delivers
 from ..frontend import nodes as n
 from ..frontend.diagnostics import Severity
 from ..frontend.program import Program
-from ..manifest import REQUIRE_PROOF
+from ..manifest import REQUIRE_PROOF, Manifest
 from ..reports.liveness_verdicts import with_liveness
 from ..reports.verdicts import with_verdicts
 from ..resolve.policies import policies_of
 from ..resolve.python_modules import python_calls
 from ..verify import verify
 from ..verify.data_rules import as_verified, has_properties
-from ..verify.findings import TIMED_OUT
+from ..verify.findings import TIMED_OUT, VIOLATED
 from ..verify.json_report import summary
 from ..verify.model_cache import ModelCache
 from ..verify.report import PropertyVerdict, VerifyReport
@@ -73,18 +74,27 @@ def _required_only(
         replace(machine, verdicts=tuple(x for x in machine.verdicts if not _needs_search(x)))
         for machine in report.temporal
     )
-    ruled, mistakes = as_verified(program, manifest)
+    mistakes = as_verified(program, manifest)[1]
     report = replace(report, temporal=temporal, diagnostics=(*report.diagnostics, *mistakes))
     parts = (part for cell in program.all_cells for part in cell.sections)
     if any(isinstance(x, n.DataRule | n.Policy) and _PROVED in x.annotations for x in parts):
         if mistakes:  # They must not excuse a missing proof.
             manifest = replace(manifest, verify={})
-            ruled = as_verified(program, manifest)[0]
-        selection = required_selection(ruled, manifest)
-        report = with_verdicts(
-            report, program, manifest, cache=cache, selection=selection, trusts_proofs=True
-        )
+        report = _with_required_proofs(report, program, manifest, cache)
     return summary(report) | ({"partial": True} if is_partial else {})
+
+
+def _with_required_proofs(
+    report: VerifyReport, program: Program, manifest: Manifest, cache: ModelCache | None
+) -> VerifyReport:
+    decide = partial(with_verdicts, report, program, manifest, cache=cache, is_short=True)
+    selection = required_selection(as_verified(program, manifest)[0], manifest)
+    required = decide(selection=selection, trusts_proofs=True)
+    is_violated = any(finding.verdict == VIOLATED for finding in required.findings)
+    if is_violated or not (selection.skipped_rules and _unproved(summary(required))):
+        return required
+    # Work on other rules can yield a missing lemma, and what `soma verify` proves must build.
+    return decide(selection=selection._replace(skipped_rules=frozenset()))
 
 
 def _needs_search(verdict: PropertyVerdict) -> bool:
