@@ -23,7 +23,7 @@ from .nesting_limits import check_nesting
 from .stage_marks import StageTable, stage_table, unmarked
 from .templates import LineTable, render, render_mapped
 
-_OUTSIDE_STRINGS = re.compile(r"""(?:[^"']++|"[^"\\]*+"(?!"))*+""")
+_OUTSIDE_STRINGS = re.compile(r"""[^"']*(?:"[^"\\]*"(?!")[^"']*)*""")
 """Matches the start of a line if each string in it is simple and has ended."""
 
 _Imports = list[tuple[str, list[str]]]

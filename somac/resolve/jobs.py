@@ -132,6 +132,7 @@ def _number(value: n.Expr | n.Forever) -> int:
     return value.value if isinstance(value, n.Int) else value.milliseconds
 
 
+@per_program
 def internal_handlers(program: Program) -> frozenset[int]:
     """Return the ids of the bodies that only the program itself may run.
 

@@ -10,6 +10,7 @@ from unittest.mock import patch
 import pytest
 
 from somac.check import check
+from somac.check.storage.query_costs import cost_verdicts
 from somac.cli import migrate_project
 from somac.cli.compile_pipeline import read
 from somac.cli.migrate_baseline import Version
@@ -53,6 +54,7 @@ def work_for(folder, modules):
     unit, calls["load"] = count_calls(lambda: read(main))
     _, calls["check"] = count_calls(lambda: check(unit.program, unit.manifest))
     spec, calls["compile"] = count_calls(lambda: unit.spec)
+    _, calls["cost verdicts"] = count_calls(lambda: cost_verdicts(unit.program))
     version = Version(unit, spec)
     schema_path(main).write_text(SchemaFile(entries_of(version.schema, version.history)).text())
     with patch.object(migrate_project, "read_unit", return_value=unit):
