@@ -151,7 +151,10 @@ def _plain_section(section: n.Section, indent: int) -> str:
             notes += [f"same({quoted(a)}, {quoted(b)})" for a, b in same]
             owner = f" of {section.cell}" if section.cell else ""
             head = f"migrate {number}{owner}{_notes(notes, None)}"
-            return _braces(head, [_migration_step(step, indent + 1) for step in steps], indent)
+            entries = [_migration_step(step, indent + 1) for step in steps]
+            entries += map(_slot_use, section.uses)
+            entries += (_backfill(backfill, indent + 1) for backfill in section.backfills)
+            return _braces(head, entries, indent)
         case n.Variants(variants):
             return _braces(
                 "variants", [_variant(v) + _wire(v) + _notes((), v.was) for v in variants], indent
@@ -208,6 +211,17 @@ def _migration_step(step: n.Conversion | n.StateConversion | n.Drop, indent: int
         head += f" -> {_type(step.result)}"
     statements = ExpressionPrinter(indent + 1).statements(step.function.body.statements)
     return _braces(head, statements, indent)
+
+
+def _slot_use(use: n.SlotUse) -> str:
+    name = f"{use.cell}.{use.name}" if use.cell else use.name
+    order = "" if use.after is None else f" [after {use.after}]"
+    return f"use {name}: {_type(use.type)}{order}"
+
+
+def _backfill(backfill: n.Backfill, indent: int) -> str:
+    body = ExpressionPrinter(indent).block(backfill.body)
+    return f"backfill ({backfill.key}, {backfill.row}) in {backfill.source} {body}"
 
 
 def _slot(slot: n.Slot) -> str:
