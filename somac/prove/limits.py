@@ -75,7 +75,7 @@ LIST_CHOICES = 4
 """The nested choices between Lists that are moved out of one sum."""
 RULE_RESOURCES = 4_000_000
 """The resources after which a property gets no further attempt, unless its proof is required."""
-CACHED_REPLY_BYTES = 8_000_000
+CACHED_REPLY_BYTES = 4_000_000
 """The size up to which replies of z3 are kept that the latest run, or selection, did not use."""
 INNER_SUMS = 4
 """The sums inside other sums that one query compares with zero, or beyond its `WITNESSES`."""
