@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Iterator
-from dataclasses import replace
 from functools import partial
 from importlib.metadata import version
 from pathlib import Path, PurePosixPath
@@ -96,9 +95,8 @@ def _checked(unit: CompilationUnit) -> tuple[Diagnostic, ...] | None:
 
     findings = check(unit.program, unit.manifest)
     errors = [d for d in findings if d.severity is Severity.ERROR]
-    # A call of a test helper works from source, but would fail in the package.
-    errors += (replace(d, severity=Severity.ERROR) for d in findings if d.code == "W445")
     if not errors:
+        report_diagnostics(d for d in findings if d.code == "W445")  # it changes the package
         return findings
     report_diagnostics(errors)
     print_stderr(f"nothing was built: {len(errors)} error(s)")

@@ -41,7 +41,7 @@ class HelperCall(NamedTuple):
 
     def misuse(self, code: str, severity: Severity) -> Diagnostic:
         """Return the diagnostic for a call that `is_from_program`."""
-        message = f"'{self.node.name}' is a test helper, which a built package does not contain"
+        message = f"'{self.node.name}' is a test helper, which does not belong in a built package"
         fix = f"move '{self.helper.name}' from `cell test {self.helper.cell.name}` to another cell"
         return Diagnostic(code, severity, message, self.node.site, fix=fix)
 
@@ -52,8 +52,11 @@ def has_helpers(program: Program) -> bool:
 
 
 def without_helpers(program: Program) -> Program:
-    """Return the program for a package. Its tests go with the helpers, which they may call."""
-    if not has_helpers(program):
+    """Return the program for a package. Its tests go with the helpers, which they may call.
+
+    A released program may itself call a helper. It gets a warning, and keeps its test cells.
+    """
+    if not has_helpers(program) or any(call.is_from_program for call in helper_calls(program)):
         return program
     return program.with_cells(tuple(cell for cell in program.cells if cell.kind != "test"))
 
@@ -138,7 +141,7 @@ class _Helpers:
                     call.caller.cell.span.source in deployed
                     and call.helper.cell.span.source not in deployed
                 )
-                # Any other such call works when run from source, so `check` only warns.
+                # Any other such call works, so `check` only warns.
                 if needs_test or call.is_qualified or in_test_file:
                     yield call.misuse("E445", Severity.ERROR)
             elif needs_test:

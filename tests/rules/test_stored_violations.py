@@ -154,7 +154,8 @@ BANK = """cell Shop {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("amount", [-50, "many"])
-def test_a_proved_rule_holds_only_on_data_that_fits_its_proof(backend, amount):
+@pytest.mark.parametrize("name", ["no overdraft", "Shop: no overdraft"])
+def test_a_proved_rule_holds_only_on_data_that_fits_its_proof(backend, amount, name):
     proof = prove(load_text(BANK, edition="2027").program, Manifest())["no overdraft"]
 
     async def test():
@@ -166,7 +167,7 @@ def test_a_proved_rule_holds_only_on_data_that_fits_its_proof(backend, amount):
 
             await shop("announce", "b", 5)
             assert await shop.validate() == {"rule": "validated"}
-            shop.app.rules.add_assumptions({proof.name: json.loads(proof.facts)})
+            shop.app.rules.add_assumptions({name: json.loads(proof.facts)})
             assert shop.states() == {"rule": "validating"}
             assert await shop.validate() == {"rule": "holds"}
             await transact(shop.app, shop.app.Shop, bypass)

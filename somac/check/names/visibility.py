@@ -44,7 +44,7 @@ def check_visibility(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def check_helper_calls(context: CheckContext) -> Iterator[Diagnostic]:
-    """Report the program's calls of test helpers, which work only when it runs from source."""
+    """Report the program's calls of test helpers, which bring those into a built package."""
     for call in helper_calls(context.program):
         if call.is_from_program:
             yield call.misuse("W445", Severity.WARNING)
