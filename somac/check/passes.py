@@ -45,7 +45,7 @@ from .names.import_order import check_import_order
 from .names.interpolations import check_interpolations
 from .names.name_errors import check_names
 from .names.unknown_annotations import check_annotations, check_definitions
-from .names.visibility import check_helper_calls, check_visibility
+from .names.visibility import check_helper_calls, check_promoted_helpers, check_visibility
 from .state_machines.transitions import check_state_comparisons, check_state_machines
 from .state_machines.volatile_state_machines import check_durability
 from .storage.former_names import check_former_names
@@ -155,6 +155,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_ambiguous_names,
     check_visibility,
     check_helper_calls,
+    check_promoted_helpers,
     check_import_order,
     check_invariants,
     check_enforced_rules,

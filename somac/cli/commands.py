@@ -42,14 +42,7 @@ from .shell_completion import (
     handlers,
     starter_names,
 )
-from .source_discovery import (
-    entry_of,
-    importing_entry,
-    program_path,
-    program_paths,
-    split_words,
-    unchecked_entry,
-)
+from .source_discovery import entry_of, program_path, program_paths, split_words, unchecked_entry
 
 if TYPE_CHECKING:
     from somart.core.node.database_url import DatabaseUrl
@@ -254,13 +247,11 @@ def verify(
     """Verify properties, or find counterexamples."""
     from .verify import Wanted, verify_files
 
-    paths, modules = program_paths(files), list(only_files or ())
-    if files and (entry := importing_entry(paths)):
-        modules += paths
-        paths = [entry]
     options = Wanted(json, strict, full, explain, emit_tests, deep, thorough)
-    options = options._replace(files=modules, cells=only_cells or (), rules=only_rules or ())
-    _done(verify_files(paths, options))
+    options = options._replace(
+        files=only_files or (), cells=only_cells or (), rules=only_rules or ()
+    )
+    _done(verify_files(program_paths(files), options))
 
 
 @app.command()

@@ -218,8 +218,10 @@ class SummaryRenderer:
             yield from self.marked("fail", text, "")
         if not page.modules:
             yield from self.machines(page.machines)
-        if not (page.machines or page.entries or page.scope_notes):
-            yield "Nothing to verify: the program has no state machines or rules."
+        if not (page.machines or page.entries):
+            subject = "selection" if page.scope_notes else "program"
+            yield f"Nothing to verify: the {subject} has no state machines or rules."
+            yield from self.notes(page.scope_notes, Detail())
             return
         if page.problems:
             yield from ("", self.paint("Problems", "1"))

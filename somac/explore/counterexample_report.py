@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from decimal import Decimal
 from pathlib import Path
@@ -49,9 +50,7 @@ class FindingFormatter:
         self._path = program.source.path
         self._sources = sources
         self._cells = {cell.name: cell for cell in program.live}
-        self._owners: Mapping[str, str] = {
-            name: cell.name for cell in reversed(program.live) for name in handlers_of(cell)
-        }
+        self._owners = Counter(name for cell in program.live for name in handlers_of(cell))
 
     def all(
         self, results: CombinedResults, props: Sequence[StateProperty]
@@ -242,9 +241,11 @@ class FindingFormatter:
         user = f" as {step.user}" if step.user else ""
         if not step.handler:
             return f"# {step.description}{user}"
-        if self._owners.get(step.handler) != step.cell:
-            return f"# {step.short} of {step.cell}{user}"  # `run` would pick another cell.
-        words = [step.handler, *map(_format_value, step.sent)]
+        if step.cell not in self._cells:
+            return f"# {step.short} of {step.cell}{user}"
+        is_ambiguous = self._owners[step.handler] > 1
+        name = f"{step.cell}.{step.handler}" if is_ambiguous else step.handler
+        words = [name, *map(_format_value, step.sent)]
         dashes = ["--"] if any(word.startswith("-") for word in words) else []
         return shlex.join(["soma", "run", *_caller_options(step), self._path, *dashes, *words])
 

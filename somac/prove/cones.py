@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from .context import Context
-from .limits import CONE_TABLES
+from .limits import CONE_TABLES, WIDE_CONE_TABLES
 from .steps import Step
 
 
@@ -23,6 +23,7 @@ class Cones:
         for index, step in enumerate(steps):
             for name in step.run.tables_written:
                 self._writers.setdefault(name, set()).add(index)
+        self._stored = [{x.table.name for x in step.run.now.writes if x.value} for step in steps]
         self._ids = {table.name for table in context.tables if table.kind == "ids"}
 
     def whole(self, tables: Iterable[str]) -> list[str]:
@@ -32,31 +33,40 @@ class Cones:
             cone = wider
         return list(cone)
 
-    def near(self, tables: Iterable[str], depth: int = CONE_TABLES) -> list[str]:
-        """Return the part of a cone within `depth` rounds that fits into `CONE_TABLES`."""
+    def near(
+        self, tables: Iterable[str], depth: int = WIDE_CONE_TABLES, limit: int = CONE_TABLES
+    ) -> list[str]:
+        """Return the part of a cone within `depth` rounds that has about `limit` tables."""
         cone = dict.fromkeys(tables)
-        # Each writer of the first tables counts alone, so that one wide step hides no other.
-        groups = [{writer} for writer in sorted(self._writers_of(cone))]
+        own = sorted(self._writers_of(cone))
+        # Most lemmas are about what is stored. A step that only deletes may cascade everywhere.
+        storing = [{writer} for writer in own if not self._stored[writer].isdisjoint(cone)]
+        writers = self._fitting(storing, cone, WIDE_CONE_TABLES)
+        writers |= self._fitting([{x} for x in own], self._extended(cone, writers), limit)
         for _ in range(depth):
-            reads = self._read_by(self._fitting(groups, cone))
-            added = [name for name in reads if name not in cone and name in self._writers]
+            added = [name for name in self._extended(cone, writers) if name not in cone]
             if not added:
                 break
             cone |= dict.fromkeys(added)
             # Whatever a step reads, it only ever adds to the ids.
             groups = [self._writers[name] for name in added if name not in self._ids]
+            writers = self._fitting(groups, cone, limit)
         return list(cone)
 
-    def _fitting(self, groups: list[set[int]], cone: Iterable[str]) -> set[int]:
+    def _fitting(self, groups: list[set[int]], cone: dict[str, None], limit: int) -> set[int]:
         """Return the writers of those groups whose reads fit into a cone, the narrowest first."""
-        names = set(cone)
+        # One wide step must not hide the other writers of its table.
+        narrow = [{x for x in xs if len(self._extended(cone, {x})) <= limit} for xs in groups]
         writers: set[int] = set()
-        for group in sorted(groups, key=lambda group: len(self._read_by(group))):
-            wider = names | (self._read_by(group).keys() & self._writers.keys())
-            if len(wider) <= CONE_TABLES:
-                names = wider
+        for group in sorted(narrow, key=lambda group: len(self._read_by(group))):
+            if len(wider := self._extended(cone, group)) <= limit:
+                cone = wider
                 writers |= group
         return writers
+
+    def _extended(self, cone: dict[str, None], writers: set[int]) -> dict[str, None]:
+        """Add the tables that some writers read, except those that always stay empty."""
+        return cone | {name: None for name in self._read_by(writers) if name in self._writers}
 
     def _writers_of(self, tables: Iterable[str]) -> set[int]:
         return {writer for name in tables for writer in self._writers.get(name, ())}
@@ -70,7 +80,7 @@ def merged(cones: Iterable[Iterable[str]]) -> list[frozenset[str]]:
     groups: list[frozenset[str]] = []
     for cone in map(frozenset, cones):
         for index, group in enumerate(groups):
-            if len(group | cone) <= CONE_TABLES:
+            if len(group | cone) <= max(CONE_TABLES, len(group), len(cone)):
                 groups[index] |= cone
                 break
         else:

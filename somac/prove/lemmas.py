@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from .cones import Cones, merged
 from .context import Context
 from .induction import Duty, Induction
-from .limits import CONE_TABLES
+from .limits import CONE_TABLES, WIDE_CONE_TABLES
 from .loop_facts import across_loops, loop_facts
 from .queries import Fact, Statement
 from .row_facts import row_facts
@@ -53,9 +53,11 @@ class Lemmas:
         lemmas._established = list(self._established)
         return lemmas
 
-    def cone(self, tables: Iterable[str], depth: int = CONE_TABLES) -> list[str]:
+    def cone(
+        self, tables: Iterable[str], depth: int = WIDE_CONE_TABLES, limit: int = CONE_TABLES
+    ) -> list[str]:
         """Return the nearest usable tables that can influence these, within `depth` steps."""
-        return [name for name in self._cones.near(tables, depth) if name in self.usable]
+        return [name for name in self._cones.near(tables, depth, limit) if name in self.usable]
 
     def establish(self, cones: Iterable[Collection[str]], new_solver: NewSolver) -> None:
         """Guess the cheap facts about each cone of tables, and try those that are new."""
@@ -74,6 +76,9 @@ class Lemmas:
 
     def _untried(self, guesses: list[Fact], names: frozenset[str]) -> list[Fact]:
         """Omit the refuted guesses, unless their table was only at the edge of earlier cones."""
+        is_new = not any(names <= earlier for earlier in self._established)
+        if is_new and len(names) > CONE_TABLES:  # Any table may have been cut off from a source.
+            return guesses
         inner = set()
         for home in names:
             sources = set(self.cone([home], 1))

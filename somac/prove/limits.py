@@ -16,6 +16,8 @@ FACTS = 90
 """The facts from which the lemmas for one property are built."""
 CONE_TABLES = 20
 """The tables about which lemmas are guessed for one property."""
+WIDE_CONE_TABLES = 64
+"""The same if its own writers read that many, or if a required proof has failed with fewer."""
 HELPERS = 24
 """The other properties that one attempt assumes, the closest first."""
 QUERY_RESOURCES = 1_000_000

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import NamedTuple
 
 from ..explore import SearchBudget
 from ..frontend.program import Program
 from ..manifest import REQUIRE_PROOF, Manifest
-from ..prove.properties import Property
+from ..prove.program_proofs import ProgramProofs
 from ..verify.selection import Selection, required_rules
 
 
@@ -30,21 +29,24 @@ class ProofPlan(NamedTuple):
 
 
 def proof_plan(
-    properties: Sequence[Property],
+    prover: ProgramProofs,
     program: Program,
     manifest: Manifest,
     budget: SearchBudget,
     selection: Selection,
 ) -> ProofPlan:
     """Return the plan for the properties of a program that includes the rules of its manifest."""
+    properties = prover.model.properties
     required = required_rules(program)
     if budget.is_deep or manifest.verify.get(REQUIRE_PROOF) is True:
         required = frozenset(prop.name for prop in properties)
     enforced: set[str] = set()
     if budget.is_short:
-        enforced = {prop.name for prop in properties if prop.is_checked}
-        enforced -= {prop.name for prop in properties if not prop.is_checked}  # of the same name
-        enforced -= required | selection.requested
+        enforced = {prop.name for prop in properties} - required
+        enforced -= selection.requested | selection.skipped_rules
+        for prop in properties:
+            if prop.name in enforced and not prover.holds_by_rejection(prop):
+                enforced.remove(prop.name)
     keys = enforced.intersection(prop.name for prop in properties if prop.is_reference)
     skipped = selection.skipped_rules | keys
     return ProofPlan(required, skipped, frozenset(enforced - skipped))

@@ -87,6 +87,11 @@ def with_scenario_helpers(program: Program) -> tuple[Program, list[Diagnostic]]:
     return _with_marked(program, helpers.in_scenarios()), list(helpers.errors())
 
 
+def promoted_calls(program: Program) -> list[HelperCall]:
+    """Return the bare calls in tests that are no transaction only because of other callers."""
+    return _Helpers(program).promoted_calls() if has_helpers(program) else []
+
+
 def with_most_scenario_helpers(program: Program) -> Program:
     """Make each helper that needs no transaction a `ScenarioHelper`, so its calls can be traced."""
     if not has_helpers(program):
@@ -131,6 +136,21 @@ class _Helpers:
         transactions = _closure(self._called_by_tests - candidates, self._callees)
         # The callers that this adds are unused, but are compiled all the same.
         return _closure(candidates - transactions - self.need_transaction, self._callers)
+
+    def promoted_calls(self) -> list[HelperCall]:
+        return [
+            call
+            for call in self._calls
+            if call.caller.handler is None and not call.is_qualified
+            if call.helper.is_test and not self._has_test_feature(call.helper)
+        ]
+
+    def _has_test_feature(self, helper: Body) -> bool:
+        """Return whether a helper that is already a `ScenarioHelper` has to be one."""
+        reached = (self.bodies[key] for key in _closure([id(helper.root)], self._callees))
+        nodes = (node for body in reached for node in self._resolution.written(body.root))
+        calls_builtin = any(isinstance(x, n.Call) and x.name in IN_TESTS for x in nodes)
+        return calls_builtin or id(helper.root) in self._need_test
 
     def errors(self) -> Iterator[Diagnostic]:
         deployed = self._program.imports.loaded_by(self._program.source)

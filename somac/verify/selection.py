@@ -11,17 +11,14 @@ from pathlib import Path
 from typing import Literal, NamedTuple
 
 from ..frontend import nodes as n
-from ..frontend.builtins import Effect
 from ..frontend.foreign_keys import REFERENCES
 from ..frontend.program import LIVE_KINDS, Program, sections
+from ..frontend.source import Source
 from ..frontend.spelling import nearest
 from ..manifest import Manifest
-from ..resolve.callgraph import call_graph
-from ..resolve.effects import effects_of
-from ..resolve.jobs import job_targets
 from ..resolve.policies import RowPolicy, policies_of
-from ..resolve.rule_reads import rule_reads
 from .data_rules import named_states, possible_title, state_rules
+from .influence import Influence, users_of
 from .state_graph import state_names
 
 Kind = Literal["rule", "foreign key", "policy", "state machine"]
@@ -90,18 +87,20 @@ def select(
 ) -> Selection:
     """Select what any of the files, folders, cells or titles names. Raises SelectionError.
 
-    A cell brings its own properties, and the rules about data that it writes. The program must
+    A cell brings its own properties, and the rules that it may break. The program must
     come from `as_verified`.
     """
     if not (files or cells or titles):
         return EVERYTHING
     declared = [*_in_cells(program), *_in_manifest(program, manifest)]
-    names = {cell.name for path in files for cell in _cells_in(program, path)}
+    sources = {source for path in files for source in _sources_in(program, path)}
+    names = {cell.name for cell in _live_cells(program) if cell.span.source in sources}
     names.update(cell.name for name in cells for cell in _cells_named(program, name))
     named = [prop for title in titles for prop in _with_title(declared, title)]
     chosen = [*named, *(prop for prop in declared if not names.isdisjoint(prop.cells))]
-    exposed = set(_rules_exposed_to(program, names))
-    chosen += (prop for prop in declared if id(prop.node) in exposed)
+    users = users_of(program, sources)
+    affected = names.union(cell.name for cell in _live_cells(program) if cell.span.source in users)
+    chosen += _exposed(program, declared, affected)
     selection = _selection(program, declared, chosen, names)
     return selection._replace(requested=frozenset(prop.name for prop in named))
 
@@ -119,24 +118,17 @@ def _selection(
     )
 
 
-def _rules_exposed_to(program: Program, cells: set[str]) -> Iterator[int]:
-    """Yield the ids of the rules that call some cells, or whose data these may write."""
-    graph, effects, jobs = call_graph(program), effects_of(program), job_targets(program)
-    own = [body for body in graph.bodies if body.cell.name in cells]
-    # A helper that writes nothing can still decide what its callers write.
-    callers = [body for body in graph.reaching(own) if body.cell.kind in LIVE_KINDS]
-    bodies = graph.reachable(callers, lambda body: graph.callees(body) + jobs[id(body.root)])
-    operations = effects.in_bodies(bodies)
-    slots = {id(x.slot[1]) for x in operations if x.slot and x.effects & Effect.WRITE_SLOT}
-    writes_states = any(operation.effects & Effect.WRITE_STATE for operation in operations)
-    roots = {id(body.root) for body in callers}
-    for cell in _live_cells(program):
-        for rule in sections(cell, n.DataRule):
-            members = [read.member for read in rule_reads(program, cell, rule).reads]
-            is_written = not slots.isdisjoint(map(id, members))
-            reads_states = any(isinstance(member, n.Machine) for member in members)
-            if is_written or (writes_states and reads_states) or id(rule.value) in roots:
-                yield id(rule)
+def _exposed(program: Program, declared: list[_Declared], cells: set[str]) -> Iterator[_Declared]:
+    """Yield the rules about what some cells write, and the required ones that they can influence.
+
+    Through an audit log, a cell can influence most rules, so the others are not followed as far.
+    """
+    rules = [(prop, prop.node) for prop in declared if isinstance(prop.node, n.DataRule)]
+    influence = Influence(program, cells)
+    influence.spread()
+    yield from (prop for prop, rule in rules if influence.reaches(rule))
+    while influence.spread():
+        yield from (prop for prop, rule in rules if prop.is_required and influence.reaches(rule))
 
 
 def _rule_names(declared: list[_Declared]) -> frozenset[str]:
@@ -170,15 +162,15 @@ def _in_manifest(program: Program, manifest: Manifest) -> Iterator[_Declared]:
         yield _Declared("rule", name, (name,), tuple(cells))
 
 
-def _cells_in(program: Program, path: str) -> list[n.Cell]:
-    """Return the cells that a file declares, or the files below a folder."""
+def _sources_in(program: Program, path: str) -> list[Source]:
+    """Return a file of the program, or those below a folder."""
     wanted = Path(path).resolve()
-    paths = {x.path for x in program.sources if Path(x.path).resolve().is_relative_to(wanted)}
-    if not paths:
+    sources = [x for x in program.sources if Path(x.path).resolve().is_relative_to(wanted)]
+    if not sources:
         reason = f"{program.source.path} does not import it" if wanted.exists() else "no such file"
         hint = _suggestion(path, [source.path for source in program.sources])
         raise SelectionError(f"cannot select '{path}': {reason}{hint}")
-    return [cell for cell in _live_cells(program) if cell.span.source.path in paths]
+    return sources
 
 
 def _cells_named(program: Program, name: str) -> list[n.Cell]:

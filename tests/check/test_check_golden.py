@@ -39,6 +39,7 @@ NEED_AN_EDITION |= dict.fromkeys(("A467", "A468", "A469", "A483", "A484", "A485"
 NEED_AN_EDITION |= dict.fromkeys(("A486", "A487", "A488", "A489", "A490", "A491"), "2028")
 NEED_AN_EDITION |= dict.fromkeys(("A492", "A510", "W430", "W431", "E433"), "2028")
 NOT_IN_A_TEXT |= {"W432", "W434", "E435"}  # see tests/modules/test_import_order.py
+NOT_IN_A_TEXT |= {"W447"}  # see tests/cli/test_test_helpers.py
 NOT_IN_A_TEXT |= {"A493"}  # see test_constant_defaults.py
 NEED_AN_EDITION |= dict.fromkeys(("A496", "A497", "A498", "A499", "A500", "A501"), "2028")
 NEED_AN_EDITION |= dict.fromkeys(("W420", "W421", "W422", "W423", "W424", "W425"), "2028")

@@ -295,3 +295,19 @@ def test_the_editor_finds_the_declaration(project, name):
     declaration = index.declaration(index.at("tests/notes.cell", SHARED.index(name)).symbol)
     assert declaration.source.path == "tests/fixtures.cell"
     assert declaration.start == FIXTURES.index(name)
+
+
+@pytest.mark.parametrize(
+    ("first", "other_call", "is_warned"),
+    [("", "Given.seen()", True), ("", "seen()", False), ('as_user("a")', "Given.seen()", False)],
+)
+def test_a_helper_that_another_call_frees_from_policies_gets_a_warning(
+    project, first, other_call, is_warned
+):
+    tests = f"""cell test Given {{
+        on seen() -> Int {{ {first} notes.len }}
+        test "bare" {{ assert seen() == 0 }}
+        test "other" {{ assert {other_call} == 0 }}
+    }}"""
+    codes = [diagnostic.code for diagnostic in check(project(notes=tests).program, Manifest())]
+    assert ("W447" in codes) == is_warned

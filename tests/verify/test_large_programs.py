@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from somac.cli.commands import invoke
+from somac.cli import run_command
 from somac.explore import SearchBudget
 from somac.prove import program_proofs, workers
 from somac.prove.induction import Induction
@@ -76,7 +76,7 @@ class Project:
             self.write(f"part{number}", PART.replace("#", str(number)))
 
     def soma(self, *arguments):
-        code = invoke(list(arguments))
+        code = run_command(list(arguments))
         self.out, self.err = self._capsys.readouterr()
         return code
 
@@ -247,6 +247,44 @@ def test_a_distant_module_breaks_a_required_rule_despite_warm_caches(project, wa
         assert SEAT in project.out + project.err
 
 
+@pytest.mark.parametrize(
+    ("far", "default"),
+    [
+        ("const DEFAULT = -1", "DEFAULT"),
+        ('cell Far { on f() [POST "/f", public] { offers0.set(1, -1) } }', "0"),
+    ],
+)
+def test_a_file_selects_the_required_rules_that_it_breaks_indirectly(project, far, default):
+    project.write("far", far)
+    project.edit("part0", 'part 0"', 'part 0" [proved]')
+    project.edit("part0", "?? 0", f"?? {default}")
+    assert project.soma("verify", "lib/far.cell") == 1
+    assert "✗ units of part 0" in project.out
+    assert "units of part 1" not in project.out
+
+
+def test_an_enforced_rule_that_is_false_at_the_start_is_violated(project):
+    project.edit("part0", "rule ", 'rule "offered" [enforced] offers0.has(1)\n rule ')
+    assert project.verdicts("--cell", "Part0")["offered"] == "violated"
+
+
+@pytest.mark.parametrize(("wide", "mark"), [("purge", ""), ("bill", ""), ("price", "[proved]")])
+def test_a_handler_that_reads_many_slots_costs_no_proof(project, wide, mark):
+    others = [f"other{number}" for number in range(24)]
+    slots = (f"{name}: Map<Int, Int> [persistent]" for name in ("bids", "prices", "bills", *others))
+    bodies = {
+        "bid": "if id > 0 { bids.set(id, id) }",
+        "price": f"prices.set(id, {'1' if wide == 'bill' else 'bids[id] ?? 0'})",
+        "bill": "bills.set(id, prices[id] ?? 0)",
+        "purge": "prices.delete(id)",
+    }
+    bodies[wide] += "".join(f"\n{name}.set(id, 1)" for name in others)
+    handlers = (f'on {x}(id: Int) [POST "/{x}", public] {{ {body} }}' for x, body in bodies.items())
+    rule = f'rule "bills" {mark} for bill in bills {{ bill >= 0 }}'
+    project.write("wide", "\n".join(["cell Wide { memory {", *slots, "}", rule, *handlers, "}"]))
+    assert project.verdicts("--rule", "bills") == {"bills": "proved"}
+
+
 def test_a_selection_reports_what_it_left_out(project):
     own = {"units of part 1", "rows1.org -> orgs", "entries.org -> orgs"}
     assert set(project.verdicts("--file", "lib/part1.cell")) == own
@@ -254,6 +292,13 @@ def test_a_selection_reports_what_it_left_out(project):
     for form in ((), ("--full",)):
         assert project.soma("verify", "--cell", "Part1", *form) == 0
         assert "left out by the selection: 2 rules, 2 foreign keys" in project.out + project.err
+
+
+def test_a_selection_without_properties_claims_nothing(project):
+    assert project.soma("verify", "--file", "main.cell") == 0
+    assert project.out.startswith("Nothing to verify")
+    assert "left out by the selection: 4 foreign keys, 3 rules" in project.out
+    assert "✓" not in project.out
 
 
 def test_a_passing_selection_does_not_certify_a_build(project):
@@ -280,7 +325,9 @@ def test_rules_of_one_title_have_their_own_verdicts(project):
     project.edit("part0", '"units of part 0"', '"units" [proved]')
     project.edit("part1", '"units of part 1"', '"units"')
     project.edit("part1", "?? 0", "?? -1")
+    project.edit("part1", "add1", "add0")
     verdicts = project.verdicts("--rule", "units")
+    assert "soma run main.cell Part1.add0" in project.out.replace("-- ", "")
     assert verdicts == {"Part0: units": "proved", "Part1: units": "violated"}
     assert set(project.certified()) == {SEAT, "Part0: units"}
 

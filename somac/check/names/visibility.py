@@ -8,6 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from ...frontend import nodes as n
+from ...frontend.builtins import Effect
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.import_paths import Root, dependency_path, use_text
 from ...frontend.imports import Reference
@@ -16,9 +17,11 @@ from ...frontend.source import Source
 from ...frontend.text_edits import Edit
 from ...resolve.bodies import Body
 from ...resolve.call_syntax import calls
+from ...resolve.effects import effects_of
 from ...resolve.name_resolution import HandlerCall
+from ...resolve.policies import restricting
 from ...resolve.routes import START_HOOKS
-from ...resolve.scenario_helpers import helper_calls
+from ...resolve.scenario_helpers import helper_calls, promoted_calls
 from ..context import CheckContext, error, warning
 
 PRIVATE = "private"
@@ -48,6 +51,25 @@ def check_helper_calls(context: CheckContext) -> Iterator[Diagnostic]:
     for call in helper_calls(context.program):
         if call.is_from_program:
             yield call.misuse("W445", Severity.WARNING)
+
+
+def check_promoted_helpers(context: CheckContext) -> Iterator[Diagnostic]:
+    """Report a test whose helper has lost its row policies because of a call elsewhere."""
+    program = context.program
+    for call in promoted_calls(program):
+        reads = effects_of(program).reached(call.helper, Effect.READ_SLOT)
+        slots = (read.slot[1] for read, _ in reads if read.slot and read.body.is_test)
+        if slot := next((slot for slot in slots if restricting(program, slot)), None):
+            name = call.helper.name
+            message = (
+                f"no policy hides rows of '{slot.name}' from '{name}', because another call makes"
+                " it run as part of the test"
+            )
+            fix = (
+                f"write `{call.helper.cell.name}.{name}(…)` if it should see all rows, or else"
+                " give this test a helper of its own"
+            )
+            yield warning("W447", message, call.node, fix)
 
 
 def is_private_use(use: Reference) -> bool:

@@ -1,0 +1,63 @@
+"""Finds the rules that an edit of some cells can break."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from ..frontend import nodes as n
+from ..frontend.builtins import Effect
+from ..frontend.program import LIVE_KINDS, Program
+from ..frontend.source import Source
+from ..resolve.bodies import Body
+from ..resolve.callgraph import call_graph
+from ..resolve.effects import effects_of
+from ..resolve.jobs import job_targets
+from ..resolve.policies import policies_of
+
+
+def users_of(program: Program, sources: Collection[Source]) -> set[Source]:
+    """Return the other files that use a constant or a type of some files, directly or not."""
+    uses = [
+        (use.span.source, use.declaration.span.source)
+        for use in program.imports.references
+        if not (isinstance(use.declaration, n.Cell) and use.declaration.kind in LIVE_KINDS)
+    ]
+    reached = set(sources)
+    while added := {user for user, owner in uses if owner in reached} - reached:
+        reached |= added
+    return reached.difference(sources)
+
+
+class Influence:
+    """The code that depends on some cells. Each `spread` follows their data through one write."""
+
+    def __init__(self, program: Program, cells: Collection[str]) -> None:
+        self._program = program
+        self._graph = call_graph(program)
+        self._effects = effects_of(program)
+        self._bodies: dict[int, Body] = {}
+        self._add(body for body in self._graph.bodies if body.cell.name in cells)
+
+    def reaches(self, rule: n.DataRule) -> bool:
+        return id(rule.value) in self._bodies
+
+    def spread(self) -> bool:
+        """Add the readers of what the code so far may write. Return whether there are new ones."""
+        graph, effects, jobs = self._graph, self._effects, job_targets(self._program)
+        run = graph.reachable(self._bodies.values(), lambda x: graph.callees(x) + jobs[id(x.root)])
+        slots = {id(x.slot[1]) for x in effects.in_bodies(run, Effect.WRITE_SLOT) if x.slot}
+        reads = effects.in_bodies(graph.bodies, Effect.READ_SLOT)
+        dependent = [read for read in reads if read.slot and id(read.slot[1]) in slots]
+        if effects.in_bodies(run, Effect.WRITE_STATE):
+            dependent += effects.in_bodies(graph.bodies, Effect.STATE)
+        for policy in policies_of(self._program):
+            if id(policy.body.root) in self._bodies:
+                dependent += effects.on_slot(policy.slot)
+        known = len(self._bodies)
+        self._add(operation.body for operation in dependent)
+        return len(self._bodies) > known
+
+    def _add(self, bodies: Iterable[Body]) -> None:
+        # A helper that writes nothing can still decide what its callers write.
+        callers = self._graph.reaching(bodies)
+        self._bodies |= {id(body.root): body for body in callers if body.cell.kind in LIVE_KINDS}
