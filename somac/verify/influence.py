@@ -1,4 +1,4 @@
-"""Finds the rules that an edit of some cells can break."""
+"""Finds the rules and policies that an edit of some cells can break."""
 
 from __future__ import annotations
 
@@ -36,15 +36,24 @@ class Influence:
         self._graph = call_graph(program)
         self._effects = effects_of(program)
         self._bodies: dict[int, Body] = {}
+        self._run: set[int] = set()  # the bodies whose writes have been followed
         self._add(body for body in self._graph.bodies if body.cell.name in cells)
 
-    def reaches(self, rule: n.DataRule) -> bool:
-        return id(rule.value) in self._bodies
+    def reaches(self, node: n.DataRule | n.Policy) -> bool:
+        """Return whether a condition depends on the code so far, or a policy applies to it."""
+        if isinstance(node, n.DataRule):
+            return id(node.value) in self._bodies
+        policy = next((x for x in policies_of(self._program) if x.node is node), None)
+        if policy is None:  # `check` reports it
+            return False
+        users = (operation.body for operation in self._effects.on_slot(policy.slot))
+        return id(policy.body.root) in self._bodies or any(id(x.root) in self._run for x in users)
 
     def spread(self) -> bool:
         """Add the readers of what the code so far may write. Return whether there are new ones."""
         graph, effects, jobs = self._graph, self._effects, job_targets(self._program)
         run = graph.reachable(self._bodies.values(), lambda x: graph.callees(x) + jobs[id(x.root)])
+        self._run = {id(body.root) for body in run if body.kind != "rule"}
         slots = {id(x.slot[1]) for x in effects.in_bodies(run, Effect.WRITE_SLOT) if x.slot}
         reads = effects.in_bodies(graph.bodies, Effect.READ_SLOT)
         dependent = [read for read in reads if read.slot and id(read.slot[1]) in slots]

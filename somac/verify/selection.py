@@ -87,7 +87,7 @@ def select(
 ) -> Selection:
     """Select what any of the files, folders, cells or titles names. Raises SelectionError.
 
-    A cell brings its own properties, and the rules that it may break. The program must
+    A cell brings its own properties, and those that it may break. The program must
     come from `as_verified`.
     """
     if not (files or cells or titles):
@@ -119,16 +119,17 @@ def _selection(
 
 
 def _exposed(program: Program, declared: list[_Declared], cells: set[str]) -> Iterator[_Declared]:
-    """Yield the rules about what some cells write, and the required ones that they can influence.
+    """Yield the properties of what some cells use, and the required ones that they influence.
 
     Through an audit log, a cell can influence most rules, so the others are not followed as far.
     """
-    rules = [(prop, prop.node) for prop in declared if isinstance(prop.node, n.DataRule)]
+    nodes = [(prop, prop.node) for prop in declared if prop.node is not None]
     influence = Influence(program, cells)
-    influence.spread()
-    yield from (prop for prop, rule in rules if influence.reaches(rule))
-    while influence.spread():
-        yield from (prop for prop, rule in rules if prop.is_required and influence.reaches(rule))
+    has_spread = influence.spread()
+    yield from (prop for prop, node in nodes if influence.reaches(node))
+    while has_spread:
+        has_spread = influence.spread()
+    yield from (prop for prop, node in nodes if prop.is_required and influence.reaches(node))
 
 
 def _rule_names(declared: list[_Declared]) -> frozenset[str]:

@@ -311,3 +311,14 @@ def test_a_helper_that_another_call_frees_from_policies_gets_a_warning(
     }}"""
     codes = [diagnostic.code for diagnostic in check(project(notes=tests).program, Manifest())]
     assert ("W447" in codes) == is_warned
+
+
+def test_a_helper_that_a_transaction_calls_keeps_its_policies(project):
+    tests = """cell test Given {
+        on inner() -> Int { notes.len }
+        on outer() -> Int { inner() }
+        test "bare" { as_user("ann")  add()  as_user("bob")  assert outer() == 0 }
+        test "qualified" { assert Given.inner() == 0 }
+    }"""
+    project(notes=tests)
+    assert run.test_program(CellTestOptions("main.cell")) == 0

@@ -7,9 +7,14 @@ import pytest
 
 from somac.cli import run_command
 from somac.explore import SearchBudget
+from somac.load import load_text
+from somac.manifest import Manifest
 from somac.prove import program_proofs, workers
 from somac.prove.induction import Induction
+from somac.prove.loop_facts import loop_facts
+from somac.prove.program_model import ProgramModel
 from somac.prove.prover import Prover
+from somac.prove.solver import Solver
 from somac.reports.rule_search import RuleSearch
 
 pytestmark = pytest.mark.slow
@@ -251,6 +256,7 @@ def test_a_distant_module_breaks_a_required_rule_despite_warm_caches(project, wa
     ("far", "default"),
     [
         ("const DEFAULT = -1", "DEFAULT"),
+        ("cell Far { on default() -> Int { -1 } }", "Far.default()"),
         ('cell Far { on f() [POST "/f", public] { offers0.set(1, -1) } }', "0"),
     ],
 )
@@ -261,6 +267,40 @@ def test_a_file_selects_the_required_rules_that_it_breaks_indirectly(project, fa
     assert project.soma("verify", "lib/far.cell") == 1
     assert "✗ units of part 0" in project.out
     assert "units of part 1" not in project.out
+
+
+def test_a_file_selects_the_policy_that_defeats_its_check(project):
+    project.write(
+        "names",
+        """cell Names {
+            memory { owners: Map<Int, String> [persistent] }
+            policy "own" [proved] for owner in owners { owner == caller.user }
+            on own(id: Int, req: Request) [POST "/own", user] { owners.set(id, req.user) }
+        }""",
+    )
+    claim = 'on claim(id: Int) [POST "/claim", user] { require !owners.has(id) else 409 "taken"'
+    project.edit("part0", "on offer0", f"{claim}\n offers0.set(id, 1) }} on offer0")
+    assert project.soma("verify", "--file", "lib/part0.cell") == 1
+    assert 'policy "own"' in project.out
+    assert 'policy "own"' not in project.verdicts("--file", "lib/part1.cell")
+
+
+def test_a_rule_without_a_slot_is_checked_at_the_first_start(project):
+    project.edit("part0", "rule ", 'rule "never" [proved] _id != "a"\n rule ')
+    assert project.soma("build") == 1
+
+
+def test_an_invariant_of_a_loop_is_checked_although_its_step_writes_no_table_of_the_facts():
+    source = """cell Sums {
+        memory { totals: Map<Int, Int> [persistent] }
+        on add(n: Int) { let total = 0  while total < n { total += 2 }  totals.set(1, total) }
+    }"""
+    model = ProgramModel(load_text(source, edition="2028").program, Manifest())
+    guesses = list(loop_facts(model.context.types, model.steps))
+    induction = Induction(
+        Solver(), model.lemmas(None).duties, guesses, model.context.tables.by_name
+    )
+    assert 0 < len(induction.survivors()) < len(guesses)
 
 
 def test_an_enforced_rule_that_is_false_at_the_start_is_violated(project):
