@@ -87,14 +87,15 @@ def _required_only(
 def _with_required_proofs(
     report: VerifyReport, program: Program, manifest: Manifest, cache: ModelCache | None
 ) -> VerifyReport:
-    decide = partial(with_verdicts, report, program, manifest, cache=cache, is_short=True)
-    selection = required_selection(as_verified(program, manifest)[0], manifest)
-    required = decide(selection=selection, trusts_proofs=True)
-    is_violated = any(finding.verdict == VIOLATED for finding in required.findings)
-    if is_violated or not (selection.skipped_rules and _unproved(summary(required))):
+    decide = partial(with_verdicts, cache=cache, is_short=True, trusts_proofs=True)
+    ruled = as_verified(program, manifest)[0]
+    selection = required_selection(ruled, manifest)
+    required = decide(report, program, manifest, selection=selection)
+    # The search for the other rules of a cell reaches further states, which suggest lemmas.
+    wider = required_selection(ruled, manifest, beside=_unproved(summary(required)))
+    if wider == selection or any(finding.verdict == VIOLATED for finding in required.findings):
         return required
-    # Work on other rules can yield a missing lemma, and what `soma verify` proves must build.
-    return decide(selection=selection._replace(skipped_rules=frozenset()))
+    return decide(report, program, manifest, selection=wider)
 
 
 def _needs_search(verdict: PropertyVerdict) -> bool:

@@ -24,7 +24,8 @@ class Cones:
             for name in step.run.tables_written:
                 self._writers.setdefault(name, set()).add(index)
         self._stored = [{x.table.name for x in step.run.now.writes if x.value} for step in steps]
-        self._ids = {table.name for table in context.tables if table.kind == "ids"}
+        self._deleted = [_deleted_by(step) for step in steps]
+        self._bookkeeping = {x.name for x in context.tables if x.kind in ("ids", "jobs", "pending")}
 
     def whole(self, tables: Iterable[str]) -> list[str]:
         """Return these tables and all that can influence them, nearest first."""
@@ -43,13 +44,16 @@ class Cones:
         storing = [{writer} for writer in own if not self._stored[writer].isdisjoint(cone)]
         writers = self._fitting(storing, cone, WIDE_CONE_TABLES)
         writers |= self._fitting([{x} for x in own], self._extended(cone, writers), limit)
+        followed = set(cone)
         for _ in range(depth):
-            added = [name for name in self._extended(cone, writers) if name not in cone]
-            if not added:
+            if not writers:
                 break
-            cone |= dict.fromkeys(added)
-            # Whatever a step reads, it only ever adds to the ids.
-            groups = [self._writers[name] for name in added if name not in self._ids]
+            cone = self._extended(cone, writers)
+            # Drawing an id or enqueuing a job does not depend on the others that do so.
+            unread = self._bookkeeping.difference(*(self._deleted[writer] for writer in writers))
+            sources = [name for name in cone if name not in unread and name not in followed]
+            followed.update(sources)
+            groups = [self._writers[name] for name in sources]
             writers = self._fitting(groups, cone, limit)
         return list(cone)
 
@@ -73,6 +77,11 @@ class Cones:
 
     def _read_by(self, writers: set[int]) -> dict[str, None]:
         return {name: None for writer in sorted(writers) for name in self._reads[writer]}
+
+
+def _deleted_by(step: Step) -> set[str]:
+    """Return the tables from which a step deletes a row, as a job deletes its own."""
+    return {write.table.name for write in step.run.now.writes if write.key and not write.value}
 
 
 def merged(cones: Iterable[Iterable[str]]) -> list[frozenset[str]]:

@@ -193,12 +193,18 @@ def with_blocked_entities(report: VerifyReport) -> VerifyReport:
     return replace(report, temporal=temporal)
 
 
-def without_verdicts(report: VerifyReport, program: Program, manifest: Manifest) -> VerifyReport:
+def without_verdicts(
+    report: VerifyReport, program: Program, manifest: Manifest, selection: Selection = EVERYTHING
+) -> VerifyReport:
     """Return the report with each data property inconclusive, for a program with `check` errors."""
     ruled = as_verified(program, manifest)[0]
     machines = {m.name for cell in program.all_cells for m in sections(cell, n.Machine)}
-    named = [(rule.name, rule.span) for _, rule in _rules(ruled)]
-    named += ((f'policy "{one.node.name}"', one.node.span) for one in policies_of(ruled))
+    named = [
+        (rule.name, rule.span)
+        for _, rule in _rules(ruled)
+        if rule.name not in selection.skipped_rules
+    ]
+    named += ((f'policy "{one.node.name}"', one.node.span) for one in selection.policies_in(ruled))
     findings = list(report.findings)
     judge = _Judge(ruled, manifest, {})
     keys = [key for key in sorted(DATA_KEYS - machines - {"rules"}) if manifest.verify.get(key)]

@@ -1,4 +1,4 @@
-"""Finds the rules and policies that an edit of some cells can break."""
+"""Finds the properties that an edit of some cells can break."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 
 from ..frontend import nodes as n
 from ..frontend.builtins import Effect
-from ..frontend.program import LIVE_KINDS, Program
+from ..frontend.program import LIVE_KINDS, Program, sections
 from ..frontend.source import Source
 from ..resolve.bodies import Body
 from ..resolve.callgraph import call_graph
@@ -49,16 +49,34 @@ class Influence:
         users = (operation.body for operation in self._effects.on_slot(policy.slot))
         return id(policy.body.root) in self._bodies or any(id(x.root) in self._run for x in users)
 
+    def cells_of_machines(self) -> set[str]:
+        """Return the cells whose state machines the code so far may advance or guard."""
+        writes = self._effects.in_bodies(self._with_callees(), Effect.WRITE_STATE)
+        guards = (body for body in self._bodies.values() if body.kind in ("guard", "effect"))
+        bodies = (*guards, *(write.body for write in writes))
+        return {name for body in bodies for name in self._machines_of(body)}
+
+    def _machines_of(self, body: Body) -> set[str]:
+        """Return the cell of a body if that has a state machine, or else all cells that do."""
+        if sections(body.cell, n.Machine):
+            return {body.cell.name}
+        return {cell.name for cell in self._program.all_cells if sections(cell, n.Machine)}
+
+    def _with_callees(self) -> list[Body]:
+        graph, jobs = self._graph, job_targets(self._program)
+        return graph.reachable(self._bodies.values(), lambda x: graph.callees(x) + jobs[id(x.root)])
+
     def spread(self) -> bool:
         """Add the readers of what the code so far may write. Return whether there are new ones."""
-        graph, effects, jobs = self._graph, self._effects, job_targets(self._program)
-        run = graph.reachable(self._bodies.values(), lambda x: graph.callees(x) + jobs[id(x.root)])
+        graph, effects = self._graph, self._effects
+        run = self._with_callees()
         self._run = {id(body.root) for body in run if body.kind != "rule"}
         slots = {id(x.slot[1]) for x in effects.in_bodies(run, Effect.WRITE_SLOT) if x.slot}
         reads = effects.in_bodies(graph.bodies, Effect.READ_SLOT)
         dependent = [read for read in reads if read.slot and id(read.slot[1]) in slots]
-        if effects.in_bodies(run, Effect.WRITE_STATE):
-            dependent += effects.in_bodies(graph.bodies, Effect.STATE)
+        machines = self.cells_of_machines()
+        uses = effects.in_bodies(graph.bodies, Effect.STATE)
+        dependent += (use for use in uses if machines & self._machines_of(use.body))
         for policy in policies_of(self._program):
             if id(policy.body.root) in self._bodies:
                 dependent += effects.on_slot(policy.slot)

@@ -6,7 +6,7 @@ A selection leaves out properties and never code, so a verdict is always about t
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Literal, NamedTuple
 
@@ -72,10 +72,14 @@ def required_rules(program: Program) -> frozenset[str]:
     return frozenset(x.name for x in _in_cells(program) if x.kind == "rule" and x.is_required)
 
 
-def required_selection(program: Program, manifest: Manifest) -> Selection:
-    """Select the rules and policies that are marked `[proved]`."""
+def required_selection(
+    program: Program, manifest: Manifest, beside: Collection[str] = ()
+) -> Selection:
+    """Select what is marked `[proved]`, and the rules that share a cell with those in `beside`."""
     declared = [*_in_cells(program), *_in_manifest(program, manifest)]
-    return _selection(program, declared, [x for x in declared if x.is_required], set())
+    owners = {prop.cells for prop in declared if prop.name in beside}
+    chosen = [x for x in declared if x.is_required or (x.kind == "rule" and x.cells in owners)]
+    return _selection(program, declared, chosen, set())
 
 
 def select(
@@ -101,6 +105,7 @@ def select(
     users = users_of(program, sources)
     affected = names.union(cell.name for cell in _live_cells(program) if cell.span.source in users)
     chosen += _exposed(program, declared, affected)
+    names.update(prop.cells[0] for prop in chosen if prop.kind == "state machine")
     selection = _selection(program, declared, chosen, names)
     return selection._replace(requested=frozenset(prop.name for prop in named))
 
@@ -127,6 +132,8 @@ def _exposed(program: Program, declared: list[_Declared], cells: set[str]) -> It
     influence = Influence(program, cells)
     has_spread = influence.spread()
     yield from (prop for prop, node in nodes if influence.reaches(node))
+    machines = influence.cells_of_machines()
+    yield from (prop for prop in declared if prop.node is None and machines & set(prop.cells))
     while has_spread:
         has_spread = influence.spread()
     yield from (prop for prop, node in nodes if prop.is_required and influence.reaches(node))
@@ -191,7 +198,8 @@ def _with_title(declared: list[_Declared], title: str) -> list[_Declared]:
     matches = [prop for prop in titled if title in prop.titles]
     matches = matches or [prop for prop in titled if title and title in prop.name]
     if not matches:
-        hint = _suggestion(title, [prop.name for prop in titled]) or "; `--full` lists them all"
+        hint = _suggestion(title, [prop.name for prop in titled])
+        hint = hint or "; the properties of a state machine are selected with --cell"
         raise SelectionError(f"no rule, policy or foreign key has '{title}' in its name{hint}")
     return matches
 

@@ -265,16 +265,18 @@ def test_a_query_that_may_be_meant_for_own_rows_gets_a_warning(tmp_path: Path) -
 def test_only_a_required_policy_proof_has_unlimited_effort(tmp_path, monkeypatch, mark):
     attempts, original = [], Prover.prove
 
-    def recording(prover, properties, effort, allowances):
-        attempts.append((not allowances, "unrelated" in {x.name for x in properties}))
-        return original(prover, properties, effort, allowances)
+    def recording(prover, properties, effort, allowances, others):
+        limited = {prop.name for prop in allowances}
+        attempts.append((allowances.keys().isdisjoint(properties), "unrelated" in limited))
+        assert "unrelated" not in {prop.name for prop in properties}
+        return original(prover, properties, effort, allowances, others=others)
 
     monkeypatch.setattr(Prover, "prove", recording)
     monkeypatch.setattr("somac.reports.policy_verdicts.find_faults", lambda *_: ([], []))
     path = write(tmp_path, {"it": DEFEATED["absent"]}, 'rule "unrelated" for n in plans { n > 0 }')
     path.write_text(path.read_text().replace('"own notes"', f'"own notes" {mark}'))
     policy_verdicts(*loaded(path))
-    assert attempts[-1] == (bool(mark), bool(mark))
+    assert attempts[-1] == (bool(mark), True)
 
 
 def test_parameters_may_have_defaults_and_wire_names(tmp_path: Path) -> None:

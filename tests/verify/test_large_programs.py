@@ -1,6 +1,7 @@
 """A property costs the same in a larger program, and its verdict still covers every module."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -283,6 +284,28 @@ def test_a_file_selects_the_policy_that_defeats_its_check(project):
     assert project.soma("verify", "--file", "lib/part0.cell") == 1
     assert 'policy "own"' in project.out
     assert 'policy "own"' not in project.verdicts("--file", "lib/part1.cell")
+
+
+@pytest.mark.parametrize(
+    ("call", "prop"),
+    [("Trades.start(id)", "at most one open"), ("amounts.delete(id)", "eventually settled")],
+)
+def test_a_file_selects_the_properties_of_a_machine_that_it_affects(project, call, prop):
+    properties = '[verify]\nat_most_one = ["open"]\neventually = ["settled"]\n'
+    Path("soma.toml").write_text(MANIFEST + properties)
+    project.write(
+        "trades",
+        """cell Trades {
+            memory { amounts: Map<String, Int> [persistent] }
+            state trade { initial: new  new -> open -> settled }
+            on start(id: String) [POST "/t", public] { amounts.set(id, 1)  transition(id, "open") }
+            after 1h in open { if amounts.has(_id) { transition(_id, "settled") } }
+        }""",
+    )
+    project.write("far", f'cell Far {{ on f(id: String) [POST "/f", public] {{ {call} }} }}')
+    assert project.soma("verify", "lib/far.cell") == 1
+    assert re.search(rf"{prop} \((violated|inconclusive)", project.out)
+    assert project.soma("verify", "lib/part0.cell") == 0
 
 
 def test_a_rule_without_a_slot_is_checked_at_the_first_start(project):
