@@ -57,7 +57,7 @@ def test_every_property_is_proved(project):
 
 def test_its_tests_pass_and_mail_is_retried(project):
     (project / "tests" / "outage.cell").write_text(OUTAGE)
-    assert "6 passed, 0 failed" in soma(project, "test")
+    assert "7 passed, 0 failed" in soma(project, "test")
 
 
 def test_tsc_compares_the_front_end_with_the_program(project):
