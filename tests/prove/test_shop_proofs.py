@@ -4,10 +4,13 @@ from pathlib import Path
 
 import pytest
 
+from somac.frontend.nodes import DataRule
+from somac.frontend.program import sections
 from somac.load import load, load_text
 from somac.manifest import Manifest, load_manifest
 from somac.reports.verdicts import with_verdicts
 from somac.verify.report import VerifyReport
+from somac.verify.selection import Selection
 
 pytestmark = pytest.mark.slow
 
@@ -93,7 +96,12 @@ RELATIONS = {
 
 
 def verdicts_on(program, manifest=None):
-    report = with_verdicts(VerifyReport(), program, manifest or Manifest(), is_short=True)
+    """Return the finding of each rule. Foreign keys get a proof only on request."""
+    rules = [rule for cell in program.all_cells for rule in sections(cell, DataRule)]
+    selection = Selection(requested=frozenset(rule.name for rule in rules))
+    report = with_verdicts(
+        VerifyReport(), program, manifest or Manifest(), selection=selection, is_short=True
+    )
     return {finding.prop: finding for finding in report.findings if finding.kind == "rule"}
 
 
